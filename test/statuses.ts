@@ -55,7 +55,7 @@ export const store: StoreStatus = {
   isBeyondReserve: false,
   evictedAttempts: 0,
   shortKeyWindowMs: null,
-  backups: { newest: null, lastFailure: null, failing: [], maxAgeMs: null },
+  backups: { newest: null, lastFailure: null, failing: [], maxAgeMs: null, earliestRestore: null },
   pausedByRestore: { queues: 0, schedules: 0 },
   timeAheadMs: 0,
   sessions: 0,

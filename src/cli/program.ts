@@ -520,7 +520,9 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   log
     .command('dump')
-    .description('show what verify shows, and then the entries of the log, one per line')
+    .description(
+      'show what verify shows, and then the entries of the log and of its past segments, one per line. Each has its time, and the node through which it probably came',
+    )
     .argument('<data-dir>')
     .option('--from <index>', 'the first entry to print', parseIndex)
     .option('--through <index>', 'the last entry to print', parseIndex)

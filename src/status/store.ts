@@ -102,6 +102,16 @@ const Backups = Type.Object({
   lastFailure: orNull(BackupFailure),
   failing: listOf(BackupFailure, 'Members whose last regular backup has failed, the latest first'),
   maxAgeMs: orNull(Type.Integer(), 'Age at which backups are overdue; null while no regular ones are expected'),
+  earliestRestore: added(
+    orNull(
+      Type.Object({
+        time: Type.String({ format: 'date-time' }),
+        index: Type.Integer(),
+        member: Type.String({ description: 'The member that has saved the backup for this point' }),
+      }),
+      'The earliest point for `restore --until` with the log of this node; null when it continues no regular backup',
+    ),
+  ),
 })
 
 const Comparison = Type.Object(

@@ -186,7 +186,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     }
 
     case 'backup':
-      tables.backups = withReport(tables.backups, command, now)
+      tables.backups = withReport(tables.backups, command, now, tables.version)
       return done
     case 'pause-all':
       return { ok: true, count: pauseAll(tables) }

@@ -112,8 +112,8 @@ async function start(files: Files, isCrafted: boolean): Promise<void> {
 
 async function dump({ entries }: Inspection): Promise<void> {
   for await (const entry of entries(0, Number.MAX_SAFE_INTEGER)) {
-    entryJson(entry)
-    entryLine(entry)
+    entryJson(entry, null)
+    entryLine(entry, null)
   }
 }
 

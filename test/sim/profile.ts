@@ -280,11 +280,6 @@ function drawListener(random: Random): Profile['listener'] {
   return random.chance(0.5) ? null : random.pick(['plain', 'strict', 'stamped'] as const)
 }
 
-function drawPastBytes(random: Random, faults: ReadonlySet<FaultKind>): number {
-  const isKept = faults.size > 0 && random.chance(faults.has('full-disk') ? 0.4 : 0.05)
-  return isKept ? random.pick([10_000, 70_000]) : 0
-}
-
 function drawShortProfile(seed: number, without: readonly string[]): Profile {
   const random = new Random(seed, 'profile')
   const share = random.pick([0.1, 0.2, 0.4])
@@ -323,7 +318,7 @@ function drawShortProfile(seed: number, without: readonly string[]): Profile {
     syncMs: faults.has('slow-cluster') ? new Random(seed, 'syncs').pick([30, 60, 90]) : random.pick([0.1, 0.5, 2, 8]),
     segmentBytes: random.pick([4096, 4096, 8192, 32_768]),
     reserveBytes: random.pick([0, 4096, 40_000]),
-    pastBytes: drawPastBytes(new Random(seed, 'past'), faults),
+    pastBytes: seed % 9 === 3 ? new Random(seed, 'past').pick([10_000, 70_000]) : 0,
     raft: {
       electionTimeoutMinMs: 150,
       electionTimeoutMaxMs: 300,

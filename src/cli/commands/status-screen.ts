@@ -31,6 +31,7 @@ export function statusScreen(status: Status, nowMs: number): string {
     ...instances,
     ...storeFacts(status),
     ...backupFacts(status).slice(0, 1),
+    ...restoreFacts(status),
   ]
   const below = ['', ...memberReports(status, maxMembers.status, nowMs), '', ...columns(facts)]
   // Two lines above the problems, one that counts the rest, and the prompt of the shell.
@@ -69,6 +70,7 @@ export function whyScreen(status: Status, nowMs: number, evidence: readonly stri
     ...instanceFacts(status),
     ...storeFacts(status),
     ...backupFacts(status),
+    ...restoreFacts(status),
     ...roomFacts(status),
     ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
     ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
@@ -300,6 +302,19 @@ function backupFacts({ store }: Status): Facts {
   return [
     ['Backup', `${good ?? 'none'}; one failed ${ago(lastFailure)}`],
     ['', printable(lastFailure.reason)],
+  ]
+}
+
+/** A cluster without regular backups has no line, and neither has a node of an earlier release. */
+function restoreFacts({ id, store }: Status): Facts {
+  const { earliestRestore: earliest, maxAgeMs = null } = store?.backups ?? {}
+  if (earliest === undefined || maxAgeMs === null) return []
+  if (earliest === null) return [['Restore', 'only to a backup: the log continues no regular backup yet']]
+  return [
+    [
+      'Restore',
+      `to any time since ${earliest.time}${earliest.member === id ? '' : `, with the backups of ${earliest.member}`}`,
+    ],
   ]
 }
 

@@ -7,9 +7,10 @@ import { hasLines } from '../../store/transaction-lines.ts'
 
 export type LogEntry = ReturnType<Inspection['entries']> extends AsyncGenerator<infer Each> ? Each : never
 
-export function entryLine(entry: LogEntry): string {
+export function entryLine(entry: LogEntry, node: string | null): string {
   const { index, term, kind, timestampMs, record, key, traceparent } = entry
   const parts = [String(index), String(term), kind.padEnd(13), isoTime(timestampMs), `${record.length} B`]
+  if (node !== null) parts.push(`node=${node}`)
   if (key !== null) parts.push(`key=${key}`)
   if (traceparent !== null) parts.push(`traceparent=${traceparent}`)
   const text = textOf(entry)
@@ -17,7 +18,7 @@ export function entryLine(entry: LogEntry): string {
   return parts.join('  ')
 }
 
-export function entryJson(entry: LogEntry): string {
+export function entryJson(entry: LogEntry, node: string | null): string {
   const { index, term, kind, timestampMs, record, key, traceparent, payload } = entry
   const fields = {
     type: 'entry',
@@ -26,6 +27,7 @@ export function entryJson(entry: LogEntry): string {
     kind,
     timestamp: isoTime(timestampMs),
     sizeBytes: record.length,
+    ...(node === null ? {} : { node }),
     ...(key === null ? {} : { key }),
     ...(traceparent === null ? {} : { traceparent }),
   }

@@ -10,6 +10,7 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'
 import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { entryJson, entryLine } from './log-entry.ts'
+import { nodeFinder, readPast } from './log-past.ts'
 import type { Looked } from './log-report.ts'
 import { logReport, logScreen } from './log-report.ts'
 
@@ -23,15 +24,26 @@ export async function verifyLog(directory: string): Promise<Printed> {
   return { json: logReport(looked), text: logScreen(looked), exitCode: exitCodeOf(looked) }
 }
 
-/** Yields the report, then all entries that can be read. */
+/** Yields the report, then all entries that can be read. The exit code says nothing about past segments. */
 export async function* dumpLog(directory: string, options: DumpOptions): AsyncGenerator<Printed> {
   const { json: isJson = false, from = 1, through = Number.MAX_SAFE_INTEGER } = options
   if (from > through) throw usageError(`--from ${from} is past --through ${through}`)
   const looked = await look(directory)
   const exitCode = exitCodeOf(looked)
-  yield { json: { type: 'report', ...logReport(looked) }, text: `${logScreen(looked)}\n`, exitCode }
-  for await (const entry of looked.inspection.entries(from, through))
-    yield isJson ? { json: entryJson(entry), text: '', exitCode } : { json: null, text: entryLine(entry), exitCode }
+  const past = await readPast(looked, from, through)
+  const nodeOf = await nodeFinder(looked, past)
+  const { problem: pastProblem } = past
+  yield {
+    json: { type: 'report', ...logReport(looked), ...(pastProblem !== null && { pastProblem }) },
+    text: `${logScreen(looked)}\n${pastProblem === null ? '' : `${pastProblem}\n`}`,
+    exitCode,
+  }
+  for (const entries of [past.entries, looked.inspection.entries(from, through)]) {
+    for await (const entry of entries) {
+      if (isJson) yield { json: entryJson(entry, nodeOf(entry)), text: '', exitCode }
+      else yield { json: null, text: entryLine(entry, nodeOf(entry)), exitCode }
+    }
+  }
 }
 
 async function look(directory: string): Promise<Looked> {

@@ -1,9 +1,13 @@
 // The backups of the cluster as the status shows them: with ages instead of times.
 
-import type { Backups } from '../../store/backups.ts'
+import { nodeName } from '../../raft/configuration.ts'
 import type { BackupsStatus } from '../contract.ts'
+import type { Core } from '../shared/core.ts'
 
-export function describeBackups({ newest, lastFailure, failing, maxAgeMs }: Backups, unixMs: number): BackupsStatus {
+type Uses = Pick<Core, 'members' | 'options' | 'store'>
+
+export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
+  const { newest, lastFailure, failing, maxAgeMs } = core.store.backups
   function aged<Report extends { readonly atMs: number }>({ atMs, ...rest }: Report) {
     return { ageMs: Math.max(Math.round(unixMs - atMs), 0), ...rest }
   }
@@ -16,5 +20,18 @@ export function describeBackups({ newest, lastFailure, failing, maxAgeMs }: Back
       .filter(({ ageMs }) => ageMs <= (maxAgeMs ?? 0))
       .reverse(),
     maxAgeMs,
+    earliestRestore: earliestRestore(core),
   }
+}
+
+/** The oldest backup that this node's log continues. The log of a restored cluster begins after all earlier backups. */
+function earliestRestore({ store, options, members }: Uses): BackupsStatus['earliestRestore'] {
+  const from = Math.max(options.storage.pastBaseIndex, store.erasureIndex)
+  const usable = (store.backups.kept ?? []).filter(({ index }) => from <= index && index <= store.appliedIndex)
+  const own = nodeName(options.id)
+  const names = new Set(members.map(({ id }) => nodeName(id)))
+  // A restore on this machine finds its own backups. Those of a former member may be gone with its machine.
+  const backup = usable.find(({ member }) => member === own) ?? usable.find(({ member }) => names.has(member))
+  // The report is later than the last entry of its backup.
+  return backup ? { time: new Date(backup.atMs).toISOString(), index: backup.index, member: backup.member } : null
 }

@@ -206,7 +206,7 @@ export class Status implements Duty {
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
       schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
       comparison: this.#neighbours.storeComparer.status,
-      backups: describeBackups(store.backups, unixMs),
+      backups: describeBackups(this.#core, unixMs),
       pausedByRestore: {
         queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
         schedules: schedules.pausedCount,

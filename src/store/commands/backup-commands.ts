@@ -10,6 +10,8 @@ const BackupReport = object({
   member: name,
   /** Only a regular backup has it. Null: no further backups are expected. */
   maxAgeMs: optional(orNull(integer(1, limits.durationMs))),
+  /** Which regular backups of this member still exist, and whether this run has deleted any. */
+  kept: optional(object({ oldestIndex: isIndex, hasDeleted: flag })),
   outcome: either(
     object({ kind: oneOf('saved'), index: isIndex, sizeBytes: isIndex, isComplete: flag }),
     object({ kind: oneOf('failed'), reason: failureText }),

@@ -1,17 +1,18 @@
 // `log verify` and `log dump` on real directories: their output, their exit codes, and that they change no file.
 
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { originOf } from '../../../src/raft/origin.ts'
 import { lockDirectory } from '../../../src/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
 import { encodeSet, encodeStoreCommand } from '../../../src/store/command.ts'
 import { encodeLines } from '../../../src/store/transaction-lines.ts'
 import { entry } from '../../entries.ts'
-import { open, pieces, snapshotMetadata, turn } from '../../storage/storage-kit.ts'
+import { open, pieces, snapshotMetadata, temporaryDirectory, turn } from '../../storage/storage-kit.ts'
 import { type Outcome, runAt } from '../command-line.ts'
 
 const firstSegment = '0000000001.segment'
@@ -375,4 +376,34 @@ test('`log dump` waits for a slow reader of its output', async (t) => {
   }
   assert.equal((await runAt('', ['log', 'dump', directory], { stdout })).exitCode, 0)
   assert.equal(lines, 5)
+})
+
+test('`log dump` begins with the past segments, names the nodes, and says what damage there hides', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const { storage, save } = await open(nodeDisk, { directory })
+  // Each entry fills a segment. The second one adds n3, and no configuration names n4.
+  const members = JSON.stringify({ members: [{ id: 'n3', peerAddress: 'c:1', role: 'voter' }] }).padEnd(3000)
+  for (const index of [1, 2, 3, 4, 5]) {
+    const origin = index === 5 ? 0 : originOf(`n${index}`, 0.5)
+    const kind = index === 2 ? 'configuration' : 'json'
+    await save([entry({ term: 1, index, origin, kind, payload: members })], { currentTerm: 1, votedFor: null })
+  }
+  await storage.takeSnapshot(snapshotMetadata(4, 1), pieces('store'), pieces('state'))
+  await storage.close()
+  for (const path of [1, 2, 3].map((number) => join(directory, `000000000${number}.segment`)))
+    await rename(path, `${path}.past`)
+  const dump = async (...args: string[]) => {
+    const { exitCode, stdout } = await look(directory, 'dump', '--json', ...args)
+    assert.equal(exitCode, 0)
+    const [, ...entries] = stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line))
+    return entries.map(({ index, node = '-' }) => `${index} ${node}`)
+  }
+  assert.deepEqual(await dump(), ['1 n1', '2 n2', '3 n3', '4 -', '5 -'])
+  assert.deepEqual(await dump('--from', '3', '--through', '3'), ['3 n3'])
+  await flip(directory, '0000000002.segment.past', 200)
+  assert.deepEqual(await dump(), ['1 n1', '5 -'])
+  assert.match((await look(directory, 'dump')).stdout, /before 5 are left out.*0000000002\.segment\.past.*node=n1/s)
 })

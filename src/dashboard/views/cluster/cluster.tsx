@@ -8,7 +8,7 @@ import { base } from '../../node/call.ts'
 import { Badge, Card, type Fact, Facts, Title } from '../../parts/card.tsx'
 import { Members } from '../../parts/members.tsx'
 import { Problems } from '../../parts/problems.tsx'
-import { count, duration, size } from '../../words.ts'
+import { count, dateTime, duration, size } from '../../words.ts'
 import { Activity } from './activity.tsx'
 import { Audit } from './audit.tsx'
 
@@ -91,6 +91,7 @@ function storeFacts(store: Store): readonly Fact[] {
       count(schedules.count) + (schedules.overdue === null ? '' : ` (${count(schedules.overdue.count)} overdue)`),
     ],
     ['Newest backup', backups && backupOf(backups.newest)],
+    ['Restore', backups?.newest && restoreOf(backups.earliestRestore)],
     [
       'Last failed backup',
       backups?.lastFailure && `${duration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
@@ -103,6 +104,12 @@ function backupOf(newest: NonNullable<Store['backups']>['newest']): string {
   if (newest === null) return 'none known'
   const lack = newest.isComplete ? '' : ', without the application'
   return `${duration(newest.ageMs)} ago, on ${newest.member}, ${size(newest.sizeBytes)}${lack}`
+}
+
+function restoreOf(earliest: NonNullable<Store['backups']>['earliestRestore']): string {
+  if (!earliest) return 'only to a backup'
+  const wholeSecondMs = Math.ceil(Date.parse(earliest.time) / 1000) * 1000
+  return `to any time since ${dateTime(wholeSecondMs)}, with the backups of ${earliest.member}`
 }
 
 function comparisonOf({ difference, equalIndex }: NonNullable<Store['comparison']>) {
