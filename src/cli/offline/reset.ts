@@ -1,5 +1,5 @@
-// `reset`: empties this node, so that it joins its cluster again. `reset --undo` puts old files back. Both keep the files
-// that they replace.
+// `reset`: empties this node, so that it joins its cluster again. `reset --undo` puts old files back. Both keep the
+// files that they replace.
 
 import { basename } from 'node:path'
 import { exitCodes, FatalError } from '../../base/errors.ts'

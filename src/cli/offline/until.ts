@@ -26,8 +26,8 @@ export interface UntilSettings {
 const progressEveryMs = 2000
 
 /**
- * `backups` is a file or a directory. `replaced` is the data directory that this process holds for `--replace`. Resolves
- * with null without `--until`. Changes nothing.
+ * `backups` is a file or a directory. `replaced` is the data directory that this process holds for `--replace`.
+ * Resolves with null without `--until`. Changes nothing.
  */
 export async function planUntil(
   backups: string,

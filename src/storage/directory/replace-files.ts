@@ -42,6 +42,8 @@ interface Marker {
 }
 
 const newFilesName = 'replacing-files'
+/** Written by telemetry/audit-journal.ts. A test resets a real node, and finds any file that stays behind. */
+const auditPositionName = 'audit-position'
 
 /** Keeps the node's files in the old directory `to`, and replaces them with those that `create` writes durably. */
 export async function replaceFiles(
@@ -109,7 +111,7 @@ export async function filesOfNode(disk: Disk, directory: string): Promise<string
   return (await disk.list(directory)).filter((name) => {
     const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
     if (finished === restoringName) return false
-    const isNamed = [knownPeersName, undoneName, ...newcomerFiles].includes(finished)
+    const isNamed = [knownPeersName, auditPositionName, undoneName, ...newcomerFiles].includes(finished)
     return isNamed || isRemains(name) || isPastName(name) || isReplacedStateName(name)
   })
 }

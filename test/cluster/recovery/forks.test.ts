@@ -31,7 +31,6 @@ async function succeeds(node: SidecarProcess, ...words: string[]): Promise<strin
 }
 
 const stop = (...nodes: SidecarProcess[]) => Promise.all(nodes.map(({ id }) => cluster.kill(id, 'SIGTERM')))
-const moveAway = ({ dataDir }: SidecarProcess) => rename(dataDir, `${dataDir}.forked`)
 
 /** Afterwards only `holder` has the key `of-holder`, and only the two others have `of-majority`. */
 async function fork({ repeatsTerm }: { readonly repeatsTerm: boolean }) {
@@ -95,8 +94,8 @@ async function assertHealed(keys: { readonly kept: string; readonly lost: string
 test('after a fork, the majority continues, and the other node shows its writes and joins again', async () => {
   const { holder } = await fork({ repeatsTerm: false })
   await stop(holder)
-  await moveAway(holder)
-  assert.match(await succeeds(holder, 'log', 'dump', `${holder.dataDir}.forked`), /of-holder/)
+  const { oldDirectory } = JSON.parse(await succeeds(holder, 'reset', '--json'))
+  assert.match(await succeeds(holder, 'log', 'dump', oldDirectory), /of-holder/)
   cluster.start(holder.id)
   await assertHealed({ kept: 'of-majority', lost: 'of-holder' })
 })
@@ -104,10 +103,9 @@ test('after a fork, the majority continues, and the other node shows its writes 
 test('after a term was used twice, the cluster continues from the node that has the lost writes', async () => {
   const { holder, majority } = await fork({ repeatsTerm: true })
   await stop(...majority)
-  for (const node of majority) await moveAway(node)
+  for (const node of majority) await succeeds(node, 'reset')
   await stop(holder)
-  await moveAway(holder)
-  await succeeds(holder, 'recover', `${holder.dataDir}.forked`, holder.dataDir, '--accept-loss')
+  await succeeds(holder, 'recover', holder.dataDir, '--replace', '--accept-loss')
   cluster.start(holder.id)
   await write(holder, 'recovered')
   for (const { id } of majority) cluster.start(id)

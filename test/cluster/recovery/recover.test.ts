@@ -109,7 +109,7 @@ test('the last machine of a cluster continues alone, and nothing of the old clus
   assert.equal(again.exitCode, 1, again.error)
   assert.match(
     again.out,
-    /\n- n3 at .* belongs to a cluster that has a majority\. To join it, start this node with an empty/,
+    /\n- n3 at .* belongs to a cluster that has a majority\. To join it, run `raft-sidecar reset`/,
   )
 
   // A machine of the old cluster that returns is refused. With an empty directory it joins, and its application gives

@@ -1,5 +1,5 @@
-// A replacement of a node's files is interrupted at every operation, and then repeated or undone. The old files survive,
-// and no node starts on a mixture.
+// A replacement of a node's files is interrupted at every operation, and then repeated or undone. The old files
+// survive, and no node starts on a mixture.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
