@@ -58,7 +58,8 @@ print(*(f"{face}.{name}" for face in ("Sidecar", "Keys", "Queue") for name in di
       .flatMap(([face, calls]) => Object.keys(calls).map((call) => [face, call] as const))
       .filter(([face, call]) => !own.includes(`${face}.${call.replace(/[A-Z]/g, (one) => `_${one.toLowerCase()}`)}`))
       .map(([, call]) => call)
-    const forOperators = /^(audit|caller|ready|resume\w+|snapshot|transfer|setMaxVoters|members|\w+(Member|Backup))$/
+    const forOperators =
+      /^(audit|caller|dataDisk|ready|resume\w+|snapshot|transfer|setMaxVoters|members|\w+(Member|Backup))$/
     const forRepairs = ['repair', 'acceptAnswers', 'compareInstances', 'commandResults']
     assert.deepEqual(
       missing.filter((call) => !forOperators.test(call) && !forRepairs.includes(call)),
