@@ -143,6 +143,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'node/services/schedules/calendar.ts',
       'node/services/schedules/cron-dialects.ts',
       'node/status/diagnosis.ts',
+      'node/status/erasure-holders.ts',
       'node/status/queue-diagnosis.ts',
       'base/package.ts',
     ],

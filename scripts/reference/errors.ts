@@ -83,6 +83,7 @@ const advice: Advice = {
   'set-aside': ['not_applied', '[Repair the instance](../machines/differences.md#repair-an-instance).'],
   'shutting-down': ['not_applied', 'Retry after the restart, or use another node.'],
   'snapshot-failed': [null, 'Read `detail`, and retry.'],
+  'still-deleting': ['not_applied', 'Erase again in a moment, with a new idempotency key.'],
   'still-reachable': ['not_applied', 'Stop the old node first, or give `--force`.'],
   'storage-full': ['not_applied', 'Free space on the disk of the data directory.'],
   'store-full': [

@@ -18,6 +18,7 @@ import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
 import { addDashboard } from './cluster/dashboard.ts'
+import { addErasures } from './cluster/erasures.ts'
 import { jsonWithoutQuotes, withoutErrorTexts } from './cluster/error-texts.ts'
 import { addEvents } from './cluster/events.ts'
 import { addHealth } from './cluster/health.ts'
@@ -230,6 +231,7 @@ const routes = [
   addEvents,
   addSnapshot,
   addBackups,
+  addErasures,
   addAudit,
   addMetrics,
 ]

@@ -24,7 +24,7 @@ export type CliExitCode = (typeof cliExitCodes)[keyof typeof cliExitCodes]
 export const exitCodeHelp = `
 Exit codes:
   0   success
-  1   the sidecar refused the request, and nothing was changed. For status, check-hooks, compare and repair: the check or repair failed. For send: the message is late. For redeliver: the listener did not take the first request
+  1   the sidecar refused the request, and nothing was changed. For status, check-hooks, compare and repair: the check or repair failed. For snapshot --erase: a member still holds deleted data. For send: the message is late. For redeliver: the listener did not take the first request
   2   the command line is wrong
   3   unknown outcome: the command may still be committed
   4   the key, job, queue or schedule does not exist, or the lock is not held

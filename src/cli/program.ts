@@ -7,7 +7,7 @@ import { newPeerSecret } from '../config/config.ts'
 import { addCheckHooksCommand } from './check-hooks-program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'
-import { defaultMaxAge, snapshot } from './commands/backup.ts'
+import { defaultMaxAge, type SnapshotOptions, snapshot } from './commands/backup.ts'
 import { type CommandLogOptions, listCommands } from './commands/command-log.ts'
 import {
   deleteKeys,
@@ -30,6 +30,7 @@ import {
 } from './commands/commands.ts'
 import { listDeliveries, redeliver } from './commands/deliveries.ts'
 import { compare, repair } from './commands/differences.ts'
+import { erase } from './commands/erase.ts'
 import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
 import { resume } from './commands/resume.ts'
 import { showSafeToStop } from './commands/safe-to-stop.ts'
@@ -391,7 +392,19 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       parseMaxAge,
     )
     .option('--failed <reason>', 'only report a failure of your own step, such as the copy to another machine')
-    .action(call(snapshot))
+    .addOption(
+      new Option('--erase', 'remove deleted data from the files of every member').conflicts([
+        'force',
+        'keep',
+        'maxAge',
+        'failed',
+      ]),
+    )
+    .action(
+      call((client, file: string | undefined, options: SnapshotOptions & { readonly erase?: boolean }) =>
+        options.erase ? erase(client, file) : snapshot(client, file, options),
+      ),
+    )
 
   program
     .command('verify')

@@ -35,6 +35,7 @@ import {
   type Action,
   type BackupReport,
   createOperations,
+  type Erasure,
   type Operations,
   type RepairOptions,
 } from './operations.ts'
@@ -107,6 +108,7 @@ export type {
   Action,
   Backup,
   BackupReport,
+  Erasure,
   CallOptions,
   ClientOptions,
   CommandPage,

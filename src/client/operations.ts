@@ -2,6 +2,7 @@
 
 import type { ActionResponse } from '../api/cluster/audit.ts'
 import type { BackupReportRequest, DataDiskResponse } from '../api/cluster/backups.ts'
+import type { ErasureResponse } from '../api/cluster/erasures.ts'
 import type { Accepted, CommandResults, Comparison, Deliveries, Redelivery, Repair } from './answers.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs, type OnceOptions } from './calls/caller.ts'
 import { read } from './calls/pages.ts'
@@ -10,6 +11,7 @@ import type { ReadOptions } from './key-value.ts'
 
 export type Action = ActionResponse
 export type BackupReport = BackupReportRequest
+export type Erasure = ErasureResponse
 
 export interface RepairOptions extends CallOptions {
   /** The member whose instance has the right state. Default: a member of the majority. */
@@ -28,6 +30,10 @@ export interface Operations {
   reportBackup(report: BackupReport, options?: OnceOptions): Promise<void>
   /** Identifies the disk of the node's data, which backups must not fill. */
   dataDisk(options?: OnceOptions): Promise<DataDiskResponse>
+  /** Makes every member remove deleted data from its files. Resolves when that has begun. */
+  erase(options?: CallOptions): Promise<{ readonly index: number }>
+  /** The erasure at this index is complete when it has no holders. */
+  erasure(index: number, options?: CallOptions): Promise<Erasure>
   /** Resumes the queues and schedules that `restore --paused` has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
   /** `count` is 0 if no such schedule was paused. */
@@ -85,6 +91,8 @@ export function createOperations(caller: Caller): Operations {
       await caller.callOnce('reportBackup', 'POST /v1/backups', options, undefined, JSON.stringify(report))
     },
     dataDisk: (options) => caller.callOnce('dataDisk', 'GET /v1/data-disk', options),
+    erase: (options) => caller.write('erase', 'POST /v1/erasures', options, call),
+    erasure: (index, options) => caller.call('erasure', `GET /v1/erasures/${index}`, options, call),
     resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, call),
     resumeSchedule: (name, options) =>
       caller.write('resumeSchedule', `POST /v1/schedules/${encodeURIComponent(name)}/resume`, options, call),

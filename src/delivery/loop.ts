@@ -197,7 +197,8 @@ export class DeliveryLoop {
   async #capture(): Promise<void> {
     const { marker, hooks, results, source, at, state } = this.#parts
     // An application may have applied a command, and lost it again before the cluster skipped it.
-    const resultsThrough = (last: number) => results.through(last).filter(({ index }) => !source.isSkipped(index))
+    const resultsThrough = (last: number) =>
+      results.through(last).filter(({ index }) => index > source.erasureIndex && !source.isSkipped(index))
     if (at.appliedIndex > marker.index) marker.refuse(`the application is already at ${at.appliedIndex}`)
     else if (!(await marker.capture(hooks, { position: at.position, takenBy: source.rules.member }, resultsThrough)))
       state.doubt()

@@ -117,7 +117,9 @@ export class KeptResults {
   /** Saves the results that the newest snapshot does not have. */
   async save(source: DeliverySource): Promise<void> {
     const saved = new Set((await readSnapshotResults(source)).map(({ index }) => index))
-    await this.#store.save(this.through(Number.POSITIVE_INFINITY).filter(({ index }) => !saved.has(index)))
+    await this.#store.save(
+      this.through(Number.POSITIVE_INFINITY).filter(({ index }) => index > source.erasureIndex && !saved.has(index)),
+    )
   }
 }
 

@@ -28,13 +28,14 @@ export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): v
  * Entries from `neededFrom` on stay in the log. Called at every tick, because the reason to keep other entries may be
  * gone.
  */
-export function compact(s: RaftState, neededFrom: number): void {
+export function compact(s: RaftState, neededFrom: number, erasureIndex: number): void {
   if (s.snapshot === null) return
   const { maxLogEntries } = s.options
+  const erased = erasureIndex <= s.snapshot.lastIncluded.index ? erasureIndex : 0
   const through = Math.min(
     // Some entries before the snapshot stay for slow followers. On a full disk, such followers have to take the
     // snapshot itself.
-    s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries),
+    Math.max(s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries), erased),
     s.log.durableIndex,
     neededFrom - 1,
     ...snapshotsInTransfer(s),

@@ -2,6 +2,7 @@
 
 import { Type } from 'typebox'
 import { ApplicationOrNone, InstanceReport } from './application.ts'
+import { ErasureReport } from './erasure.ts'
 import { added, listOf, onWire, orNull, Sentence, type View } from './fields.ts'
 import { ListenerStatus } from './listener.ts'
 
@@ -107,6 +108,7 @@ export const MemberReport = Type.Object({
       { description: 'Present while it takes a snapshot of its application, or waits for its turn' },
     ),
   ),
+  erasure: Type.Optional(ErasureReport),
   isStopping: Type.Optional(
     Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
   ),

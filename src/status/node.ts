@@ -118,6 +118,8 @@ export interface NodeStatus extends Omit<View<typeof Status>, AddedByApi | 'memb
   /** Running voters that this node has not met since its recent start. Absent when there are none. */
   readonly unmetVoters?: readonly string[]
   readonly departures?: Departures
+  /** Former members that may return with their data. Absent when there are none. */
+  readonly departed?: readonly string[]
 }
 export type OtherCluster = NonNullable<NodeStatus['otherCluster']>
 

@@ -24,6 +24,7 @@ import { holdsNothing, openDirectory } from './directory/open-directory.ts'
 import { type Disk, isDiskFull } from './disk/disk.ts'
 import { serialDisk } from './disk/serial-disk.ts'
 import { Space } from './disk/space.ts'
+import { eraseFiles } from './erasure.ts'
 import { Group } from './group.ts'
 import { Log, maxBatchBytes } from './log/log.ts'
 import { PastKeeper } from './log/past-keeper.ts'
@@ -149,6 +150,7 @@ export class DurableStorage implements Storage {
   #busy = false
   #work: Promise<void> = Promise.resolve()
   #inFlight: Group | null = null
+  #erasing: Promise<unknown> | null = null
   #lastSaveId = 0
   #lastIndex: number
   #currentTerm: number
@@ -272,6 +274,19 @@ export class DurableStorage implements Storage {
     const newest = this.#snapshots.newest?.lastIncluded.index ?? 0
     assert(through.index <= newest, `cannot remove entry ${through.index}: the newest snapshot ends with ${newest}`)
     this.#log.compact(through)
+  }
+
+  async erase(index: number, forgetAnswers: () => Promise<void>): Promise<readonly string[] | null> {
+    const isOpen = () => !this.#failure && !this.#closing
+    if (!isOpen() || this.#log.releasedThrough < index) return null
+    const { directory } = this.#options
+    const files = { disk: this.background, directory, space: this.#space, snapshots: this.#snapshots, isOpen }
+    const erasing = eraseFiles(files, index, forgetAnswers).catch((error: unknown) => {
+      if (isDiskFull(error)) return null
+      throw this.fail(error)
+    })
+    this.#erasing = erasing.catch(() => {})
+    return await erasing
   }
 
   async takeSnapshot(
@@ -409,6 +424,8 @@ export class DurableStorage implements Storage {
       this.#writesSinceVote = 0
     }
     if (group.snapshot) {
+      // This comes first, because after a crash the start would begin the new log in the old segment.
+      if (this.#snapshots.isErasureClaimed) await this.#log.beginSegment()
       await this.#snapshots.install(group.snapshot.lastIncluded)
       await this.#log.beginAfter(group.snapshot.lastIncluded)
     }
@@ -471,6 +488,7 @@ export class DurableStorage implements Storage {
     await this.#work
     if (!this.#failure) await this.#endRun()
     try {
+      if (this.#erasing) await this.#erasing
       await this.#snapshots.close()
       await this.#space.removed()
       await this.#past.settled()

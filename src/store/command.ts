@@ -105,7 +105,9 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   }
   if (op === 'delete-prefix') return keyProblem(prefix) === null ? { op, prefix: prefix as string } : null
   if (op === 'limit') return isIndex(maxKeys) && maxKeys > 0 ? { op, maxKeys } : null
-  if (op === 'compare' || op === 'erase') return { op }
+  if (op === 'compare') return { op }
+  // The log recognizes an erasure by exactly these bytes.
+  if (op === 'erase') return head === '{"op":"erase"}' ? { op } : null
   if (op === 'version') return isIndex(version) ? { op, version } : null
   if (TableCommand(fields) || ApplicationCommand(fields) || ListenersCommand(fields) || RosterCommand(fields))
     return fields
@@ -175,6 +177,8 @@ function patchOf(change: TransactionChange): MetaPatch | undefined {
  */
 export function addsData(payload: Uint8Array): boolean {
   const command = parseStoreCommand(payload)
+  // An erasure needs a new segment, and the deletes after it would wait for that.
+  if (command?.op === 'erase') return true
   if (command?.op !== 'transactions')
     return command?.op === 'set' || command?.op === 'schedule' || command?.op === 'lock'
   const grows = (change: TransactionChange) =>

@@ -32,6 +32,7 @@ export const actions = {
   'repair-instance': 'Repair the application of',
   'accept-answers': 'Accept the new answers of',
   'compare-instances': 'Compare the states of the application',
+  erase: 'Erase deleted data',
   'take-snapshot': 'Take a snapshot',
   'download-backup': 'Download a backup',
 } as const

@@ -119,6 +119,7 @@ export class FakeLog implements DeliverySource {
   asynchronous = false
   firstIndex = 1
   oldestKeyIndex = 1
+  erasureIndex = 0
   keyedIndexes = () => new Set(this.entries.flatMap(({ index, key }) => (key === null ? [] : index)))
   /** The answer of a majority to `confirmCommitted`. */
   confirmed: Promise<number> = Promise.resolve(Number.POSITIVE_INFINITY)

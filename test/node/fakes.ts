@@ -168,6 +168,10 @@ export class FakeStorage implements Storage {
     return this.shelf.takeSnapshot(metadata, store, application)
   }
 
+  async erase(): Promise<readonly string[]> {
+    return []
+  }
+
   holdSnapshot(): null {
     return null
   }

@@ -59,6 +59,7 @@ export function describe(
     mayReturn: _,
     unmetVoters: _unmet,
     departures: _departures,
+    departed: _departed,
     ...rest
   } = status
   return {

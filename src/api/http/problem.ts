@@ -75,6 +75,7 @@ export const codes = {
   'set-aside': [503, 'The application of this node differs from the majority. Use another node'],
   'shutting-down': [503, 'The node is shutting down', 5],
   'snapshot-failed': [503, 'No snapshot could be taken now', 5],
+  'still-deleting': [409, 'An earlier deletion is not complete, so nothing was erased'],
   'still-reachable': [409, 'The member that the new node would replace is still reachable'],
   'storage-full': [507, 'The disk is full'],
   'store-full': [507, 'The store would be larger than MAX_STORE_BYTES. Nothing changed'],

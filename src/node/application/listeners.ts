@@ -99,6 +99,19 @@ export class Listeners {
     return this.#heldIndex === null || isNew ? 'newest' : 'held'
   }
 
+  /** The members whose listeners may need an entry through this index, even if the disk has no room to keep it. */
+  needing(index: number): readonly { readonly id: NodeId; readonly isStuck: boolean }[] {
+    const { members, options } = this.#core
+    const nowMs = options.clock.monotonicMs()
+    return members.flatMap((member) => {
+      const { id } = member
+      // A lull helps only while a snapshot can be held for it.
+      if ((this.#keepsLog ? this.#spareThrough(id) : this.#safeIndexOf(id)) >= index) return []
+      const listener = id === options.id ? this.describe(nowMs) : this.#neighbours.reports.of(id)?.listener
+      return [{ id, isStuck: this.#isAbsent(member, nowMs) || Boolean(listener?.blocked) }]
+    })
+  }
+
   /** Names the absent members that hold the log back, as sentences. Null when there are none. */
   holders(nowMs: number): string | null {
     if (!this.#keepsLog) return null

@@ -112,6 +112,13 @@ export class Installation {
     if (this.#transfer?.state === 'complete') this.#transfer = null
   }
 
+  /** Ends the transfer of a snapshot from before this entry, because storage is about to remove its file. */
+  dropBefore(index: number): void {
+    const transfer = this.#transfer
+    const isArriving = transfer?.state === 'receiving' || transfer?.state === 'verifying'
+    if (isArriving && transfer.file.lastIncluded.index < index) this.#transfer = null
+  }
+
   /** The save that installs the snapshot is durable. */
   end(): void {
     const { options } = this.#core
@@ -213,7 +220,7 @@ export class Installation {
   async #verify(transfer: Transfer, incoming: IncomingSnapshot, isCurrent: () => boolean): Promise<void> {
     const { options } = this.#core
     const snapshot = await incoming.finish(async (chunks, metadata) => {
-      await decodeStore(chunks, metadata, this.#core.nextTurn)
+      return await decodeStore(chunks, metadata, this.#core.nextTurn)
     })
     if (!isCurrent()) return
     if (transfer.sender === 'repair') return await this.#keep(transfer, snapshot)

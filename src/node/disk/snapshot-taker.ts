@@ -47,7 +47,7 @@ const maxRestMs = 60 * 60 * 1000
  */
 const retryShare = 0.1
 const retryMs = 1000
-/** The snapshot after an upgrade does not wait for new entries either, because the cluster may be idle. */
+/** The snapshot after an upgrade or erasure does not wait for new entries either, because the cluster may be idle. */
 const retryAfterUpgradeMs = 15_000
 /**
  * On a full disk, a snapshot waits only this long for the application's state, because the part that is already written
@@ -69,6 +69,7 @@ export class SnapshotTaker implements Duty {
   #notBefore = 0
   #restUntilMs = Number.NEGATIVE_INFINITY
   #startedMs = 0
+  #requiredIndex = 0
   /** Size of the entries that were applied since the newest snapshot of this node began. */
   #logBytes = 0
   /** Set while the snapshot waits for the application's state. */
@@ -121,7 +122,27 @@ export class SnapshotTaker implements Duty {
     }
   }
 
+  /** Why the last automatic snapshot has failed. Null after a success. */
+  get failure(): string | null {
+    return this.#problem
+  }
+
+  /** An erasure waits for a snapshot through this entry. 0: none does. */
+  requireThrough(index: number): void {
+    // The operator may have fixed the cause of an earlier failure.
+    if (index > this.#requiredIndex) this.#problem = null
+    this.#requiredIndex = index
+  }
+
+  get #isRequired(): boolean {
+    const { raft, store, options } = this.#core
+    const index = this.#requiredIndex
+    if (index <= this.#newestIndex || index > Math.min(raft.log.durableIndex, store.appliedIndex)) return false
+    return this.#problem === null || options.clock.monotonicMs() - this.#startedMs >= retryAfterUpgradeMs
+  }
+
   dueMs(): number {
+    if (this.#taking === null && this.#isRequired) return this.#startedMs
     return this.#taking === null && this.#core.store.appliedIndex >= this.#dueIndex ? this.#restUntilMs : never
   }
 
@@ -212,6 +233,8 @@ export class SnapshotTaker implements Duty {
     // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the
     // application's state.
     if (log.durableIndex < index && this.neededFrom <= index) throw refused('this entry is not on disk yet. Try again')
+    // Such a start would also keep the segment with the data that the erasure must remove.
+    if (log.durableIndex < this.#core.store.erasureIndex) throw refused('the erasure is not on disk yet. Try again')
     const history = log.historyThrough(index)
     return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index), history }
   }

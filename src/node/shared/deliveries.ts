@@ -2,6 +2,7 @@
 
 import type { KeptDelivery } from '../contract.ts'
 import type { DeliveryAttempt } from '../ports.ts'
+import { erasedError } from './failure-tally.ts'
 
 const maxDeliveries = 100
 
@@ -11,6 +12,15 @@ export class Deliveries {
 
   get newestFirst(): readonly KeptDelivery[] {
     return this.#kept.toReversed()
+  }
+
+  /** Drops the texts of the requests that began before this index. An error may quote the answer too. */
+  forgetAnswers(index: number): void {
+    for (const [at, kept] of this.#kept.entries()) {
+      const { attempt } = kept
+      if (attempt.firstIndex < index)
+        this.#kept[at] = { ...kept, attempt: { ...attempt, answer: null, error: attempt.error && erasedError } }
+    }
   }
 
   /** Repeats of a failure become one item. Otherwise they would soon push out what has led to the failure. */

@@ -9,6 +9,7 @@ const markEveryMs = 500
 const quietMs = 50_000
 /** The restart may have fixed the cause, so the error must not look new. */
 const earlier = '(before the node restarted) '
+export const erasedError = 'The error was erased'
 
 export class FailureTally {
   #successes = 0
@@ -34,6 +35,10 @@ export class FailureTally {
     const [first = now] = marks
     const isMost = now.failures - first.failures > now.successes - first.successes
     if (isMost && nowMs - first.atMs >= windowMs) this.#verdict = now
+  }
+
+  forgetError(): void {
+    this.#lastError = erasedError
   }
 
   /** The last error while most calls fail, otherwise null. */

@@ -107,6 +107,11 @@ export class Symptoms {
     else this.#tallies.deliveries.failed(error, this.#clock.monotonicMs())
   }
 
+  /** Any error may quote an answer of the application. */
+  forgetErrors(): void {
+    for (const tally of Object.values(this.#tallies)) tally.forgetError()
+  }
+
   isFailing(kind: CallKind, nowMs: number): boolean {
     return this.#tallies[kind].lastingError(nowMs) !== null
   }

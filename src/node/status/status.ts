@@ -19,6 +19,7 @@ import type {
   StoreStatus,
 } from '../contract.ts'
 import type { DiskWatch } from '../disk/disk-watch.ts'
+import type { Eraser } from '../disk/eraser.ts'
 import type { Installation } from '../disk/installation.ts'
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Snapshots } from '../disk/snapshots.ts'
@@ -83,6 +84,7 @@ interface Neighbours {
   readonly snapshotTaker: SnapshotTaker
   readonly snapshots: Snapshots
   readonly contacts: Contacts
+  readonly eraser: Eraser
   readonly fetcher: Fetcher
   readonly installation: Installation
   readonly scheduleWatch: ScheduleWatch
@@ -119,6 +121,7 @@ export class Status implements Duty {
     const forks = this.#neighbours.forks.status
     const unmet = this.#unmetVoters(nowMs)
     const departures = describeDepartures(this.#core)
+    const { departed = [] } = raft.log.configuration.configuration
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
     return {
       id: nodeName(raft.id),
@@ -152,6 +155,7 @@ export class Status implements Duty {
       ...(forks.length > 0 && { forks }),
       ...(unmet.length > 0 && { unmetVoters: unmet }),
       ...(departures !== null && { departures }),
+      ...(departed.length > 0 && { departed: departed.map(({ id }) => nodeName(id)) }),
       uptimeMs: nowMs - this.#core.startedMs,
     }
   }
@@ -241,6 +245,7 @@ export class Status implements Duty {
     const listener = this.#neighbours.listeners.describe(nowMs)
     const { turn: snapshotTurn } = this.#neighbours.snapshotTaker
     const instance = this.#neighbours.instances.ownReport(nowMs)
+    const { report: erasure } = this.#neighbours.eraser
     const failing = this.#neighbours.symptoms.describe(nowMs)
     // While the store replays the log, it passes sessions that have ended long ago.
     const restarts = this.#neighbours.readers.isCaughtUp ? restartsInSession(this.#core, nowMs) : null
@@ -266,6 +271,7 @@ export class Status implements Duty {
       ...(raft.unconfirmedUntilMs !== null && { unconfirmedMs: Math.max(raft.unconfirmedUntilMs - nowMs, 0) }),
       ...(listener !== null && { listener }),
       ...(snapshotTurn !== null && { snapshotTurn }),
+      ...(erasure !== null && { erasure }),
       ...(failing !== null && { failing }),
       ...(restarts !== null && { restarts }),
     }

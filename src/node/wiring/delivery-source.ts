@@ -31,6 +31,9 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
     get oldestKeyIndex() {
       return core.store.oldestKeyIndex
     },
+    get erasureIndex() {
+      return core.store.erasureIndex
+    },
     keyedIndexes: () => core.store.keyedIndexes(),
   }
 }

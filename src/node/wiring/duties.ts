@@ -19,6 +19,7 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     new PastWatch(core),
     // The algorithm may end the role of a leader, so it comes before the duties of that role.
     { runsOn: 'every node', dueMs: () => raft.tickDueMs, tick: (nowMs) => tickRaft(core, parts, nowMs) },
+    parts.eraser,
     parts.snapshotTaker,
     { runsOn: 'leader', tick: (nowMs) => parts.lags.observe(raft.commitIndex, nowMs) },
     parts.memberChanges,
@@ -46,7 +47,13 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
   ]
 }
 
-function tickRaft({ raft, options }: Core, { snapshotTaker, relay, listeners }: Parts, nowMs: number): void {
+function tickRaft({ raft, options }: Core, { snapshotTaker, relay, listeners, eraser }: Parts, nowMs: number): void {
   const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs), listeners.retain())
-  raft.step(nowMs, { type: 'tick', isFull: options.storage.isFull, neededFrom, fetchedFrom: relay.fetchedFrom })
+  raft.step(nowMs, {
+    type: 'tick',
+    isFull: options.storage.isFull,
+    neededFrom,
+    fetchedFrom: relay.fetchedFrom,
+    erasureIndex: eraser.dueIndex,
+  })
 }

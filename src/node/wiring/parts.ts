@@ -15,6 +15,7 @@ import { StoreApplier } from '../applying/store-applier.ts'
 import { StoreComparer } from '../applying/store-comparer.ts'
 import { StoreDigests } from '../applying/store-digests.ts'
 import { DiskWatch } from '../disk/disk-watch.ts'
+import { Eraser } from '../disk/eraser.ts'
 import { Installation } from '../disk/installation.ts'
 import { Saves } from '../disk/saves.ts'
 import { SnapshotTaker } from '../disk/snapshot-taker.ts'
@@ -93,6 +94,12 @@ export function createParts(core: Core) {
     listeners,
     symptoms,
   })
+  const forgetAnswers = (index: number) => {
+    readers.deliveries.forgetAnswers(index)
+    symptoms.forgetErrors()
+    return symptomKeeper.settled()
+  }
+  const eraser = new Eraser(core, { snapshotTaker, installation, listeners, forgetAnswers })
   const storeDigests = new StoreDigests(core)
   const storeComparer = new StoreComparer(core, reports, storeDigests)
   const ownResults = new OwnResults(core)
@@ -113,6 +120,7 @@ export function createParts(core: Core) {
     onFailure: (error) => core.fail(error),
   })
   const status = new Status(core, {
+    eraser,
     symptoms,
     listeners,
     proposals,
@@ -160,6 +168,7 @@ export function createParts(core: Core) {
     lags,
     symptoms,
     symptomKeeper,
+    eraser,
     listeners,
     proposals,
     resultsOfOthers,

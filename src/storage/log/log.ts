@@ -8,6 +8,7 @@ import type { Disk, DiskFile } from '../disk/disk.ts'
 import type { EntryIndex } from './entry-index.ts'
 import { LogReader } from './log-reader.ts'
 import type { PastKeeper } from './past-keeper.ts'
+import { isErasure } from './record.ts'
 import type { ScannedLog } from './recover-log.ts'
 import type { Position } from './segment.ts'
 import {
@@ -45,6 +46,7 @@ export class Log {
    */
   #firstSegment: number
   #wantedFrom: number
+  #releasedThrough: number
   #isStarted = false
   #file: DiskFile
   /** Where the next batch begins: after the last one, or in a new segment. */
@@ -65,6 +67,7 @@ export class Log {
     this.#allocator = new SegmentAllocator(options, end.segment, unused)
     this.#firstSegment = segments[0] as number
     this.#wantedFrom = contents.baseSegment
+    this.#releasedThrough = contents.index.baseIndex
     this.#file = file
     this.#end = end
     this.#durableEnd = end
@@ -90,6 +93,11 @@ export class Log {
     return this.#index.baseIndex
   }
 
+  /** Like `baseIndex`, but it moves only when the segments before that entry have been passed on for removal. */
+  get releasedThrough(): number {
+    return this.#releasedThrough
+  }
+
   /** Call it before an append that replaces the entries from `index` on. They can no longer be read. */
   forget(index: number): void {
     this.#index.truncate(index)
@@ -110,6 +118,7 @@ export class Log {
     this.#index.compact(through.index)
     // Keep the segment with that entry, because it says where the log begins.
     this.#wantedFrom = position.segment
+    this.#releasedThrough = through.index
     this.#removeUnwanted()
   }
 
@@ -121,6 +130,7 @@ export class Log {
     for (let from = 0; from < entries.length; ) {
       const through = batchEnd(entries, from)
       const first = (entries[from] as Entry).index
+      if (isErasure(entries[from] as Entry)) await this.beginSegment()
       const { segment, offset } = await this.#write(this.#encode(entries, from, through), through - from, first)
       const limit = replacedFrom()
       if (first < limit) this.#index.truncate(first)
@@ -147,7 +157,16 @@ export class Log {
     const { segment } = await this.#write(bytes, 0, base.index + 1)
     this.#options.past?.restarted({ segment, index: base.index })
     this.#wantedFrom = segment
+    this.#releasedThrough = base.index
     this.#removeUnwanted()
+  }
+
+  /** Continues in a new segment, also after a crash. An erasure needs that, because only whole segments are removed. */
+  async beginSegment(): Promise<void> {
+    if (this.#end.offset === segmentHeaderBytes) return
+    await this.#rollOver()
+    this.#isMarked = false
+    await this.mark()
   }
 
   /** Writes an empty batch. It proves that everything before it was durable. */
@@ -268,7 +287,7 @@ function batchEnd(entries: readonly Entry[], from: number): number {
   let through = from + 1
   for (; through < entries.length; through++) {
     bytes += (entries[through] as Entry).record.length
-    if (bytes > maxBatchBytes) break
+    if (bytes > maxBatchBytes || isErasure(entries[through] as Entry)) break
   }
   return through
 }

@@ -133,6 +133,16 @@ class RecordEntry implements Entry {
   }
 }
 
+const erasure = Buffer.from('{"op":"erase"}')
+
+/** Whether this is the entry of store/erasure.ts. Every append asks, so it reads a few bytes in place. */
+export function isErasure({ kind, record }: Entry): boolean {
+  if (kind !== 'store') return false
+  const from = payloadOffset(record)
+  for (let at = erasure.length - 1; at >= 0; at--) if (record[from + at] !== erasure[at]) return false
+  return true
+}
+
 function writeAttributes(record: Buffer, key: string | null, traceparent: string | null): void {
   const from = recordHeaderBytes + attributesHeadBytes
   record[recordHeaderBytes] = writeAttribute(record, from, key)

@@ -25,6 +25,8 @@ export interface IncomingOptions {
 export class IncomingFile implements IncomingSnapshot {
   readonly path: string
   readonly file: SnapshotFile
+  /** Whether its store has seen an erasure. It is known once the file is verified. */
+  followsErasure = false
   readonly #options: IncomingOptions
   /** Null when the file is not open. */
   #writer: SteadyWriter | null = null
@@ -88,7 +90,8 @@ export class IncomingFile implements IncomingSnapshot {
     }
     const content = await OpenSnapshot.open(this.#options.background, this.path, verified)
     try {
-      await checkStore(content.store(), verified.metadata)
+      const store = await checkStore(content.store(), verified.metadata)
+      this.followsErasure = (store?.erasureIndex ?? 0) > 0
     } finally {
       await content.close()
     }

@@ -15,7 +15,7 @@ import { SteadyWriter } from '../disk/steady-writer.ts'
 import { IncomingFile, type IncomingOptions } from './incoming-snapshot.ts'
 import { type RecoveredSnapshots, verifyNamed } from './recover-snapshots.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
-import { hasApplicationState, SnapshotEncoder, SnapshotFileError, snapshotName } from './snapshot-file.ts'
+import { hasApplicationState, SnapshotEncoder, SnapshotFileError, snapshotId, snapshotName } from './snapshot-file.ts'
 import { OpenSnapshot } from './stored-snapshot.ts'
 
 const kept = 2
@@ -149,6 +149,26 @@ export class SnapshotStore {
     this.#incoming = null
     this.#claimed.push(incoming)
     this.#abandonTaking("Cannot take a snapshot: the leader's snapshot has replaced the log")
+  }
+
+  get isErasureClaimed(): boolean {
+    return this.#claimed.some(({ followsErasure }) => followsErasure)
+  }
+
+  /** Removes the snapshots from before this entry, apart from the newest and the held one. */
+  async dropBefore(index: number): Promise<void> {
+    this.#pruneTo(this.#stored.filter((id) => id.index >= index || id === this.#held?.id).length)
+    const incoming = this.#incoming
+    if (incoming === null || incoming.file.lastIncluded.index >= index) return
+    this.#incoming = null
+    await incoming.giveUp()
+  }
+
+  /** Whether this file may be a snapshot from before this entry, complete or not. */
+  mayPrecede(name: string, index: number): boolean {
+    const incoming = this.#incoming
+    if (isIncomingName(name)) return !incoming?.path.endsWith(`/${name}`) || incoming.file.lastIncluded.index < index
+    return (snapshotId(name.replace(temporaryEnding, ''))?.index ?? index) < index
   }
 
   /** Resolves when the claimed snapshot is the newest one, and durable under its name. */

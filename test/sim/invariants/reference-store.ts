@@ -214,6 +214,12 @@ export class ReferenceStore {
         if (version > model.version) model.rises.push({ version, index: at })
         model.version = Math.max(model.version, version)
         return { ok: true }
+      case 'erase':
+        if (model.version < since.erasures) this.#findings.violated('new entries wait for their version', head)
+        values.sweep()
+        for (const skipped of this.#skipped.keys()) this.#skipped.set(skipped, 'The reason was erased')
+        model.application.erase()
+        return { ok: true }
       case 'roster':
         if (model.version < since.keptMembers) this.#findings.violated('new entries wait for their version', head)
         return { ok: true }

@@ -59,6 +59,14 @@ export class ModelApplication {
     }
   }
 
+  /** The reason of a failed repair may quote the application. */
+  erase(): void {
+    const erased = this.instances.map((one) =>
+      one.repair?.state === 'failed' ? { ...one, repair: { ...one.repair, detail: 'The reason was erased' } } : one,
+    )
+    if (erased.some((one, at) => one !== this.instances[at])) this.#replace(erased)
+  }
+
   #copy(
     { member, from, snapshotIndex }: Extract<ApplicationCommand, { op: 'copy-instance' }>,
     index: number,

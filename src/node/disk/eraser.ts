@@ -1,0 +1,114 @@
+// Carries out the newest erasure on this node: a snapshot after its entry, a compaction through that entry, and the
+// removal of all older files. The store keeps the index, so the work continues after a crash or an absence.
+// Invariant: an erasure removes no entry that a listener or an application still needs.
+
+import { nodeName } from '../../raft/configuration.ts'
+import type { ErasureDelay, ErasureReport } from '../../status/erasure.ts'
+import type { Core } from '../shared/core.ts'
+import type { Duty } from '../shared/duty.ts'
+import { some } from '../shared/problem.ts'
+import type { Installation } from './installation.ts'
+import type { SnapshotTaker } from './snapshot-taker.ts'
+
+type Uses = Pick<Core, 'beginning' | 'fail' | 'firstIndex' | 'isSetAside' | 'options' | 'store'>
+
+interface Neighbours {
+  readonly snapshotTaker: SnapshotTaker
+  readonly installation: Installation
+  readonly listeners: { needing(index: number): readonly { readonly id: string; readonly isStuck: boolean }[] }
+  /** Forgets what the application has answered before this entry. Resolves when no such text is being saved. */
+  readonly forgetAnswers: (index: number) => Promise<void>
+}
+
+/** How soon the node notices that an operator has deleted a copy. */
+const listEveryMs = 2000
+
+export class Eraser implements Duty {
+  readonly runsOn = 'every node'
+  readonly #core: Uses
+  readonly #neighbours: Neighbours
+  /** `copies` are the paths that only an operator may delete. */
+  #erased = { index: 0, copies: [] as readonly string[], atMs: 0 }
+  #isRemoving = false
+
+  constructor(core: Uses, neighbours: Neighbours) {
+    this.#core = core
+    this.#neighbours = neighbours
+  }
+
+  /** The log should now lose all entries through this index. 0 when it has, or must keep them. */
+  get dueIndex(): number {
+    const index = this.#index
+    return index < this.#core.firstIndex || this.#neighbours.listeners.needing(index).length > 0 ? 0 : index
+  }
+
+  get report(): ErasureReport | null {
+    const index = this.#core.store.erasureIndex
+    return index === 0 ? null : { index, delay: this.#delay() }
+  }
+
+  tick(nowMs: number): void {
+    const { snapshotTaker, installation, forgetAnswers } = this.#neighbours
+    const index = this.#index
+    const erased = this.#erased
+    if (erased.index === index && (erased.copies.length === 0 || nowMs - erased.atMs < listEveryMs)) return
+    snapshotTaker.requireThrough(this.dueIndex)
+    if (this.#isRemoving || this.#core.firstIndex <= index) return
+    installation.dropBefore(index)
+    this.#isRemoving = true
+    this.#core.options.storage
+      .erase(index, () => forgetAnswers(index))
+      .then(
+        (copies) => {
+          this.#isRemoving = false
+          if (copies !== null) this.#erased = { index, copies, atMs: nowMs }
+        },
+        (error: unknown) => this.#core.fail(error),
+      )
+  }
+
+  /** The first snapshot after `restore --until` may hold commands from before the erasure, so it must go too. */
+  get #index(): number {
+    const { store, beginning } = this.#core
+    return store.erasureIndex === 0 ? 0 : Math.max(store.erasureIndex, beginning.index + 1)
+  }
+
+  #delay(): ErasureDelay | null {
+    const { isSetAside, firstIndex, options } = this.#core
+    if (isSetAside) {
+      const remedy = `\`raft-sidecar status\` says how to repair ${nodeName(options.id)}`
+      return { reason: 'Its application is set aside, and may not have deleted the data', remedy }
+    }
+    if (firstIndex <= this.#index) return this.#delayOfLog()
+    const { index, copies } = this.#erased
+    if (index < this.#index) return { reason: 'It is removing old files', remedy: null }
+    if (copies.length === 0) return null
+    const remedy =
+      'That may be the only copy of what was replaced. Delete it when you are sure that you need none of it'
+    return { reason: `It keeps earlier data in ${some(copies)}`, remedy }
+  }
+
+  #delayOfLog(): ErasureDelay {
+    const { snapshotTaker, listeners } = this.#neighbours
+    const { storage, delivery } = this.#core.options
+    const needing = listeners.needing(this.#index)
+    if (needing.length > 0) {
+      const stuck = needing.filter(({ isStuck }) => isStuck)
+      const names = some((stuck.length > 0 ? stuck : needing).map(({ id }) => nodeName(id)))
+      const remedy = stuck.length > 0 ? 'Let that listener catch up. `raft-sidecar status` says what stops it' : null
+      return { reason: `It keeps the log for the listener of ${names}`, remedy }
+    }
+    if ((storage.newestSnapshot?.lastIncluded.index ?? 0) < this.#index) {
+      const isStopped = delivery !== null && (delivery.blocked ?? delivery.rejected) !== null
+      const reason = isStopped
+        ? 'Its snapshot waits for the application, which takes no commands'
+        : snapshotTaker.failure
+      if (reason === null) return { reason: 'It is taking a snapshot', remedy: null }
+      return { reason, remedy: 'Fix the cause. `raft-sidecar status` on that machine may say more' }
+    }
+    if (snapshotTaker.neededFrom > this.#index)
+      return { reason: 'It keeps the log while members catch up', remedy: null }
+    const reason = 'Its application offers no snapshots, so the log is the only copy of its state'
+    return { reason, remedy: 'Add the snapshot and restore hooks, and erase again' }
+  }
+}

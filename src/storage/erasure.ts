@@ -1,0 +1,49 @@
+// Removes the files from before an erasure, once the log begins after its entry. An empty file, `erased-<index>`, marks
+// that this is done. Without the mark, each start would also remove the past segments of later times.
+
+import { isOldDirectoryName } from './directory/old-directories.ts'
+import { type Disk, withFile } from './disk/disk.ts'
+import type { Space } from './disk/space.ts'
+import { isReplacedStateName } from './replaced-states.ts'
+import { resultsName } from './small-files/results-file.ts'
+import { symptomsName } from './small-files/symptoms-file.ts'
+import type { SnapshotStore } from './snapshots/snapshot-store.ts'
+
+interface Files {
+  readonly disk: Disk
+  readonly directory: string
+  readonly space: Space
+  readonly snapshots: SnapshotStore
+  /** False once the storage has failed or is closing. Removals may then be left undone. */
+  readonly isOpen: () => boolean
+}
+
+export function isErasureMark(name: string): boolean {
+  return /^erased-\d+$/.test(name)
+}
+
+/** See Storage.erase. */
+export async function eraseFiles(
+  { disk, directory, space, snapshots, isOpen }: Files,
+  index: number,
+  forgetAnswers: () => Promise<void>,
+): Promise<readonly string[] | null> {
+  const mark = `erased-${index}`
+  let names = await disk.list(directory)
+  if (!names.includes(mark)) {
+    await forgetAnswers()
+    if (!isOpen()) return null
+    space.dropPast()
+    for (const name of [symptomsName, resultsName, ...names.filter(isErasureMark)]) space.remove(name)
+    await snapshots.dropBefore(index)
+    await space.removed()
+    names = await disk.list(directory)
+    if (!isOpen() || names.some((name) => snapshots.mayPrecede(name, index))) return null
+    // Temporary files were removed without a sync, so a crash could bring them back.
+    await disk.syncDirectory(directory)
+    await withFile(disk.open(`${directory}/${mark}`, 'create'), (file) => file.sync())
+    await disk.syncDirectory(directory)
+  }
+  const copies = names.filter((name) => isReplacedStateName(name) || isOldDirectoryName(name))
+  return copies.map((name) => `${directory}/${name}`)
+}

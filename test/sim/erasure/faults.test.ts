@@ -1,0 +1,47 @@
+// Erasures among the clients and the faults of ordinary seeds, with all their invariants. ERASURE_SEEDS sets how many.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Clients } from '../clients.ts'
+import { followAdvice } from '../listeners/advice.ts'
+import { Nemesis } from '../nemesis.ts'
+import { drawProfile } from '../profile.ts'
+import { Scene } from '../scene.ts'
+import { Customers } from './customers.ts'
+
+const seeds = Number(process.env.ERASURE_SEEDS ?? 30)
+/** A disk that goes back brings erased data back, and a damaged one keeps its node from starting. */
+const without = ['amnesia', 'bit-rot']
+const longHistories = ['sessions', 'fleets']
+
+function run(scene: Scene): void {
+  const { world, profile, members, invariants } = scene
+  const nemesis = new Nemesis(scene)
+  const clients = new Clients(world, profile, members, invariants)
+  const customers = new Customers(scene)
+  nemesis.start()
+  clients.start()
+  let begun = 0
+  for (; world.nowMs < profile.safetyMs; begun++) {
+    void customers.add().then((mark) => customers.forget(mark))
+    scene.run(profile.safetyMs / 4)
+    customers.check()
+  }
+  nemesis.healAll()
+  clients.stop()
+  scene.await('an erasure ends without faults', 60_000, () => {
+    for (const member of members) followAdvice(member, members)
+    return customers.erased.length === begun ? null : JSON.stringify(customers.holders)
+  })
+  scene.run(0)
+}
+
+test('no member holds a deleted value after an erasure under faults', async () => {
+  const failures: string[] = []
+  for (let seed = 1; seed <= seeds; seed++) {
+    const drawn = drawProfile(seed, [...without, ...longHistories])
+    const app = drawn.app && { ...drawn.app, offersSnapshots: true }
+    await Scene.play({ ...drawn, app }, run).catch((error: unknown) => failures.push(`seed ${seed}: ${error}`))
+  }
+  assert.deepEqual(failures, [])
+})
