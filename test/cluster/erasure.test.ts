@@ -55,7 +55,7 @@ test('an erasure names its holders, and after its success no file has the value'
   await client.kv.set('customer', mail, patiently)
   await client.reportBackup({ saved: { index: 1, sizeBytes: 1 }, maxAge: '1h' })
   await client.queue('mails').add(mail, patiently)
-  await client.propose({ mail }, { ...patiently, idempotencyKey: 'order' })
+  await client.propose({ mail }, { ...patiently, key: 'order' })
   await client.snapshot()
   await until('n3 has the value', async () =>
     (await runAt(processes.get('n3').apiUrl, ['get', 'customer'])).stdout.includes(mail),
@@ -73,7 +73,7 @@ test('an erasure names its holders, and after its success no file has the value'
   assert.notDeepEqual(filesWithMail(directories[2] as string), [])
 
   rmSync(old, { recursive: true })
-  await processes.restart('n3')
+  processes.start('n3')
   await processes.serve()
   const second = await runAt(apiUrl, ['snapshot', '--erase'])
   assert.equal(second.exitCode, 0, second.stdout + second.stderr)

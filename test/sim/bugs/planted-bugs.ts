@@ -7,6 +7,7 @@
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
 import { diskBugs } from './disks.ts'
+import { erasureBugs } from './erasure.ts'
 import { foundingBugs } from './founding.ts'
 import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
@@ -49,4 +50,5 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...roomBugs,
   ...instanceBugs,
   ...diskBugs,
+  ...erasureBugs,
 ]

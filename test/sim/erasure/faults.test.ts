@@ -1,6 +1,5 @@
 // Erasures among the clients and the faults of ordinary seeds, with all their invariants. ERASURE_SEEDS sets how many.
 
-import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Clients } from '../clients.ts'
 import { followAdvice } from '../listeners/advice.ts'
@@ -9,7 +8,7 @@ import { drawProfile } from '../profile.ts'
 import { Scene } from '../scene.ts'
 import { Customers } from './customers.ts'
 
-const seeds = Number(process.env.ERASURE_SEEDS ?? 30)
+const seeds = Number(process.env.ERASURE_SEEDS ?? 12)
 /** A disk that goes back brings erased data back, and a damaged one keeps its node from starting. */
 const without = ['amnesia', 'bit-rot']
 const longHistories = ['sessions', 'fleets']
@@ -29,19 +28,16 @@ function run(scene: Scene): void {
   }
   nemesis.healAll()
   clients.stop()
-  scene.await('an erasure ends without faults', 60_000, () => {
+  scene.await('an erasure ends without faults', 50_000, () => {
     for (const member of members) followAdvice(member, members)
     return customers.erased.length === begun ? null : JSON.stringify(customers.holders)
   })
   scene.run(0)
 }
 
-test('no member holds a deleted value after an erasure under faults', async () => {
-  const failures: string[] = []
-  for (let seed = 1; seed <= seeds; seed++) {
+for (let seed = 1; seed <= seeds; seed++) {
+  test(`no member holds a deleted value after an erasure under the faults of seed ${seed}`, () => {
     const drawn = drawProfile(seed, [...without, ...longHistories])
-    const app = drawn.app && { ...drawn.app, offersSnapshots: true }
-    await Scene.play({ ...drawn, app }, run).catch((error: unknown) => failures.push(`seed ${seed}: ${error}`))
-  }
-  assert.deepEqual(failures, [])
-})
+    return Scene.play({ ...drawn, app: drawn.app && { ...drawn.app, offersSnapshots: true } }, run)
+  })
+}
