@@ -74,7 +74,9 @@ export class Instances {
   #afterUpgrade(index: number, version: number): Pick<InstanceReport, 'snapshotVersion' | 'hasWholeLog'> {
     const { raft, beginning, options } = this.#core
     const { newestSnapshot, hasApplicationState } = options.storage
-    const isInSnapshot = hasApplicationState && (newestSnapshot?.lastIncluded.index ?? 0) >= index
+    const snapshotIndex = newestSnapshot?.lastIncluded.index ?? 0
+    // The first snapshot after `restore --until` may hold the commands from before the upgrade.
+    const isInSnapshot = hasApplicationState && snapshotIndex >= index && snapshotIndex > beginning.index
     return {
       snapshotVersion: isInSnapshot ? version : 1,
       hasWholeLog: beginning.isEmpty && raft.log.base.index <= beginning.index,

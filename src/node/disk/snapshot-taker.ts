@@ -177,7 +177,9 @@ export class SnapshotTaker implements Duty {
   get #isDueAfterUpgrade(): boolean {
     const { store, options } = this.#core
     const { delivery, clock } = options
-    const upgradedAt = delivery?.instance.report?.upgradedAt ?? 0
+    const reported = delivery?.instance.report?.upgradedAt
+    // The first snapshot after `restore --until` may hold the commands from before the upgrade.
+    const upgradedAt = reported === undefined ? 0 : Math.max(reported, this.#core.beginning.index + 1)
     if (upgradedAt <= this.#newestIndex || upgradedAt > store.appliedIndex || delivery?.blocked !== null) return false
     return this.#problem === null || clock.monotonicMs() - this.#startedMs >= retryAfterUpgradeMs
   }
