@@ -48,8 +48,8 @@ export interface Continuation {
   readonly known: EntryId
   /** Numbers of commands: `kept` and `skipped` lie between the backup and the point, and `lost` after it. */
   readonly commands: Readonly<Record<'kept' | 'skipped' | 'lost', number>>
-  /** The state at the point, which the caller must close. `directory` says where the log is, if it was moved since. */
-  open(directory?: string): Promise<Pick<StoredSnapshot, 'metadata' | 'store' | 'application' | 'close'>>
+  /** The state at the point, which the caller must close. It reads the log again, so the files must stay in place. */
+  open(): Promise<Pick<StoredSnapshot, 'metadata' | 'store' | 'application' | 'close'>>
 }
 
 interface Candidate extends Moment {
@@ -64,20 +64,19 @@ export async function continueUntil(options: UntilOptions): Promise<Continuation
   const from = backup.verified.metadata.lastIncluded.index
   const version = versionAt(tables.application, from)
   const { copy, skipped, lost } = await replayStore(options, log, tables, last.index)
-  async function* commandsOf(source: OldLog, step: string) {
-    for await (const entry of reading(options, source, { step, after: from, through: last.index }))
+  async function* commandsOf(step: string) {
+    for await (const entry of reading(options, log, { step, after: from, through: last.index }))
       if (isCommand(entry) && !skipped.has(entry.index)) yield entry
   }
   let [kept, through] = [0, 0]
-  for await (const { index } of commandsOf(log, 'Counting the commands')) [kept, through] = [kept + 1, index]
+  for await (const { index } of commandsOf('Counting the commands')) [kept, through] = [kept + 1, index]
   const { index, term, timestampMs, clusterTimeMs } = last
   const { configuration } = backup.verified.metadata
   return {
     ...{ backup, unusable, last, end, known: log.known, commands: { kept, skipped: skipped.size, lost } },
-    async open(movedTo = directory) {
-      const source = movedTo === directory ? log : await openOldLog(disk, movedTo)
+    async open() {
       const opened = await OpenSnapshot.open(disk, backup.path, backup.verified)
-      const later = () => ({ through, version, commands: commandsOf(source, 'Writing the commands') })
+      const later = () => ({ through, version, commands: commandsOf('Writing the commands') })
       return {
         metadata: { lastIncluded: { index, term }, timestampMs, clusterTimeMs, configuration },
         store: () => encodeStore(copy, nextTurn),

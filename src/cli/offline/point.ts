@@ -3,7 +3,9 @@
 import type { Point } from '../../founding/until.ts'
 import { usageError } from '../failure.ts'
 
-const timeForm = /^(\d{4}-\d\d-\d\d)(?:T|,? +)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)? *(.*)$/i
+/** systemd prints the weekday first. */
+const timeForm =
+  /^(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?(\d{4}-\d\d-\d\d)(?:T|,? +)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)? *(.*)$/i
 /** Go prints the name of the zone after the offset. The name alone is ambiguous, as in CST. */
 const zoneForm = /^(?:Z|UTC|GMT|(?:UTC|GMT)? ?([-+])(\d\d?)(?::?(\d\d))?(?: (?![AP]M)[A-Z]{3,5})?)$/i
 

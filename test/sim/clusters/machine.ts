@@ -41,6 +41,7 @@ export interface Surroundings {
 
 export const clusterName = 'simulated'
 export const segmentBytes = 16_384
+export const maxBatchCommands = 20
 /**
  * When the histories begin. A clock before the release of 0.4 would be wrong, and could not tell where a new cluster
  * begins.
@@ -265,6 +266,7 @@ export class Machine {
       leaseMs: 0,
       segmentBytes,
       reserveBytes: 0,
+      pastBytes: 2 ** 30,
       after: clock.after,
       onFailure: (error) => this.#died(life, error),
     })
@@ -375,7 +377,7 @@ export class Machine {
       positionHook: cursor.positionHook,
       clock,
       random: () => this.#random.next(),
-      maxBatchCommands: 20,
+      maxBatchCommands,
       maxBatchBytes: 100_000,
       logger,
       gate: null,
