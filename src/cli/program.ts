@@ -506,9 +506,9 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--instance <name>', 'use the settings and the data directory of the service raft-sidecar@NAME')
     .action(
       here(async () => {
-        const { reset, undo } = await import('./offline/reset.ts')
+        const { reset, settingsOf, undo } = await import('./offline/reset.ts')
         return ({ instance = null, undo: wanted }: ClusterOptions) => {
-          const config = environment.directoryConfig(instance)
+          const config = settingsOf(environment, instance)
           return wanted === undefined ? reset(config, warn) : undo(config, wanted === true ? null : wanted, warn)
         }
       }),

@@ -6,10 +6,23 @@ import { exitCodes, FatalError } from '../../base/errors.ts'
 import type { DirectoryConfig } from '../../config/config.ts'
 import { lastUsedIn, oldDirectoriesIn } from '../../storage/directory/old-directories.ts'
 import { filesOfNode, isUndone, markJoinOnly, putBack, replaceFiles } from '../../storage/directory/replace-files.ts'
+import type { CliEnvironment } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { type Replacement, replacing, whatIsKept } from './holding.ts'
 
 type Warn = (sentence: string) => void
+
+/** Many messages suggest a plain `raft-sidecar reset`, but a shell does not have the settings of a service. */
+export function settingsOf(environment: CliEnvironment, instance: string | null): DirectoryConfig {
+  try {
+    return environment.directoryConfig(instance)
+  } catch (cause) {
+    if (instance !== null || !(cause instanceof FatalError)) throw cause
+    const advice =
+      'Cannot reset without the settings of the node. For the service raft-sidecar@NAME, add --instance NAME.'
+    throw new FatalError(cause.exitCode, `${advice} ${cause.message}`, { cause })
+  }
+}
 
 export function reset({ nodeId: name, dataDir, members, join }: DirectoryConfig, warn: Warn): Promise<Printed> {
   if (members === null && join === null) {

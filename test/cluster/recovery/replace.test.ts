@@ -86,6 +86,7 @@ test('a refused command moves no file', async () => {
   assert.match((await run(n1, 'recover', n1.dataDir, '--replace')).stdout, /Nothing was changed/)
   assert.match((await run(n1, 'recover', n1.dataDir, '--accept-loss')).stderr, /either a new data directory or/)
   assert.match((await run(n1, 'reset', '--undo')).stderr, /has no old files/)
+  assert.match((await run({ ...n1, env: {} }, 'reset')).stderr, /add --instance NAME/)
   assert.deepEqual(await namesOf(n1), names)
 })
 
