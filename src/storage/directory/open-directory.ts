@@ -12,6 +12,7 @@ import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import type { Recovered } from '../../raft/work.ts'
 import type { Disk } from '../disk/disk.ts'
 import { createDurably, isDiskFull, temporaryEnding, withFile } from '../disk/disk.ts'
+import { isErasureMark } from '../erasure.ts'
 import { foundingDigest } from '../founding-digest.ts'
 import { settleLog } from '../log/recover-log.ts'
 import type { LogIdentity } from '../log/segment.ts'
@@ -120,9 +121,9 @@ async function found(options: DirectoryOptions): Promise<Metafile> {
     ...(origin ?? alone),
   }
   await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes)
-  // An interrupted start may have left the snapshot of another founding.
+  // An interrupted start may have left the snapshot of another founding. An old mark would skip an erasure.
   for (const name of await disk.list(directory))
-    if (snapshotId(name) !== null) await disk.remove(`${directory}/${name}`)
+    if (snapshotId(name) !== null || isErasureMark(name)) await disk.remove(`${directory}/${name}`)
   const beginning = beginningOf(identity)
   if (beginning.index === 0 || !beginning.isEmpty || emptyState === undefined)
     return Metafile.create(disk, directory, identity)
@@ -217,6 +218,7 @@ export function isRemains(name: string): boolean {
     (finished !== name && isReplacedStateName(name)) ||
     segmentNumber(finished) !== null ||
     snapshotId(finished) !== null ||
+    isErasureMark(name) ||
     isIncomingName(name)
   )
 }
