@@ -14,6 +14,7 @@ import type { Contender } from './bench/deployment.ts'
 import { measureFailOver } from './bench/fail-over.ts'
 import { workflowsOn } from './bench/five-steps.ts'
 import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
+import { measureRestore, measureStart, measureWithBackups } from './bench/history.ts'
 import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
 import { countersOn, measureEntries } from './bench/machine.ts'
 import { count, listOf, oneOf, positive, readOptions, refuse } from './bench/options.ts'
@@ -60,11 +61,14 @@ const partsWithCases = [
   'webhooks',
   'store',
   'fleet',
+  'history',
   'routing',
 ]
 const hasCases = partsWithCases.includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
-  refuse('--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet or routing')
+  refuse(
+    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history or routing',
+  )
 if (part === 'routing' && whyNoProxy('haproxy')) refuse('--part routing without HAProxy: run "apt-get install haproxy"')
 const rounds = count(
   'rounds',
@@ -176,6 +180,18 @@ a reset, it got the current items instead. lag: time from the end of the load un
         if (name === 'join') return measureJoin(ours, size ?? 100, rounds)
         return measureFleet(ours, name, size ?? 15, clients, turns)
       }),
+  },
+  history: {
+    columns: `past MiB: the past segments of one node, which keeps none unless a fifth of its disk is free.
+start: time until a single node leads. In the case restore, each line is a number of commands.`,
+    measure(systems) {
+      const sidecars = systems.filter(({ checkout }) => checkout !== undefined)
+      return measureCases(['commands', 'start', 'restore'], (name) => {
+        if (name === 'commands') return measureWithBackups(sidecars, slots(), { ...turns, rounds: 3 * rounds })
+        if (name === 'start') return measureStart(sidecars, size ?? 1024, 3 * rounds)
+        return measureRestore(ours, size ?? 100_000, rounds)
+      })
+    },
   },
   routing: {
     columns: `Times count from the SIGKILL of the leader's application. sent: when the last request that failed was sent.

@@ -11,11 +11,11 @@ const usage = `npm run bench -- [OPTIONS]
   --without A,B,…   leaves out some of floor, etcd, bullmq-adapter, bullmq, bullmq-replicas, rabbitmq and restate
                     floor is a tiny Node.js program that only writes each request to three disks
   --part PART       throughput (default), headline, jobs, clients, machine, webhooks, store, fleet, routing,
-                    fail-over, log or snapshots
+                    history, fail-over, log or snapshots
   --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
-Only for --part throughput, headline, jobs, clients, machine, webhooks, store and fleet:
+Only for --part throughput, headline, jobs, clients, machine, webhooks, store, fleet and history:
   --load KIND       for throughput: application (one process with the client library), or plain connections that
                     send commands (default), keys, reads or batches
   --clients N,N,…   calls at a time: default 1,64,256, or 256 for each application, or 64 for other cases
@@ -76,6 +76,10 @@ Cases of --part fleet, which has five voters:
   application         15 more members, beside none, while one application proposes through the leader
   idle                15 more members, beside none: CPU time without any load
   join                100 MB of keys: time until a new node stands by
+Cases of --part history, with regular backups, in about four minutes:
+  commands            commands per second while past segments are kept, in three times as many rounds
+  start               1,024 MiB of past segments: time of a start, in three times as many rounds
+  restore             100,000 commands, beside ten times as many: time and memory of restore --until
 Cases of --part routing, which counts failed requests through HAProxy, and takes --case and --size:
   dead                the leader's application dies
   transferred         the same, right after a transfer has made its node the leader

@@ -75,7 +75,7 @@ export async function send(cluster: Cluster, kind: Kind, count: number): Promise
   })
 }
 
-async function measureLoad(cluster: Cluster, kind: Kind, clients: number, forMs: number): Promise<Figures> {
+export async function measureLoad(cluster: Cluster, kind: Kind, clients: number, forMs: number): Promise<Figures> {
   const leader = await cluster.leader()
   const load = new Load(leader.apiPort, clients, cluster.requests(kind, keys, commandBytes))
   await pause(settleMs)
