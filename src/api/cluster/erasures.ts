@@ -1,4 +1,4 @@
-// POST /v1/erasures makes every member remove deleted data from its files. GET /v1/erasures/:index says how far that is.
+// POST /v1/erasures makes every member remove deleted data. GET /v1/erasures/:index shows the progress.
 
 import { Type } from 'typebox'
 import { since } from '../../base/cluster-version.ts'

@@ -1,5 +1,5 @@
-// Customers that ask to be forgotten. Each has a marked value, which is written, deleted and erased. Once an erasure has
-// reported success, no file of a member may hold the mark again, whether that file is durable or not.
+// Customers that ask to be forgotten. Each has a marked value, which is written, deleted and erased. Once an erasure
+// has reported success, no file of a member may hold the mark again, whether that file is durable or not.
 
 import { since } from '../../../src/base/cluster-version.ts'
 import { ProposalError, ReadError } from '../../../src/base/errors.ts'

@@ -1,6 +1,7 @@
 // Erasures among the clients and the faults of ordinary seeds, with all their invariants. ERASURE_SEEDS sets how many.
 
 import { test } from 'node:test'
+import { since } from '../../../src/base/cluster-version.ts'
 import { Clients } from '../clients.ts'
 import { followAdvice } from '../listeners/advice.ts'
 import { Nemesis } from '../nemesis.ts'
@@ -28,6 +29,8 @@ function run(scene: Scene): void {
   }
   nemesis.healAll()
   clients.stop()
+  // An upgrade may stay incomplete. No erasure can begin then.
+  if (profile.faults.has('mixed-versions') && invariants.model.version < since.erasures) return
   scene.await('an erasure ends without faults', 50_000, () => {
     for (const member of members) followAdvice(member, members)
     return customers.erased.length === begun ? null : JSON.stringify(customers.holders)
