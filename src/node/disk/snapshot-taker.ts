@@ -47,8 +47,10 @@ const maxRestMs = 60 * 60 * 1000
  */
 const retryShare = 0.1
 const retryMs = 1000
-/** The snapshot after an upgrade or erasure does not wait for new entries either, because the cluster may be idle. */
+/** The snapshot after an upgrade does not wait for new entries either, because the cluster may be idle. */
 const retryAfterUpgradeMs = 15_000
+/** Neither does that of an erasure. `snapshot --erase` waits a little longer than this before it gives up. */
+const retryErasureMs = 3000
 /**
  * On a full disk, a snapshot waits only this long for the application's state, because the part that is already written
  * takes up space.
@@ -134,15 +136,11 @@ export class SnapshotTaker implements Duty {
     this.#requiredIndex = index
   }
 
-  get #isRequired(): boolean {
-    const { raft, store, options } = this.#core
-    const index = this.#requiredIndex
-    if (index <= this.#newestIndex || index > Math.min(raft.log.durableIndex, store.appliedIndex)) return false
-    return this.#problem === null || options.clock.monotonicMs() - this.#startedMs >= retryAfterUpgradeMs
-  }
-
   dueMs(): number {
-    if (this.#taking === null && this.#isRequired) return this.#startedMs
+    const { raft, store } = this.#core
+    if (raft.log.durableIndex < Math.max(store.erasureIndex, this.#requiredIndex)) return never
+    if (this.#taking === null && this.#requiredIndex > this.#newestIndex && this.#requiredIndex <= store.appliedIndex)
+      return this.#problem === null ? this.#startedMs : Math.max(this.#restUntilMs, this.#startedMs + retryErasureMs)
     return this.#taking === null && this.#core.store.appliedIndex >= this.#dueIndex ? this.#restUntilMs : never
   }
 

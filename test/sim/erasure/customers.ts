@@ -46,7 +46,7 @@ export class Customers {
     await this.#insist(encodeStoreCommand({ op: 'delete-prefix', prefix: mark.slice(0, -1) }))
     const { index } = await this.#insist(encodeStoreCommand({ op: 'erase' }))
     for (;;) {
-      const erasure = await this.#ask((node) => describeErasure(node, index, 1000))
+      const erasure = await this.#ask((node) => describeErasure(node, index, this.#timeoutMs))
       this.holders = erasure?.holders ?? this.holders
       if (erasure?.holders.length === 0) break
     }
@@ -62,13 +62,18 @@ export class Customers {
     }
   }
 
+  /** On the slowest disks, an erasure takes over a second, so impatient repeats would only queue up. */
+  get #timeoutMs(): number {
+    return this.#site.isHealed ? 30_000 : 1000
+  }
+
   async #insist(payload: Buffer): Promise<AppliedCommand> {
     return (await this.#write(payload)) ?? (await this.#insist(payload))
   }
 
   #write(payload: Buffer): Promise<AppliedCommand | null> {
     return this.#ask(async (node) =>
-      node.store.version < since.erasures ? null : await node.propose({ kind: 'store', payload }, 1000),
+      node.store.version < since.erasures ? null : await node.propose({ kind: 'store', payload }, this.#timeoutMs),
     )
   }
 

@@ -9,7 +9,7 @@ import { drawProfile } from '../profile.ts'
 import { Scene } from '../scene.ts'
 import { Customers } from './customers.ts'
 
-const seeds = Number(process.env.ERASURE_SEEDS ?? 12)
+const seeds = Number(process.env.ERASURE_SEEDS ?? 20)
 /** A disk that goes back brings erased data back, and a damaged one keeps its node from starting. */
 const without = ['amnesia', 'bit-rot']
 const longHistories = ['sessions', 'fleets']
