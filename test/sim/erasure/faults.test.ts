@@ -2,6 +2,7 @@
 
 import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
+import { nodeName } from '../../../src/raft/configuration.ts'
 import { Clients } from '../clients.ts'
 import { followAdvice } from '../listeners/advice.ts'
 import { Nemesis } from '../nemesis.ts'
@@ -33,6 +34,10 @@ function run(scene: Scene): void {
   if (profile.faults.has('mixed-versions') && invariants.model.version < since.erasures) return
   scene.await('an erasure ends without faults', 50_000, () => {
     for (const member of members) followAdvice(member, members)
+    // The operator may have added a machine, missed the answer, and never started it.
+    const gone = invariants.configuration.members.find(({ id }) => scene.memberOf(id) === undefined)
+    if (gone && scene.operator.isIdle)
+      scene.leader?.node?.changeMembers({ kind: 'remove', name: nodeName(gone.id) }, 1000, false).catch(() => {})
     return customers.erased.length === begun ? null : JSON.stringify(customers.holders)
   })
   scene.run(0)

@@ -5,6 +5,7 @@
 
 import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
 import type { HardState, Recovered, Save } from '../../../src/raft/work.ts'
+import { isErasure } from '../../../src/storage/log/record.ts'
 
 /** Terms by index; index 0 is before the first entry. */
 export type Terms = number[]
@@ -123,6 +124,9 @@ export class NodeRecord {
         return `it found entries through ${describeEnd(found)}, after ${base.index}; those through ${describeEnd(this.durable)} were durable`
       }
       expected = this.#after(expected, next)
+      // An erasure begins a new segment, so a crash may end its save right before it.
+      const erasure = next.entries.find((entry) => entry.index === found.length && isErasure(entry))
+      if (erasure && isEqualFrom(base.index, found, expected.slice(0, erasure.index))) break
     }
     // A log that begins right after its snapshot was replaced by it, not compacted.
     const isNew = base.index === snapshot.index
