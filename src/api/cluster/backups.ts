@@ -29,6 +29,15 @@ export const BackupReportRequest = Type.Object(
       ),
     ),
     failure: Type.Optional(Type.String({ minLength: 1, description: 'Why it failed. The status shows this text' })),
+    kept: Type.Optional(
+      Type.Object(
+        {
+          oldestIndex: Count,
+          hasDeleted: Type.Boolean({ description: 'This run has deleted older backups' }),
+        },
+        { ...closed, description: 'Which regular backups still exist. Without it, the status counts only the newest' },
+      ),
+    ),
     maxAge: Type.Optional(
       Duration('For regular backups: the status warns when the newest one is older. `none` ends that'),
     ),
@@ -70,7 +79,8 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
       const form = '{"saved":{"index":40,"sizeBytes":1234},"maxAge":"3h"} or {"failure":"The disk is full"}'
       const report = await readParameters(request, context, BackupReportRequest, form)
       const [outcome, maxAgeMs] = [outcomeOf(report), maxAgeOf(report)]
-      return await changeStore(context, request, { op: 'backup', member: context.node.status().id, maxAgeMs, outcome })
+      const member = context.node.status().id
+      return await changeStore(context, request, { op: 'backup', member, maxAgeMs, outcome, kept: report.kept })
     },
   )
 

@@ -5,7 +5,7 @@ import { lstat, readdir, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes, FatalError, hasCode } from '../../base/errors.ts'
-import { type Client, SidecarError } from '../../client/client.ts'
+import { type BackupReport, type Client, SidecarError } from '../../client/client.ts'
 import { size } from './status-screen.ts'
 
 /** These names sort by time. The end `.part` marks a download that is in progress, or was killed. */
@@ -24,6 +24,7 @@ export class BackupDirectory {
   readonly file: string
   /** Number of backups that `makeRoom` has deleted. */
   deletedForRoom = 0
+  #hasRotated = false
   /** Size of the node's past segments on this disk, as `makeRoom` has found it. */
   #pastBytes = 0
 
@@ -86,7 +87,21 @@ export class BackupDirectory {
     const others = await this.#others()
     const whole = others.filter(({ isWhole }) => isWhole)
     const kept = new Set(whole.slice(Math.max(0, whole.length - count + 1)))
+    this.#hasRotated = kept.size < whole.length
     for (const other of others) if (!kept.has(other)) await rm(other.path, { force: true })
+  }
+
+  /** Tells the cluster which backups are left, so that its status promises no restore from a deleted one. */
+  async describe(): Promise<Pick<BackupReport, 'kept'>> {
+    const { nodeDisk } = await import('../../storage/disk/node-disk.ts')
+    const { readSnapshotHead } = await import('../../storage/snapshots/stored-snapshot.ts')
+    const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
+    const others = (await this.#others().catch(() => [])).filter(({ isWhole }) => isWhole)
+    for (const path of [...others.map((other) => other.path), this.file]) {
+      const head = await readSnapshotHead(nodeDisk, path).catch(() => null)
+      if (head !== null) return { kept: { oldestIndex: head.metadata.lastIncluded.index, hasDeleted } }
+    }
+    return {}
   }
 
   /** Files of other runs, oldest first. For a directory that is missing, the download reports the error. */

@@ -35,17 +35,22 @@ export async function snapshot(client: Client, file: string | undefined, options
     if (force || maxAge !== undefined) throw usageError('--force, --keep and --max-age need a file: give its name')
     return await takeSnapshot(client)
   }
+  const directory = new BackupDirectory(client, file)
+  const details = async () => ({ ...regular, ...(keep !== undefined && (await directory.describe())) })
   let saved: Saved
   try {
-    saved = await (keep === undefined ? downloadBackup(client, file, force) : addBackup(client, file, keep))
+    saved = await (keep === undefined ? downloadBackup(client, file, force) : addBackup(client, directory, keep))
   } catch (error) {
     // A mistake in a command that a person has typed is not a failed backup.
     if (!(error instanceof CliFailure) || maxAge !== undefined)
-      await report(client, { failure: messageOf(error), ...regular })
+      await report(client, { failure: messageOf(error), ...(await details()) })
     throw error
   }
   const { index, sizeBytes, warning } = saved.json
-  const problem = await report(client, { saved: { index, sizeBytes, isComplete: warning === null }, ...regular })
+  const problem = await report(client, {
+    saved: { index, sizeBytes, isComplete: warning === null },
+    ...(await details()),
+  })
   return problem === null ? saved : { ...saved, text: `${saved.text}\nThe status may not show this backup: ${problem}` }
 }
 
@@ -55,6 +60,9 @@ async function report(client: Client, outcome: BackupReport): Promise<string | n
     await client.reportBackup(outcome)
     return null
   } catch (error) {
+    const { kept, ...known } = outcome
+    // A node before release 0.8 refuses that field.
+    if (kept && error instanceof SidecarError && error.status === 400) return await report(client, known)
     // Earlier releases and cluster versions keep no reports, so their status claims nothing about backups.
     const isEarlier = error instanceof SidecarError && (error.status === 404 || error.code === 'upgrade-pending')
     return isEarlier ? null : messageOf(error)
@@ -91,8 +99,7 @@ async function save(backup: Backup, path: string, force: boolean): Promise<Saved
 }
 
 /** Adds a backup to a directory, and deletes the oldest ones that it has added. */
-async function addBackup(client: Client, path: string, keep: number): Promise<Saved> {
-  const directory = new BackupDirectory(client, path)
+async function addBackup(client: Client, directory: BackupDirectory, keep: number): Promise<Saved> {
   const download = new AbortController()
   const begin = () => client.openBackup({ signal: download.signal })
   try {
