@@ -327,3 +327,14 @@ test('neither a missing timestamp nor a redelivery ends the refusal of a positio
   await clock.advance(2000)
   assert.equal(route.calls.at(-1), '2: 4 5 6')
 })
+
+// Seed 993: the only earlier command was from before the store counted commands.
+test('a crash that sets delivery back to position 0 says missed only on a shortened log', async () => {
+  for (const isShortened of [true, false]) {
+    const { log, route, start, compact } = setUp(6)
+    log.savedCommitIndex = 3
+    if (isShortened) compact(3, 0)
+    await start()
+    assert.deepEqual(route.calls, [isShortened ? 'missed 0: 4 5 6' : '2: 4 5 6'])
+  }
+})

@@ -197,7 +197,9 @@ export class ListenerDelivery implements Listener {
     if (index <= known) return
     this.#isAstray = true
     const start = position <= known ? { index: known } : await startAt(source, known)
-    this.#place.move(start ?? { index: 1, position: 0 })
+    const moved = { position, ...(start ?? { index: 1, position: 0 }) }
+    const isUncertain = position > known && mayHideGap({ ...moved, index: source.firstIndex - 1 }, source)
+    this.#place.move({ ...moved, ...(isUncertain && { missed: 1 }) })
     this.#isAstray = false
   }
 
