@@ -97,5 +97,5 @@ export class Replay {
 
 /** The command is not in the log of this cluster, so `skip` cannot help. */
 function failsOn(index: number, reason: string): string {
-  return `The application fails on command ${index}, which the restore has kept: ${reason}. Fix the application, or restore again with --until ${index - 1} and the old data directory as --log`
+  return `The application fails on command ${index}, which the restore has kept: ${reason}. Fix the application, or restore again with --until ${index - 1}`
 }

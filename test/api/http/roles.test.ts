@@ -18,7 +18,8 @@ function as(role: string): Record<string, string> {
   return { authorization: `Bearer token-of-${role}` }
 }
 
-const forOperators = /^(?!GET)\w+ \/v1\/(members|application|voters|leader|backups|commands\/.*\/skip)|\/v1\/snapshot/
+const forOperators =
+  /^(?!GET)\w+ \/v1\/(members|application|voters|leader|backups|deliveries|commands\/.*\/skip)|\/v1\/(snapshot|erasures)/
 const readsWithPost = /^POST \/v1\/(reads|job-waits|jobs\/\{queue\}\/read$)/
 const open = /^\w+ \/(|openapi\.json|livez|readyz.*|health\/.*)$/
 
