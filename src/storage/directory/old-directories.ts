@@ -30,15 +30,15 @@ export async function nextOldName(disk: ReadOnlyDisk, directory: string, unixMs:
  */
 export async function lastUsedIn(disk: ReadOnlyDisk, directory: string): Promise<string | null> {
   const olds = await oldDirectoriesIn(disk, directory)
-  for (const old of olds) {
-    const path = `${directory}/${old}`
-    const names = await disk.list(path)
-    const isUnused = names.includes(metafileName)
-      ? (await metafileUnlessDamaged(disk, path))?.run === null
-      : names.includes(joinOnlyName) || names.length === 0
-    if (!isUnused) return old
-  }
+  for (const old of olds) if (!(await isUnused(disk, `${directory}/${old}`))) return old
   return olds.at(-1) ?? null
+}
+
+/** Whether no node has been a member with the files in this directory. */
+export async function isUnused(disk: ReadOnlyDisk, path: string): Promise<boolean> {
+  const names = await disk.list(path)
+  if (names.includes(metafileName)) return (await metafileUnlessDamaged(disk, path))?.run === null
+  return names.includes(joinOnlyName) || names.length === 0
 }
 
 /**

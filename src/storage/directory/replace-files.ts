@@ -7,7 +7,7 @@
 // 3. The old files move to `to`. The marker then records that every file beside it is a new one.
 // 4. The new files move out of `from`, and the marker goes.
 //
-// An interrupted replacement is always rolled back, so every command begins with a whole directory. Files that a node
+// An interrupted replacement is rolled back, so every command begins with a whole directory. Files that a node
 // does not create, such as backups, never move.
 
 import { fieldsOf, parseJson } from '../../json/json.ts'
@@ -19,7 +19,7 @@ import { isReplacedStateName } from '../replaced-states.ts'
 import { knownPeersName } from '../small-files/known-peers.ts'
 import { joinOnlyName, newcomerFiles } from '../small-files/newcomer-file.ts'
 import { replacingName, restoringName, undoneName } from './judge-directory.ts'
-import { isOldDirectoryName } from './old-directories.ts'
+import { isOldDirectoryName, isUnused, lastUsedIn } from './old-directories.ts'
 import { isRemains } from './open-directory.ts'
 
 export interface NestedDisk extends Disk {
@@ -74,7 +74,7 @@ export async function putBack(held: HeldDirectory, { from, to }: Pick<Marker, 'f
   await finish(held, { isUndone: true })
 }
 
-/** Returns to the files from before an interrupted replacement. False when there is none. */
+/** Returns to the files from before an interrupted replacement. False when there is none, or when it was complete. */
 export async function rollBack(held: HeldDirectory): Promise<boolean> {
   const { disk, directory } = held
   if (!(await disk.list(directory)).includes(replacingName)) return false
@@ -82,8 +82,13 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
   await disk.syncDirectory(directory)
   const marker = await readMarker(held)
   const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
+  const wasUndo = marker.from !== newFilesName
+  if (marker.areOldFilesOut && !(await disk.list(directory)).includes(restoringName)) {
+    // Only the marker was left to remove. Release 0.7 ignores it, and may have written to the new files since.
+    await finish(held, { isUndone: wasUndo })
+    return false
+  }
   if (marker.areOldFilesOut) {
-    await keepEarlierReleasesOut(held)
     await moveFiles(held, directory, from)
     await writeMarker(held, { ...marker, areOldFilesOut: false })
   }
@@ -92,7 +97,6 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
     await moveFiles(held, to, directory)
     await removeIfEmpty(disk, to)
   }
-  const wasUndo = marker.from !== newFilesName
   if (!wasUndo && names.includes(newFilesName)) {
     for (const name of await disk.list(from)) await disk.remove(`${from}/${name}`)
     await disk.removeDirectory(from)
@@ -103,7 +107,10 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
 
 /** Whether the last replacement was undone or rolled back. A repeated undo must not bring back yet other files. */
 export async function isUndone({ disk, directory }: HeldDirectory): Promise<boolean> {
-  return (await disk.list(directory)).includes(undoneName)
+  if (!(await disk.list(directory)).includes(undoneName)) return false
+  // The rollback of a repeated command returns only to the result of its first run, which is still to be undone.
+  const old = (await isUnused(disk, directory)) ? await lastUsedIn(disk, directory) : null
+  return old === null || (await isUnused(disk, `${directory}/${old}`))
 }
 
 /** Names of the files that a replacement would move. */

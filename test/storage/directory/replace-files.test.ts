@@ -189,18 +189,19 @@ for (const form of ['restore', 'recover', 'reset', 'undo'] as const) {
   })
 }
 
-test('the undo of an interrupted restore can itself be interrupted', async () => {
-  const start = await usedMachine()
-  const original = dataOf(start)
-  start.before = ({ kind, path }) => {
-    if (kind === 'remove' && path === `${directory}/replacing`) start.halt()
-  }
-  await assert.rejects(run(start, 'restore'))
-  for await (const machine of interruptions(start, 'undo')) {
-    await assertWholeOrRefused(machine, [original, dataOf(start)])
-    assert.equal(dataOf(await run(machine, 'undo')), original)
-  }
-})
+for (const marker of ['restoring', 'replacing'])
+  test(`the undo of a restore that stopped before it removed "${marker}" can itself be interrupted`, async () => {
+    const start = await usedMachine()
+    const original = dataOf(start)
+    start.before = ({ kind, path }) => {
+      if (kind === 'remove' && path === `${directory}/${marker}`) start.halt()
+    }
+    await assert.rejects(run(start, 'restore'))
+    for await (const machine of interruptions(start, 'undo')) {
+      await assertWholeOrRefused(machine, [original, dataOf(start)])
+      assert.equal(dataOf(await run(machine, 'undo')), original)
+    }
+  })
 
 test('a node can start with its old files after a restore has found no room', async () => {
   const machine = await usedMachine()
@@ -210,4 +211,20 @@ test('a node can start with its old files after a restore has found no room', as
   await assert.rejects(run(machine, 'restore'), StorageFullError)
   assert.equal(dataOf(machine), original)
   assert.equal(await isFounded(hold(machine).disk, directory), true)
+})
+
+test('an undo keeps new files on which release 0.7 may have run', async () => {
+  const start = await usedMachine()
+  start.before = ({ kind, path }) => {
+    if (kind === 'remove' && path === `${directory}/replacing`) start.halt()
+  }
+  await assert.rejects(run(start, 'restore'))
+  await assertKept(await run(start.copy(), 'undo'), dataOf(start))
+})
+
+test('an undo after the interrupted repeat of a command returns to the files from before its first run', async () => {
+  const start = await usedMachine()
+  const original = dataOf(start)
+  await run(start, 'reset')
+  for await (const machine of interruptions(start, 'reset')) assert.equal(dataOf(await run(machine, 'undo')), original)
 })
