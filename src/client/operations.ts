@@ -91,7 +91,8 @@ export function createOperations(caller: Caller): Operations {
       await caller.callOnce('reportBackup', 'POST /v1/backups', options, undefined, JSON.stringify(report))
     },
     dataDisk: (options) => caller.callOnce('dataDisk', 'GET /v1/data-disk', options),
-    erase: (options) => caller.write('erase', 'POST /v1/erasures', options, call),
+    erase: (options) =>
+      caller.writeRequest(requestOf('erase', 'POST /v1/erasures', options, call), { ...options, awaitsUpgrade: false }),
     erasure: (index, options) => caller.call('erasure', `GET /v1/erasures/${index}`, options, call),
     resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, call),
     resumeSchedule: (name, options) =>

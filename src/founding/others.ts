@@ -46,7 +46,7 @@ function objectionOf(own: EntryId, address: string, answer: Asked): string | nul
       if (last === null) return `${member} runs, and does not say how far its data reaches.`
       const isNewer = last.term > own.term || (last.term === own.term && last.index > own.index)
       if (!isNewer) return null
-      return `${member} has no majority, but newer data, through entry ${last.index} of term ${last.term}. Stop it, and recover from its data directory instead.`
+      return `${member} has no majority, but newer data, through entry ${last.index} of term ${last.term}. To keep that data, stop it, and recover from its data directory instead. To go back to an earlier state, stop it, and repeat this command.`
     }
     default:
       return answer satisfies never

@@ -191,7 +191,8 @@ function compare({ index, timestampMs }: Moment, point: Point): number {
   return 'index' in point ? index - point.index : timestampMs - point.unixMs
 }
 
-const otherWays = 'use the data directory of another member, or restore one backup without --until'
+const otherWays =
+  'use the data directory of another member, or restore one backup without --until. An erasure removes the earlier log, and an earlier backup brings the erased data back'
 
 function refusal(point: Point, why: string, advice: string): FatalError {
   const wanted = 'index' in point ? `entry ${point.index}` : new Date(point.unixMs).toISOString()

@@ -1,6 +1,7 @@
 // The answer of `status` and `why` as text: whether writes succeed, what is wrong, the queues, the members, and this
 // node.
 
+import { since } from '../../base/cluster-version.ts'
 import type { Member, Status } from '../../client/client.ts'
 import { joinEqualProblems } from '../../status/equal-problems.ts'
 import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
@@ -305,11 +306,13 @@ function backupFacts({ store }: Status): Facts {
   ]
 }
 
-/** A cluster without regular backups has no line, and neither has a node of an earlier release. */
-function restoreFacts({ id, store }: Status): Facts {
+/** A cluster without regular backups has no line, and neither has one with an earlier release. */
+function restoreFacts({ id, store, clusterVersion }: Status): Facts {
+  if (clusterVersion < since.pastSegments) return []
   const { earliestRestore: earliest, maxAgeMs = null } = store?.backups ?? {}
   if (earliest === undefined || maxAgeMs === null) return []
-  if (earliest === null) return [['Restore', 'only to a backup: the log continues no regular backup yet']]
+  if (earliest === null)
+    return [['Restore', 'only to a backup. Going back to any time begins with the next regular backup']]
   return [
     [
       'Restore',

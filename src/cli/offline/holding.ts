@@ -50,7 +50,7 @@ export function replacing<T>(
   })
 }
 
-export function whatIsKept({ directory, oldDirectory }: Replacement): string {
+export function whatIsKept({ directory, oldName, oldDirectory }: Replacement): string {
   if (oldDirectory === null) return `${directory} holds no files of a node.`
-  return `The current files will be kept in ${oldDirectory}. \`raft-sidecar reset --undo\` puts them back.`
+  return `The current files will be kept in ${oldDirectory}. \`raft-sidecar reset --undo ${oldName}\` puts them back.`
 }

@@ -34,9 +34,16 @@ export async function planUntil(
   { until, log, warn }: UntilSettings,
   replaced: string | null,
 ): Promise<Continuation | null> {
-  if (until === undefined && log === undefined) return null
+  if (until === undefined && log === undefined) {
+    if (!(await stat(backups).catch(() => null))?.isDirectory()) return null
+    throw new FatalError(
+      exitCodes.ioError,
+      `Cannot restore ${backups}: it is a directory. Give one backup, or add --until.`,
+    )
+  }
   if (until === undefined) throw usageError('--log needs --until, with the time or the index to go back to')
   const point = parsePoint(until)
+  if ('unixMs' in point && point.unixMs > Date.now()) warn(`By the clock of this machine, ${until} is in the future.`)
   const index = 'index' in point ? point.index : beginningAfter({ index: 0, term: 0 }, point.unixMs).index
   const directory = log === undefined ? replaced && (await logDirectoryFor(nodeDisk, replaced, index)) : resolve(log)
   if (directory === null)
@@ -79,10 +86,15 @@ export function describePlan({ backup, unusable, last, end, commands }: Continua
   return [
     ...unusable.map((path) => `${path} cannot be loaded, so an earlier backup is used.`),
     `Keeps everything through ${describeMoment(last)}: the backup ${backup.path}, and the log after it (entries: ${last.index - from}, commands among them: ${commands.kept}${skipped}).`,
-    `Loses everything later (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
+    `Loses every later command, key and job (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
     ...(isReplayed
       ? ['Each instance of the application gets the state of the backup, and then the kept commands.']
       : []),
-    'Release 0.7 cannot open the new cluster.',
+    ...(commands.kept > 0 && !isReplayed
+      ? [
+          'The kept commands are not delivered again. If a listener lacks them, `log dump` prints them from the old files.',
+        ]
+      : []),
+    'Run release 0.8 or later on every machine. Release 0.7 cannot open all that this command writes.',
   ].join('\n')
 }

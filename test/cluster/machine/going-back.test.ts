@@ -117,7 +117,7 @@ describe('restore --until', () => {
   it('says what it keeps and loses, and writes a snapshot whose earlier state `verify` does not pass off', async () => {
     const { exitCode, error } = await run('restore', at('backups'), '--log', at('old-n1'), '--until', time)
     assert.equal(exitCode, 0, error)
-    assert.match(error, new RegExp(`Keeps everything through entry \\d+ \\(${time}\\).*\nLoses everything later`))
+    assert.match(error, new RegExp(`Keeps everything through entry \\d+ \\(${time}\\).*\nLoses every later`))
     const { dataDir } = stage.processes.get('n1')
     const file = join(dataDir, (await readdir(dataDir)).find((name) => name.endsWith('.snapshot')) ?? '')
     assert.match((await run('verify', file, '--state', at('state'))).error, /holds an earlier state/)

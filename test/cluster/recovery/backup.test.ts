@@ -44,7 +44,10 @@ test('a backup from any node starts a new cluster, which refuses the nodes of th
   for (const node of [n2, n3]) await loseData(node)
   const warned = await command(n2.sidecar, 'restore', file)
   assert.equal(warned.exitCode, 1, warned.error)
-  assert.match(warned.out, /\n- n1 at .* has no majority, but newer data, .* recover from its data directory instead\./)
+  assert.match(
+    warned.out,
+    /\n- n1 at .* has no majority, but newer data, .* recover from its data directory instead\. To go back/,
+  )
   const restored = await command(n2.sidecar, 'restore', file, '--force')
   assert.equal(restored.exitCode, 0, restored.error)
   for (const { id } of [n2, n3]) processes.start(id)

@@ -83,6 +83,8 @@ test('a refused command moves no file', async () => {
   const renamed = { ...n1, env: { ...n1.env, CLUSTER: 'other' } }
   assert.match((await run(renamed, 'restore', backup, '--replace')).stderr, /not from the cluster other/)
   assert.match((await run(n1, 'restore', backups, '--replace', '--until', '1')).stderr, /Cannot go back/)
+  assert.match((await run(n1, 'restore', backups, '--replace')).stderr, /Give one backup, or add --until/)
+  assert.match((await run(n1, 'restore', backups, '--replace', '--until', '2100-01-01 10:00Z')).stderr, /the future/)
   assert.match((await run(n1, 'recover', n1.dataDir, '--replace')).stdout, /Nothing was changed/)
   assert.match((await run(n1, 'recover', n1.dataDir, '--accept-loss')).stderr, /either a new data directory or/)
   assert.match((await run(n1, 'reset', '--undo')).stderr, /has no old files/)
@@ -111,6 +113,7 @@ test('a node does not take a half-replaced directory for an empty one', async ()
   const { oldDirectory } = await succeeds(n2, 'reset')
   const marker = { from: 'replacing-files', to: basename(oldDirectory), areOldFilesOut: true }
   await writeFile(join(n2.dataDir, 'replacing'), JSON.stringify(marker))
+  await writeFile(join(n2.dataDir, 'restoring'), '')
   cluster.start('n2')
   assert.equal(await cluster.exit('n2'), 65)
   assert.match((await succeeds(n2, 'reset', '--undo')).stderr, /was interrupted/)
