@@ -46,7 +46,7 @@ export const BackupReportRequest = Type.Object(
 )
 export type BackupReportRequest = Static<typeof BackupReportRequest>
 
-const DataDiskResponse = Type.Object(
+export const DataDiskResponse = Type.Object(
   {
     fileSystem: orNull(Type.String(), 'Identifies the file system until the machine restarts; null when unknown'),
     pastBytes: Type.Integer({ description: 'Size of the past log, which the node deletes when space runs short' }),

@@ -17,6 +17,7 @@ import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import { changeProblems, readProblems, requireClusterVersion, writeStore } from '../store/store-calls.ts'
 
+export const ErasureResponse = Erasure
 export type ErasureResponse = Erasure
 
 export function addErasures(route: AddRoute, context: ApiContext): void {
