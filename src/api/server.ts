@@ -19,7 +19,7 @@ import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
 import { addDashboard } from './cluster/dashboard.ts'
 import { addErasures } from './cluster/erasures.ts'
-import { jsonWithoutQuotes, withoutErrorTexts } from './cluster/error-texts.ts'
+import { jsonWithoutQuotes, withoutErrorTexts, withoutQuotes } from './cluster/error-texts.ts'
 import { addEvents } from './cluster/events.ts'
 import { addHealth } from './cluster/health.ts'
 import { addLeader, addTransfer } from './cluster/leader.ts'
@@ -143,7 +143,8 @@ export function createApi(options: ApiOptions): Api {
       : createListener(context, createSiteCheck(statusListen, false), statusConnections, statusHint, (app) => {
           app.setReplySerializer(jsonWithoutQuotes)
           const route = routesOf(app, readOnlyGuard, [])
-          for (const add of [addHealth, addLeader, addMetrics, addActivity]) add(route, context)
+          for (const add of [addLeader, addMetrics, addActivity]) add(route, context)
+          addHealth(route, context, withoutQuotes)
           addStatus(route, context, withoutErrorTexts)
           addDashboard(route)
         })

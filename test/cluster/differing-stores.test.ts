@@ -94,7 +94,9 @@ describe('a member with a bug in its store', () => {
     await addJob('mails')
     await statusWhen('n1', 'the advice to transfer', (each) => /transfer n[12]/.test(differenceOf(each)?.next ?? ''))
     await letLead('n1')
-    await statusWhen('n1', 'the advice to replace', (each) => /^Stop n3, move/.test(differenceOf(each)?.next ?? ''))
+    await statusWhen('n1', 'the advice to replace', (each) =>
+      /^Stop n3, run `raft-sidecar reset`/.test(differenceOf(each)?.next ?? ''),
+    )
   })
 
   it('is equal again after it has joined with an empty directory', async () => {

@@ -1,5 +1,5 @@
-// What an application answers, and what a machine's commands throw, may quote secrets or the data of users. Like the
-// errors of jobs, it needs the role `read`, so STATUS_LISTEN and /readyz leave it out.
+// What an application answers, and what a machine's commands throw, may quote secrets or the data of users. So
+// STATUS_LISTEN leaves out both. On the API's own port, /readyz leaves out what commands throw.
 
 import type { MemberStatus, NodeStatus } from '../../node/contract.ts'
 import type { Failures } from '../../protocol/machine-report.ts'

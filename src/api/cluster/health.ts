@@ -9,7 +9,7 @@ import { type AddRoute, json, text } from '../http/route.ts'
 import { type Checks, closed, NoQuery, Role } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { checksOf } from './checks.ts'
-import { withoutErrorTexts, withoutQuotes } from './error-texts.ts'
+import { withoutErrorTexts } from './error-texts.ts'
 
 const ReadyQuery = Type.Object(
   {
@@ -29,8 +29,12 @@ const healthy: Readonly<Record<string, (node: Node) => boolean>> = {
   learner: (node) => node.status().role === 'learner' && node.leader() !== null,
 }
 
-export function addHealth(route: AddRoute, { node, problems }: ApiContext): void {
-  const currentChecks = () => checksOf(problems(withoutErrorTexts(node.status())))
+export function addHealth(route: AddRoute, { node, problems }: ApiContext, shown = (why: string) => why): void {
+  const currentChecks = () =>
+    checksOf(problems(withoutErrorTexts(node.status()))).map((check) => ({
+      ...check,
+      why: check.why && shown(check.why),
+    }))
   for (const [role, isHealthy] of Object.entries(healthy)) {
     // HAProxy asks with OPTIONS by default.
     for (const method of ['GET', 'OPTIONS'] as const) {
@@ -114,7 +118,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext): void
 }
 
 function checkText({ name, ok, why }: Static<typeof Checks>[number]): string {
-  return ok ? `[+]${name} ok` : `[-]${name} failed: ${withoutQuotes(why ?? '')}`
+  return ok ? `[+]${name} ok` : `[-]${name} failed: ${why}`
 }
 
 function answerText(reply: FastifyReply, status: number, text: string): void {

@@ -84,3 +84,20 @@ test('/livez answers ok, and /metrics returns the metrics of telemetry', async (
   assert.equal(metrics.text, 'up 1\n')
   assert.equal(metrics.headers['content-type'], 'text/plain; version=0.0.4')
 })
+
+test("/readyz quotes the application's answer only on the API's own port", async (t) => {
+  const problem = {
+    name: 'application-blocked',
+    what: 'It answered 500 "private".',
+    next: null,
+    fails: ['application'],
+  }
+  const { send, sendStatus } = await startApi(t, {
+    problems: () => [problem],
+    statusListen: { host: '127.0.0.1', port: 0 },
+  })
+  for (const path of ['/readyz', '/readyz/application']) {
+    assert.match((await send('GET', path)).text, /answered 500 "private"/)
+    assert.match((await sendStatus('GET', path)).text, /answered 500 "…"/)
+  }
+})

@@ -61,8 +61,9 @@ print(*(f"{face}.{name}" for face in ("Sidecar", "Keys", "Queue") for name in di
     const forOperators =
       /^(audit|caller|dataDisk|ready|resume\w+|snapshot|transfer|setMaxVoters|members|\w+(Member|Backup))$/
     const forRepairs = ['repair', 'acceptAnswers', 'compareInstances', 'commandResults']
+    const forCommandLine = ['erase', 'erasure', 'deliveries', 'redeliver', 'readCommands']
     assert.deepEqual(
-      missing.filter((call) => !forOperators.test(call) && !forRepairs.includes(call)),
+      missing.filter((call) => !forOperators.test(call) && ![...forRepairs, ...forCommandLine].includes(call)),
       ['kv', 'name'],
     )
   })
