@@ -28,7 +28,7 @@ export function readEnvironment(env: Environment, workingDirectory: string, prob
     for (const [name, line] of lines)
       if (isOurs(name) && merged[name] && merged[name] === variables[name])
         problems.found(name, `line ${line} of ${path}`)
-    // This is no refusal, because the line may be meant for the application.
+    // This is only a warning, because the line may be meant for the application.
     if (variables.NODE_EXTRA_CA_CERTS && !env.NODE_EXTRA_CA_CERTS)
       problems.warn(
         `NODE_EXTRA_CA_CERTS in line ${lines.get('NODE_EXTRA_CA_CERTS')} of ${path} has no effect, because Node.js reads it only when the process starts: set it in the environment, or give it to raft-sidecar-install`,

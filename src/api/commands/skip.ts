@@ -31,7 +31,7 @@ export const SkipResponse = Type.Object(
     ...CommittedResponse.properties,
     applications: Type.Record(Type.String(), StateSchema, {
       description:
-        'What the hooks or the listener of each member have done with the command. unknown: there was no answer. For a listener, `waiting` is no proof, because a node that was just killed may have forgotten an acknowledgement',
+        'What the hooks or the listener of each member have done with the command. unknown: there was no answer. For a listener, `waiting` proves nothing, because a node that was just killed may have forgotten an acknowledgement',
     }),
     repair: Sentence,
   },
