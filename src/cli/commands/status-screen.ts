@@ -23,23 +23,20 @@ type Queue = NonNullable<Status['store']>['queues'][number]
 /** Fits the screen with up to seven voters. Problems, queues and members that have no room are only counted. */
 export function statusScreen(status: Status, nowMs: number): string {
   const queues = status.store?.queues ?? []
-  // Queues and many members take the room of the indexes, which `why` still shows.
-  const instances = instanceFacts(status)
-  const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
-  const facts = [
-    ...nodeFacts(status),
-    ...(isCrowded ? [] : logFacts(status)),
-    ...instances,
-    ...storeFacts(status),
-    ...backupFacts(status).slice(0, 1),
-    ...restoreFacts(status),
-  ]
-  const below = ['', ...memberReports(status, maxMembers.status, nowMs), '', ...columns(facts)]
-  // Two lines above the problems, one that counts the rest, and the prompt of the shell.
-  let room = screen.lines - below.length - 4
   const problems = joinEqualProblems(status)
-  const [worst] = problems
-  const roomForQueues = room - (worst === undefined ? 0 : problemLines(worst, nowMs).length)
+  const worstLines = problems[0] === undefined ? 0 : problemLines(problems[0], nowMs).length
+  const instances = instanceFacts(status)
+  const rest = [...instances, ...storeFacts(status), ...backupFacts(status).slice(0, 1), ...restoreFacts(status)]
+  const members = memberReports(status, maxMembers.status, nowMs)
+  const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...nodeFacts(status), ...indexes, ...rest])]
+  // Two lines above the problems, one that counts the rest, and the prompt of the shell.
+  const roomAbove = (lines: readonly string[]) => screen.lines - lines.length - 4
+  // Queues, many members and a long problem take the room of the indexes, which `why` still shows.
+  const whole = belowWith(logFacts(status))
+  const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
+  const below = isCrowded || roomAbove(whole) < worstLines ? belowWith([]) : whole
+  let room = roomAbove(below)
+  const roomForQueues = room - worstLines
   // The table has an empty line, a heading, and a line that counts the rest.
   const rows = queues.length <= roomForQueues - 2 ? queues.length : Math.max(roomForQueues - 3, 0)
   const table = queueLines(queues, Math.min(rows, maxQueues.status))
@@ -311,8 +308,7 @@ function restoreFacts({ id, store, clusterVersion }: Status): Facts {
   if (clusterVersion < since.pastSegments) return []
   const { earliestRestore: earliest, maxAgeMs = null } = store?.backups ?? {}
   if (earliest === undefined || maxAgeMs === null) return []
-  if (earliest === null)
-    return [['Restore', 'only to a backup. Going back to any time begins with the next regular backup']]
+  if (earliest === null) return [['Restore', 'only to a backup, until the next regular one is taken']]
   return [
     [
       'Restore',
