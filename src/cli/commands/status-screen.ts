@@ -34,7 +34,8 @@ export function statusScreen(status: Status, nowMs: number): string {
   // Queues, many members and a long problem take the room of the indexes, which `why` still shows.
   const whole = belowWith(logFacts(status))
   const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
-  const below = isCrowded || roomAbove(whole) < worstLines ? belowWith([]) : whole
+  const short = belowWith(isCrowded ? [] : [['Application', applicationOf(status)]])
+  const below = isCrowded || roomAbove(whole) < worstLines ? short : whole
   let room = roomAbove(below)
   const roomForQueues = room - worstLines
   // The table has an empty line, a heading, and a line that counts the rest.
