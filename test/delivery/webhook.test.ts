@@ -6,7 +6,7 @@ import type { ApplyOutcome } from '../../src/delivery/hooks.ts'
 import { Webhook, type WebhookOptions } from '../../src/delivery/webhook.ts'
 import { maxJsonDepth } from '../../src/json/json.ts'
 import { entryFields, type GivenFields } from '../entries.ts'
-import { jsonEntry, someUnixMs } from './fixtures.ts'
+import { FakeClock, jsonEntry, someUnixMs } from './fixtures.ts'
 import { realClock, startServer, type TestServer } from './test-server.ts'
 
 type Answer = (response: ServerResponse) => void
@@ -195,28 +195,31 @@ test('the load of an answer counts its bytes, not its characters', async () => {
 })
 
 test('a request that times out can be retried', async () => {
+  // The time passes only after the request has arrived. Without a connection, the cause would be another.
+  const clock = new FakeClock()
   await withApp(
-    () => {},
+    () => void clock.advance(30_000),
     async (webhook) => {
       const outcome = await webhook.apply(40, batch)
       assertOutcome(outcome, { ...retry(), cause: 'timeout' })
-      assert.match(JSON.stringify(outcome), /no complete answer within 50 ms/)
+      assert.match(JSON.stringify(outcome), /no complete answer within 30000 ms/)
     },
-    { timeoutMs: 50 },
+    { clock },
   )
 })
 
 test('the time-out applies to the whole answer, not to each part of it', async () => {
+  const clock = new FakeClock()
   await withApp(
     (response) => {
       response.writeHead(200)
-      const timer = setInterval(() => response.write(' '), 10)
+      const timer = setInterval(() => response.write(' ', () => void clock.advance(3000)), 10)
       response.on('close', () => clearInterval(timer))
     },
     async (webhook) => {
       assertOutcome(await webhook.apply(40, batch), { ...retry(), cause: 'timeout' })
     },
-    { timeoutMs: 100 },
+    { clock },
   )
 })
 
