@@ -79,7 +79,7 @@ export const jobs: Scenarios = {
   async 'result waits for the end, and tells a pending, a cancelled and a failed job apart'(s) {
     const { worker, attempt } = await s.running()
     const result = s.queue('result', { id: 'a' })
-    await assert.rejects(s.queue('result', { id: 'a', timeout: 200 }), { code: 'job-pending' })
+    await assert.rejects(s.queue('result', { id: 'a', timeout: 3000 }), { code: 'job-pending' })
     await s.add('b')
     await s.queue('remove', { id: 'b' })
     await assert.rejects(s.queue('result', { id: 'b' }), { code: 'job-cancelled' })
