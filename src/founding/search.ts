@@ -334,8 +334,8 @@ function describe(
   if (wasReset) {
     const advice =
       'If no node has the data any more, stop this one, and run `raft-sidecar reset --undo` or restore a backup'
-    const who = members?.members.length === 1 ? 'MEMBERS names no other node' : details
-    return [places, `This node was reset, so it waits for a node that has a cluster: ${who}. ${advice}`]
+    const answers = members?.members.length === 1 ? 'MEMBERS names no other node' : details
+    return [places, `This node was reset, so it waits for a node that has a cluster: ${answers}. ${advice}`]
   }
   if (members === null) return [places, `Waiting for a node in JOIN that has a cluster: ${details}`]
   if (obstacles.length === 0) return ['the founder', 'Waiting for the first node in MEMBERS to found the cluster']
