@@ -2,6 +2,7 @@
 // restored, also by mistake, and a second cluster of the same name may run beside them. At the end, the faults stop,
 // and the cluster that can continue must accept writes.
 
+import type { Excuse } from '../exemptions.ts'
 import { runTrapped } from '../world/run-trapped.ts'
 import type { Violation } from '../world/world.ts'
 import { World } from '../world/world.ts'
@@ -24,6 +25,7 @@ export interface ClusterHistoryResult {
   readonly events: number
   readonly clusters: number
   readonly acknowledged: number
+  readonly excuses: readonly Excuse[]
 }
 
 /** After the faults, the clusters find out which of them continues. */
@@ -42,7 +44,16 @@ export function runClusters(
   runTrapped(world, () => run(world, truth, profile))
   const { violation, events, trace } = world
   const acknowledged = truth.clusters.reduce((sum, cluster) => sum + cluster.acknowledged.size, 0)
-  return { seed, profile, violation, hash: trace.hash, events, clusters: truth.clusters.length, acknowledged }
+  return {
+    seed,
+    profile,
+    violation,
+    hash: trace.hash,
+    events,
+    clusters: truth.clusters.length,
+    acknowledged,
+    excuses: [...world.excuses],
+  }
 }
 
 function run(world: World, truth: Truth, profile: ClusterProfile): void {
@@ -70,7 +81,8 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
       truth.clusters.some((each) => each.acceptedMs > settledMs && votersOf(each, running()) >= wanted())
     world.run(settledMs, () => false)
     world.run(settledMs + livenessBoundMs, hasContinued)
-    if (wanted() > 0 && !hasContinued()) {
+    if (!hasContinued() && wanted() === 0) world.excuse('no majority')
+    else if (!hasContinued()) {
       const states = machines.map((machine) => machine.describe())
       world.violated('progress without faults', `after ${settlingMs + livenessBoundMs} ms: ${states.join('; ')}`)
     }

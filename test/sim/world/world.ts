@@ -1,6 +1,7 @@
 // Virtual time. The events of one queue run one at a time, each followed by all promise reactions that it made ready.
 // Nothing else runs code, so a seed always gives the same history.
 
+import type { Excuse } from '../exemptions.ts'
 import type { Situation, SituationCounts } from '../model/findings.ts'
 import { drain } from './drain.ts'
 import { EventQueue } from './event-queue.ts'
@@ -75,6 +76,7 @@ export class World {
   /** Says whether an invariant still applies. See disks/aftermath.ts. */
   applies: (invariant: string) => boolean = () => true
   readonly situations: SituationCounts = {}
+  readonly excuses = new Set<Excuse>()
   readonly #queue = new EventQueue<ScheduledEvent>()
   #soon: ScheduledEvent[] = []
   #soonHead = 0
@@ -130,6 +132,13 @@ export class World {
     if (this.violation !== null || !this.applies(invariant)) return
     this.violation = { invariant, message, atMs: this.nowMs * this.pace, event: this.events }
     this.tell('', `VIOLATED ${invariant}: ${message}`)
+  }
+
+  /** Notes that an exemption touches this run. Returns true, so that it can end the condition of the exemption. */
+  excuse(name: Excuse): true {
+    if (!this.excuses.has(name)) this.tell('', `EXCUSED ${name}`)
+    this.excuses.add(name)
+    return true
   }
 
   reached(situation: Situation): void {

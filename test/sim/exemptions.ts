@@ -1,0 +1,246 @@
+// Everything that the simulator excuses or leaves out, with the words of docs/guarantees.md that allow it.
+// exemptions.test.ts compares these lists with that page, and with the table in test/README.md.
+
+export interface Exemption {
+  /** Where it is made, relative to this folder. */
+  readonly files: readonly string[]
+  readonly what: string
+  readonly guarantees: readonly [string, ...string[]]
+}
+
+/** A check calls `world.excuse` with the name, at the moment when it lets such an outcome pass. */
+export const excusedOutcomes = {
+  timeout: {
+    files: ['disks/promises.ts'],
+    what: 'A history may fork after the wait. The second promise is then checked.',
+    guarantees: ['no acknowledged write is lost, if the node catches up with a leader within 30 seconds'],
+  },
+  'no boot': {
+    files: ['disks/promises.ts'],
+    what: 'The same without a boot or a torn end, and for an emptied founder.',
+    guarantees: ['A data directory that you set back without a boot gets only the second promise.'],
+  },
+  'sole voter': {
+    files: ['disks/promises.ts'],
+    what: 'The same for a sole voter.',
+    guarantees: ['The first promise excludes a sole voter'],
+  },
+  'two voters become three': {
+    files: ['disks/promises.ts'],
+    what: 'The same while a third voter is added.',
+    guarantees: ['a cluster of two voters while it adds a third.'],
+  },
+  'frozen leader': {
+    files: ['disks/promises.ts'],
+    what: 'The same beside a leader of a forgotten term.',
+    guarantees: ['It also excludes a deposed leader that was frozen throughout the boot.'],
+  },
+  'second disk': {
+    files: ['disks/promises.ts', 'nemesis.ts', 'clusters/faults.ts'],
+    what: 'The same for a second disk. That one fails only while a majority is intact.',
+    guarantees: ['For **one** such disk, there are two promises'],
+  },
+  'unsaved commit': {
+    files: ['disks/branches.ts'],
+    what: 'A restarted node must keep only the commits that it has saved.',
+    guarantees: ['A node may not know of the commits of its last second.'],
+  },
+  fork: {
+    files: ['disks/aftermath.ts'],
+    what: 'After a fork or its first sign, only the second promise, exits and listeners are checked.',
+    guarantees: [
+      'After a fork, reads can be stale, and a lock can have two holders.',
+      'Indexes and fencing tokens can repeat.',
+    ],
+  },
+  'earlier release': {
+    files: ['disks/aftermath.ts'],
+    what: 'Nothing is checked after a fork by a copy from before the upgrade. No copy includes memory.',
+    guarantees: [
+      "Both promises exclude snapshots that include the machine's memory",
+      'and a disk that goes back to a time before every node ran release 0.7.',
+    ],
+  },
+  'copy of a sole voter': {
+    files: ['clusters/faults.ts'],
+    what: 'The copy of a sole voter counts as another cluster, whose reads are not checked.',
+    guarantees: ['The first promise excludes a sole voter'],
+  },
+  'cut end': {
+    files: ['member.ts'],
+    what: 'A log may be shorter after damage to its newest batch.',
+    guarantees: ['the node may take damage to the writes of its last second for a torn write, and cut them off.'],
+  },
+  'damaged disk': {
+    files: ['member.ts', 'nemesis.ts'],
+    what: 'A node with a damaged or old disk may exit, and need not make progress.',
+    guarantees: ['A node refuses to start from a damaged log.', 'The other nodes refuse an old copy'],
+  },
+  'failed disk': {
+    files: ['member.ts'],
+    what: 'A node may exit after a failed sync, or at a start on a full disk.',
+    guarantees: ['A node exits when its disk fails, and may need free space to start.'],
+  },
+  'no majority': {
+    files: ['nemesis.ts', 'clusters/history.ts'],
+    what: 'Only an intact and connected majority must make progress.',
+    guarantees: ['Reads and writes continue while a majority of the voting nodes can reach each other.'],
+  },
+  'lost by a restore': {
+    files: ['clusters/operator.ts'],
+    what: 'A restored or recovered cluster has only the writes of its source.',
+    guarantees: ['you can lose the newest writes.'],
+  },
+  'paused holder': {
+    files: ['coordination/beliefs.ts'],
+    what: 'A paused client counts as a holder only for its promised time.',
+    guarantees: ['A paused process learns of the loss too late.'],
+  },
+  'expired key': {
+    files: ['writes.ts', 'invariants/keys.ts'],
+    what: 'A write may take effect again after its key has expired.',
+    guarantees: ['The cluster remembers a key for 24 hours.'],
+  },
+  'full store': {
+    files: ['coordination/coordination.ts'],
+    what: 'An operator removes jobs and schedules from a full store.',
+    guarantees: ['jobs may wait until you make room.'],
+  },
+  'failure job without data': {
+    files: ['model/jobs/failure-jobs.ts'],
+    what: 'After a time-out in a nearly full store, an `onFailure` job may have the data or not.',
+    guarantees: ['adds may lack the data of the failed one.'],
+  },
+  'long log': {
+    files: ['member.ts'],
+    what: 'Some logs need not become short.',
+    guarantees: [
+      'The log can outgrow its limit while a snapshot is impossible or postponed',
+      'or while a listener lacks a command.',
+    ],
+  },
+  'departed member': {
+    files: ['fleet/fleet.ts'],
+    what: 'A machine is switched on for a departed member.',
+    guarantees: ['A member that has left can return only through a machine that it knew'],
+  },
+  'failed leave': {
+    files: ['fleet/leaving.ts'],
+    what: 'A member without a vote may fail to leave.',
+    guarantees: ['A member may time out while many leave at once.'],
+  },
+  'wrong majority': {
+    files: ['invariants/instances.ts'],
+    what: 'A wrong majority may blame a healthy instance.',
+    guarantees: ['If most voters are wrong in the same way, they can outvote a right instance.'],
+  },
+  'uncompared result': {
+    files: ['instances/naming.ts'],
+    what: 'Only wrong results that running nodes hold must be named.',
+    guarantees: ['An answer is not compared if it was lost, or if its node was killed before the comparison.'],
+  },
+  'lasting finding': {
+    files: ['profile.ts', 'instances/deviation.ts'],
+    what: 'No disk loses data beside a wrong instance. Some findings need not end.',
+    guarantees: [
+      'A repair needs a running member with a right state.',
+      'A difference from an absent member stays reported.',
+    ],
+  },
+  'withheld snapshot': {
+    files: ['instances/isolation.ts', 'nemesis.ts'],
+    what: 'A leader that is set aside may send its snapshot. Under the rules of 0.6, all members are healed.',
+    guarantees: [
+      'A leader that is set aside sends its snapshot only if writes cannot continue otherwise.',
+      'Some guarantees are weaker during an upgrade.',
+    ],
+  },
+  'read of a lost state': {
+    files: ['clients.ts'],
+    what: 'A read does not count if its instance has lost its state, or seems to lack `GET /position`.',
+    guarantees: [
+      'A barrier does not protect against an instance that loses its state afterwards',
+      'or that does not report its position.',
+    ],
+  },
+  'skip after removal': {
+    files: ['invariants/snapshots.ts'],
+    what: 'The snapshot of a removed node may hold a command that was skipped later.',
+    guarantees: ['A skip does not ask a node that has left or was removed'],
+  },
+  'listener gap': {
+    files: ['listeners/gaps.ts'],
+    what: 'A listener may miss what one of these causes has taken from its node. It must be told.',
+    guarantees: [
+      'It can miss commands before its first delivery',
+      "while its node is not a member, when its node's disk is nearly full or goes back",
+    ],
+  },
+  'inherited gap': {
+    files: ['listeners/gaps.ts'],
+    what: 'The same for a snapshot from a node that lacks the next entry for such a cause.',
+    guarantees: ['It can also miss commands if its node catches up from a node with such a gap in its log.'],
+  },
+  'foreign position': {
+    files: ['world/listener.ts'],
+    what: 'A position of another history may pass, unless the node could have recognised it.',
+    guarantees: [
+      'If the log has already passed that position',
+      'the node needs `positionTimestamp`, and an entry there with another timestamp.',
+    ],
+  },
+  'read before the barrier': {
+    files: ['clients.ts'],
+    what: "A read of a listener's database counts only at the barrier's position or later.",
+    guarantees: [
+      "if the listener saves its position, and the reader finds at least the barrier's position in the database.",
+    ],
+  },
+  'forgotten delivery': {
+    files: ['listeners/operator.ts'],
+    what: 'A node that restarts may say `waiting` of a command that its listener has.',
+    guarantees: ['a node that was just killed may have forgotten a delivery.'],
+  },
+} satisfies Record<string, Exemption>
+
+export type Excuse = keyof typeof excusedOutcomes
+
+/** No run has these faults, so there is nothing to count. */
+export const omittedFaults = {
+  'single vote': {
+    files: ['world/rot.ts'],
+    what: 'Damage spares a metafile with one copy of the vote.',
+    guarantees: ['Damage between those two writes can lose the vote.'],
+  },
+  'lying sync': {
+    files: ['world/disk.ts'],
+    what: 'A successful sync is durable.',
+    guarantees: ['This needs disks that honour `fsync`.'],
+  },
+  'wrong clocks': {
+    files: ['nemesis.ts', 'invariants/truth.ts'],
+    what: 'Only one clock is far off. That of a sole voter may move timestamps, and jobs then wait.',
+    guarantees: [
+      'After a write while most clocks were ahead',
+      'delays, schedules and timers wait until the true time has caught up.',
+    ],
+  },
+  'fast drift': {
+    files: ['nemesis.ts'],
+    what: 'Clocks drift less with leases or sessions.',
+    guarantees: [
+      'reads are only correct while the clocks drift less than `MAX_CLOCK_DRIFT_PPM`.',
+      'This holds while no clock runs more than 10 % too fast or too slow.',
+    ],
+  },
+  'late command': {
+    files: ['world/application.ts'],
+    what: 'A command that may be skipped never arrives late.',
+    guarantees: ['Skipping a command is safe only if `GET /position` waits for a batch in progress.'],
+  },
+  'skip of a read key': {
+    files: ['listeners/operator.ts'],
+    what: 'Only commands whose keys are never read are skipped.',
+    guarantees: ['A `skip` leaves the command in the databases that have it.'],
+  },
+} satisfies Record<string, Exemption>
