@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { openSurvivor } from '../../../src/storage/directory/survivor.ts'
+import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
+import { parseStoreCommand } from '../../../src/store/command.ts'
 import { LedgerCluster } from '../kit/ledger-cluster.ts'
 
 const release = { machine: { deterministic: true, hasDigest: true } }
@@ -9,16 +12,22 @@ const release = { machine: { deterministic: true, hasDigest: true } }
 it('comparing equal results writes nothing to the log', async (t) => {
   const cluster = await LedgerCluster.start(release)
   t.after(() => cluster.close())
-  await cluster.shared((await cluster.add('n1', 1)).index)
-  // An election, which a busy machine may cause, appends entries of its own.
-  for (let pairs = 0; pairs < 3; ) {
-    const before = await cluster.add('n1', 1)
-    await cluster.shared(before.index)
-    const after = await cluster.add('n1', 1)
-    if (after.term !== before.term) continue
-    assert.equal(after.index, before.index + 1)
-    pairs++
+  for (let commands = 0; commands < 7; commands++) await cluster.shared((await cluster.add('n1', 1)).index)
+  const last = await cluster.add('n1', 1)
+  await cluster.processes.kill('n1', 'SIGTERM')
+  const { recovered, entriesAfter } = await openSurvivor(nodeDisk, cluster.processes.get('n1').dataDir)
+  assert.ok(recovered.lastIndex >= last.index)
+  // A new cluster records its limits and its members, and a busy machine may delay that beyond the first commands.
+  const ofTheStart = ['version', 'limit', 'limit-bytes', 'roster']
+  const written: string[] = []
+  for await (const { kind, payload } of entriesAfter(0)) {
+    if (kind !== 'noop' && kind !== 'configuration')
+      written.push(kind === 'store' ? String(parseStoreCommand(payload)?.op) : kind)
   }
+  assert.deepEqual(
+    written.filter((what) => !ofTheStart.includes(what)),
+    Array(8).fill('json'),
+  )
 })
 
 it('a bug in the comparison of all nodes ends only the comparison, and status says so', async (t) => {
