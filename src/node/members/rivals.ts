@@ -56,7 +56,7 @@ type Uses = Pick<
 export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'configurationIndex'>
 
 const visitEveryMs = 1000
-/** A caller that does not belong to another cluster is not visited again for this time. */
+/** A caller that does not belong to another cluster is not visited again for this time, except by the leader. */
 const ignoreCallerMs = 10_000
 /** A member without a vote answers the visit of another member with its own at most this often. */
 const ignoreMemberMs = 60_000
@@ -93,6 +93,8 @@ interface Place {
   readonly isNamed: boolean
   isVisiting: boolean
   dueMs: number
+  /** When the last visit began. */
+  visitedMs: number
   /** Whether the first visit has ended. */
   isKnown: boolean
   /** Whether a node has called from there since the last visit. */
@@ -160,9 +162,12 @@ export class Rivals implements Duty {
   }
 
   /** Each visit is a call, too. Without limits for members, two of them would keep each other busy. */
-  #isDue({ isVisiting, dueMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
+  #isDue({ isVisiting, dueMs, visitedMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
     const { raft, members, isManaged } = this.#core
-    if (isVisiting || nowMs < dueMs) return false
+    if (isVisiting) return false
+    // Since the last visit, an operator may have restored another cluster on the machine that calls.
+    if (raft.role.name === 'leader' && hasCalled && nowMs >= visitedMs + visitEveryMs) return true
+    if (nowMs < dueMs) return false
     if (!isManaged || raft.leader === null) return true
     // `dueMs` is 0 after the call of a machine that was silent or has departed. That one is visited immediately.
     const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
@@ -231,7 +236,7 @@ export class Rivals implements Duty {
 
   #add(peerAddress: string, isNamed: boolean): void {
     const unvisited = { isVisiting: false, dueMs: 0, isKnown: false, isSilent: false, member: null, found: null }
-    this.#places.set(peerAddress, { peerAddress, isNamed, hasCalled: !isNamed, ...unvisited })
+    this.#places.set(peerAddress, { peerAddress, isNamed, hasCalled: !isNamed, visitedMs: 0, ...unvisited })
   }
 
   /** Whether this node is connected to the member at this place, or is there itself. */
@@ -247,6 +252,7 @@ export class Rivals implements Duty {
     const { options } = this.#core
     place.isVisiting = true
     place.hasCalled = false
+    place.visitedMs = nowMs
     place.dueMs = nowMs + visitEveryMs
     const visited = await options.transport.visit(place.peerAddress, true).catch(() => null)
     place.isVisiting = false

@@ -240,6 +240,24 @@ test('a voter visits a member without a vote only after its call', async () => {
   }
 })
 
+// Seed 742550015: the leader trusted its last visit for ten seconds, and both clusters accepted writes meanwhile.
+for (const before of [
+  member('n4', { digest }),
+  { type: 'waiting', name: 'n4', incarnation: 'a', unixMs: 0, freeBytes: 0 } as const,
+]) {
+  test(`a leader soon gives way to a cluster that is restored where a visit has just found "${before.type}"`, async () => {
+    const kit = await leader(managed(['n1', 'n2', 'n3'], ['n4'], { discovery: { founding, addresses: [] } }))
+    kit.transport.connected.delete('n4')
+    for (const found of [before, member('n4', { voters: 5 })]) {
+      assert.notEqual(kit.node.leader(), null)
+      answer(kit, { 'n4:1': found })
+      kit.transport.events?.called('n4:1')
+      await kit.advanceAnswered(1500, 'n2', 'n3')
+    }
+    assert.equal(kit.node.leader(), null)
+  })
+}
+
 test('a machine that did not answer is visited as soon as it calls', async () => {
   const kit = await startedBeside({}, alone)
   await kit.advance(1100)
