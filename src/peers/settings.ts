@@ -30,6 +30,8 @@ export interface TransportOptions extends Identity {
   readonly random: () => number
   /** How long a connection may be silent. Default: 5,000. */
   readonly rpcTimeoutMs?: number
+  /** How long a member has to answer when a second process uses its name. Default: 300. */
+  readonly heartbeatIntervalMs?: number
   /** Limit for one frame. A larger frame is refused, and sending one is a bug. By default, the largest command fits. */
   readonly maxFrameBytes?: number
   /** Limit of what may wait for one peer. Beyond it, the oldest messages are dropped. Default: 64 MiB. */
@@ -64,6 +66,8 @@ export function settings(options: TransportOptions) {
   return {
     identity: { id, cluster, appUrl, hasApplication, foundingDigest },
     ...{ peerAddress, answer, listen, decodeRecords, random, rpcTimeoutMs },
+    /** The second process waits only for `rpcTimeoutMs`, and other checks follow. */
+    namesakeWaitMs: Math.min(options.heartbeatIntervalMs ?? 300, rpcTimeoutMs / 2),
     journal: new Journal(options.logger),
     ticker: new Ticker(Math.min(slowestTickMs, rpcTimeoutMs / 3)),
     limits: { consensus, bulk } as Readonly<Record<Channel, ChannelLimits>>,

@@ -20,6 +20,7 @@ const lostData = 'amnesia'
 const forked = 'history-forked'
 const notAMember = 'not-a-member'
 export const departedCode = 'departed'
+export const nameShared = 'name-shared'
 const separator = ' '
 export const maxNameLength = 256
 /** A host name has at most 253 characters. */
@@ -72,6 +73,7 @@ export type RefusalCode =
   | 'not-a-member'
   | 'departed'
   | 'founding'
+  | 'name-shared'
   | 'amnesia'
   | 'history-forked'
 
@@ -192,6 +194,13 @@ export function refuseName(id: NodeId): Refusal {
   return {
     code: 'certificate',
     sentence: `its certificate is not for ${id}: issue one whose DNS name is the NODE_ID`,
+  }
+}
+
+export function refuseNamesake(id: NodeId): Refusal {
+  return {
+    code: nameShared,
+    sentence: `two machines share the name ${nodeName(id)}, and the cluster keeps the first: stop the node on the second, and keep both data directories`,
   }
 }
 

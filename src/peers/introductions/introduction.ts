@@ -63,6 +63,8 @@ export interface MemberNode {
   readonly joined: { readonly id: NodeId; readonly index: number } | null
   /** Why the node that asked to join was not added. */
   readonly refusal: string | null
+  /** Id of its current run. Missing while the member is still starting, and before release 0.8. */
+  readonly runId?: string
 }
 
 export type Answer = WaitingNode | MemberNode
@@ -90,7 +92,7 @@ export function encodeAnswer(answer: Answer): Frame {
     const resources = [Math.floor(unixMs), Math.min(freeBytes, maxUint48)] as const
     return frame(packHeader([...begin, name, incarnation, membersDigest, ...resources, beginsLater]))
   }
-  const { id, founding, cluster, joined, refusal } = answer
+  const { id, founding, cluster, joined, refusal, runId } = answer
   const { digest, configuration, founders, after } = founding
   const members = configuration.members.flatMap((member) => [
     member.id,
@@ -101,7 +103,8 @@ export function encodeAnswer(answer: Answer): Frame {
   const outcome = [joined?.id ?? null, joined?.index ?? null, refusal?.slice(0, maxSentenceLength) ?? null] as const
   const state = [cluster?.voters ?? null, cluster?.configurationIndex ?? null, cluster?.hasQuorum ?? false] as const
   const later = [after.index, after.term, ...state, cluster?.last?.index ?? null, cluster?.last?.term ?? null] as const
-  return frame(packHeader([...begin, id, digest, ...outcome, configuration.members.length, ...members, ...later]))
+  const fields = [...begin, id, digest, ...outcome, configuration.members.length, ...members, ...later] as const
+  return frame(packHeader(runId === undefined ? fields : [...fields, runId]))
 }
 
 export function decodeAnswer(fields: Fields): Answer {
@@ -124,7 +127,8 @@ export function decodeAnswer(fields: Fields): Answer {
   const joinedIndex = fields.integerOrNull('joinedIndex')
   const refusal = fields.textOrNull('refusal', maxSentenceLength)
   const joined = joinedId === null || joinedIndex === null ? null : { id: joinedId, index: joinedIndex }
-  return { type, id, joined, refusal, founding: decodeFounding(fields, digest), cluster: decodeState(fields) }
+  const member = { id, joined, refusal, founding: decodeFounding(fields, digest), cluster: decodeState(fields) }
+  return { type, ...member, ...(fields.hasMore && { runId: fields.text('runId', maxRandomIdLength) }) }
 }
 
 function decodeState(fields: Fields): ClusterState | null {

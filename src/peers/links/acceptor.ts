@@ -11,9 +11,11 @@ import {
   type Hello,
   judgeCaller,
   judgeHistory,
+  nameShared,
   type Refusal,
   refuseLostData,
   refuseName,
+  refuseNamesake,
   undisclosed,
 } from '../handshake/handshake.ts'
 import { isNamed, isProven } from '../handshake/security.ts'
@@ -31,6 +33,8 @@ export interface AcceptorEvents {
   configurations(): KnownConfigurations
   /** The greeting that this node sends now. */
   hello(to: NodeId, channel: Channel, socket: Socket): Hello
+  /** Resolves with whether another process has the name of the caller. */
+  isNamesake(hello: Hello, remote: string): Promise<boolean>
   findFork(hello: Hello): Fork | null
   refusedForFork(by: NodeId, fork: Fork): void
   /** Resolves with a sentence when the member has lost data, otherwise with null. */
@@ -106,21 +110,25 @@ export class Acceptor {
   #greeted(call: Call, greeting: Greeting, onCaller: (hello: Hello) => void): void {
     const refuse = (id: NodeId | null, refusal: Refusal) => this.#refuse(call, id, refusal)
     const hello = receiveGreeting(this.#settings, call.link, greeting, refuse)
-    if (hello === null) {
-      if (greeting.type === 'introduction') this.#introduced(greeting.introduction)
-      return
-    }
-    const refusal = this.#judge(call, hello)
+    if (hello !== null) void this.#checkCaller(call, hello, onCaller)
+    else if (greeting.type === 'introduction') this.#introduced(greeting.introduction)
+  }
+
+  async #checkCaller(call: Call, hello: Hello, onCaller: (hello: Hello) => void): Promise<void> {
+    // This goes before the history, because the fork of a clone is not a fork of the member.
+    const isNamesake = this.#judgeIdentity(call, hello) === null && (await this.#events.isNamesake(hello, call.remote))
+    if (call.link.ended || call.link.socket.destroyed) return
+    const refusal = isNamesake ? refuseNamesake(hello.id) : this.#judge(call, hello)
     if (refusal !== null) {
       if (refusal.code === 'founding' || refusal.code === departedCode || refusal.fork !== undefined)
         this.#events.called(hello.peerAddress)
-      refuse(hello.id, refusal)
+      this.#refuse(call, hello.id, refusal)
       return
     }
     // It may have joined after the last entry that this node knows.
     if (!this.#events.isMember(hello.id)) this.#events.called(hello.peerAddress)
     onCaller(hello)
-    void this.#checkLostData(call, hello)
+    await this.#checkLostData(call, hello)
   }
 
   #introduced({ cluster, wantsToJoin, peerAddress }: Introduction): void {
@@ -144,11 +152,14 @@ export class Acceptor {
     this.#events.accepted(hello, link)
   }
 
-  #judge({ link }: Call, hello: Hello): Refusal | null {
+  #judge(call: Call, hello: Hello): Refusal | null {
+    return judgeHistory(this.#judgeIdentity(call, hello), hello, () => this.#events.findFork(hello))
+  }
+
+  #judgeIdentity({ link }: Call, hello: Hello): Refusal | null {
     if (!isNamed(link.socket, hello.id)) return refuseName(hello.id)
     const { identity } = this.#settings
-    const refusal = judgeCaller(identity, hello, (id) => this.#events.isMember(id), this.#events.configurations())
-    return judgeHistory(refusal, hello, () => this.#events.findFork(hello))
+    return judgeCaller(identity, hello, (id) => this.#events.isMember(id), this.#events.configurations())
   }
 
   #frame(hello: Hello, link: Link, fields: Fields, body: Uint8Array): void {
@@ -167,7 +178,8 @@ export class Acceptor {
     const sentence = `Refused a connection from ${caller} (${refusal.code}): ${refusal.sentence}`
     // A member that leaves or returns is nothing to warn about.
     if (refusal.code !== departedCode) this.#log(id, remote, refusal.code, sentence)
-    this.#events.refused(caller, sentence)
+    // The member itself is not refused.
+    if (refusal.code !== nameShared) this.#events.refused(caller, sentence)
     // A node that gets an index has named the founding digest of this cluster, which strangers do not know.
     const isTold = isProven(link.socket) || refusal.committedIndex !== undefined || refusal.fork !== undefined
     link.refuse(isTold ? refusal : undisclosed)
