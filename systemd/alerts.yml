@@ -33,7 +33,7 @@ groups:
       # The problems that this rule leaves out have their own rules below. `member-lost` has none. Nor has
       # `application-upgrade-pending`, because an instance may stay at the old release to keep the way back open.
       - alert: RaftSidecarProblem
-        expr: raft_sidecar_problem{severity="warning",member="",name!~"calls-failing|store-full|key-window-short|queue-.*|group-blocked|jobs-failed|backup-.*|outbox-stuck|machine-timer-failed|command-not-atomic|member-lost|application-upgrade-pending"} == 1
+        expr: raft_sidecar_problem{severity="warning",member="",name!~"calls-failing|store-full|key-window-short|limit-near|queue-.*|group-blocked|jobs-failed|backup-.*|outbox-stuck|machine-timer-failed|command-not-atomic|member-lost|application-upgrade-pending"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -119,7 +119,15 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Idempotency keys are kept for less than 24 hours. Run `raft-sidecar why` to see for how long.'
+          summary: 'Idempotency keys are kept for less than an hour. Run `raft-sidecar why` to see for how long.'
+      - alert: RaftSidecarLimitNear
+        expr: >-
+          max by (job, cluster, limit) (raft_sidecar_limit_used{limit!~"node-.*"} / raft_sidecar_limit_max) >= 0.9
+          or raft_sidecar_limit_used{limit=~"node-.*"} / raft_sidecar_limit_max >= 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'At most a tenth of the limit on {{ $labels.limit }} is left. Run `raft-sidecar why`{{ with $labels.instance }} on {{ . }}{{ end }}.'
       - alert: RaftSidecarMachineProblem
         expr: max by (job, cluster, name) (raft_sidecar_problem{name=~"outbox-stuck|machine-timer-failed|command-not-atomic"}) == 1
         for: 5m

@@ -5,6 +5,7 @@ import { load } from 'js-yaml'
 import type { NodeStatus, ProposalCounters } from '../../src/node/contract.ts'
 import { problemNames } from '../../src/node/shared/problem.ts'
 import type { Problem } from '../../src/node/status/diagnosis.ts'
+import { watchedLimits } from '../../src/node/status/problems/limits.ts'
 import { createMetrics } from '../../src/telemetry/metrics.ts'
 import { code, page, sentence, table, withCode } from './markdown.ts'
 
@@ -74,6 +75,7 @@ export async function metricsPage(): Promise<string> {
     `The label \`name\` of \`${prefix}problem\` has one of these values, of which the worst come first. Run \`raft-sidecar why\` to see what a current problem means, and what to do.`,
     problemNames.map(code).join(', '),
     `The label \`reason\` of \`${prefix}queue_stuck\` says why the jobs wait. The same command explains the reason.`,
+    `The label \`limit\` of \`${prefix}limit_used\` names a [limit](limits.md): ${watchedLimits.map(({ name }) => code(name)).join(', ')}.`,
     '## Process',
     'These are the standard metrics of a Node.js process, with the labels that prom-client gives them.',
     table(

@@ -9,6 +9,7 @@ import { exitCodes, FatalError } from '../base/errors.ts'
 import { validatorOf } from '../base/schema.ts'
 import { isLoopback } from '../config/address.ts'
 import type { Token } from '../config/roles.ts'
+import type { ApiUsage } from '../node/status/problems/limits.ts'
 import { addDifferences } from './application/differences.ts'
 import { addRepair } from './application/repair.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
@@ -38,6 +39,7 @@ import {
   boundConnections,
   type ConnectionBound,
   keepAliveTimeoutMs,
+  maxConnections,
   requestTimeoutMs,
   statusConnections,
 } from './http/connections.ts'
@@ -99,6 +101,7 @@ export interface Api {
   listen(): Promise<Listening>
   /** Replaces the tokens of API_TOKENS_FILE, on an API that was created with some. */
   renewTokens(tokens: readonly Token[]): void
+  usage(): ApiUsage
   close(): Promise<void>
 }
 
@@ -149,6 +152,7 @@ export function createApi(options: ApiOptions): Api {
           addDashboard(route)
         })
   const listeners = status === null ? [main] : [main, status]
+  const connectionLimit = maxConnections(apiConnections, options.openFileLimit())
   let closed: Promise<void> | null = null
 
   async function closeAll(): Promise<void> {
@@ -188,6 +192,12 @@ export function createApi(options: ApiOptions): Api {
       }
     },
     renewTokens: (renewed) => guard?.renew(renewed),
+    usage() {
+      const sessions = context.sessionStreams.usage
+      // Idle connections do not count, because they give way to new ones.
+      const connections = { used: sessions.used + streams.usage.used, max: connectionLimit }
+      return { sessions, streams: streams.usage, connections }
+    },
     close,
   }
 }

@@ -5,8 +5,10 @@ import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/contract.ts'
 import type { DeliveryOutcome, NodeEvent } from '../node/ports.ts'
 import type { Problem } from '../node/status/diagnosis.ts'
+import type { ApiUsage } from '../node/status/problems/limits.ts'
 import type { LostLeader } from '../raft/work.ts'
 import { applicationMetrics } from './application-metrics.ts'
+import { limitMetrics } from './limit-metrics.ts'
 import { processMetrics } from './process-metrics.ts'
 import { storeMetrics } from './store-metrics.ts'
 import { workflowMetrics } from './workflow-metrics.ts'
@@ -21,6 +23,7 @@ export interface MetricsOptions {
   /** Called at each scrape, so that the metrics can exist before the node does. */
   readonly node: () => Pick<Node, 'status' | 'counters'>
   readonly problems: () => readonly Problem[]
+  readonly apiUsage?: () => ApiUsage
   readonly version: string
 }
 
@@ -121,7 +124,7 @@ const memberGauges: readonly (readonly [name: string, help: string, read: Member
   ],
 ]
 
-export function createMetrics({ node, problems, version }: MetricsOptions): Metrics {
+export function createMetrics({ node, problems, apiUsage, version }: MetricsOptions): Metrics {
   const registry = new Registry()
   const registers = [registry]
   const measureProcess = processMetrics(registry)
@@ -267,6 +270,7 @@ export function createMetrics({ node, problems, version }: MetricsOptions): Metr
       const parts = await Promise.all([
         registry.metrics(),
         storeMetrics(status.store),
+        limitMetrics(status, apiUsage?.()),
         workflows.render(status.store.queues),
         application.render(status),
       ])

@@ -31,6 +31,7 @@ describe('Prometheus', { skip }, () => {
       'calls-failing',
       'store-full',
       'key-window-short',
+      'limit-near',
       'queue-without-workers',
       'queue-paused',
       'queue-behind',

@@ -236,7 +236,37 @@ tests:
         exp_alerts:
           - exp_labels: { job: raft-sidecar, severity: warning }
             exp_annotations:
-              summary: "Idempotency keys are kept for less than 24 hours. Run `raft-sidecar why` to see for how long."
+              summary: "Idempotency keys are kept for less than an hour. Run `raft-sidecar why` to see for how long."
+
+  - name: a limit of the cluster alerts once, and a limit of a node names the node
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_limit_used{job="raft-sidecar",instance="n1",limit="queues"}
+        values: 900x6
+      - series: raft_sidecar_limit_max{job="raft-sidecar",instance="n1",limit="queues"}
+        values: 1000x6
+      - series: raft_sidecar_limit_used{job="raft-sidecar",instance="n2",limit="queues"}
+        values: 900x6
+      - series: raft_sidecar_limit_max{job="raft-sidecar",instance="n2",limit="queues"}
+        values: 1000x6
+      - series: raft_sidecar_limit_used{job="raft-sidecar",instance="n1",limit="node-streams"}
+        values: 899x6
+      - series: raft_sidecar_limit_max{job="raft-sidecar",instance="n1",limit="node-streams"}
+        values: 1000x6
+      - series: raft_sidecar_limit_used{job="raft-sidecar",instance="n2",limit="node-streams"}
+        values: 900x6
+      - series: raft_sidecar_limit_max{job="raft-sidecar",instance="n2",limit="node-streams"}
+        values: 1000x6
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RaftSidecarLimitNear
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: warning, limit: queues }
+            exp_annotations:
+              summary: "At most a tenth of the limit on queues is left. Run `raft-sidecar why`."
+          - exp_labels: { job: raft-sidecar, severity: warning, limit: node-streams, instance: n2 }
+            exp_annotations:
+              summary: "At most a tenth of the limit on node-streams is left. Run `raft-sidecar why` on n2."
 
   - name: a problem of the state machine alerts once for the cluster
     interval: 1m

@@ -30,16 +30,20 @@ export function markIdle(channel: Socket, isIdle: boolean): void {
 /** The limit may change while the process runs, so it is read again after this many connections. */
 const readAgainAfter = 16
 
+export function maxConnections({ share, most }: ConnectionBound, openFileLimit: number): number {
+  return Math.min(most, Math.floor(openFileLimit * share))
+}
+
 /** Returns the open connections, in the order in which they were opened. */
 export function boundConnections(
   server: Server,
-  { share, most }: ConnectionBound,
+  bound: ConnectionBound,
   openFileLimit: () => number,
 ): ReadonlySet<Socket> {
   const sockets = new Set<Socket>()
   let max = 0
   server.on('connection', (socket: Socket) => {
-    if (sockets.size % readAgainAfter === 0) max = Math.min(most, Math.floor(openFileLimit() * share))
+    if (sockets.size % readAgainAfter === 0) max = maxConnections(bound, openFileLimit())
     if (sockets.size >= max) {
       const idle = leastUseful(sockets, max)
       if (idle === null) {

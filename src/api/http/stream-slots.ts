@@ -1,6 +1,7 @@
 // Bounds the requests that stay open: streams and long polls. Each takes memory for as long as its client wants.
 
 import type { Readable } from 'node:stream'
+import type { Usage } from '../../node/status/problems/limits.ts'
 import { type Code, Refusal } from './problem.ts'
 
 export const maxSessionStreams = 4096
@@ -14,6 +15,10 @@ export class StreamSlots {
   constructor(max: number, code: Code = 'too-many-streams') {
     this.#max = max
     this.#code = code
+  }
+
+  get usage(): Usage {
+    return { used: this.#taken, max: this.#max }
   }
 
   /** Returns a function that gives the slot back; call it once. Throws Refusal when all slots are taken. */

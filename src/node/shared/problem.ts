@@ -66,6 +66,7 @@ export const problemNames = [
   'schedule-unreadable',
   'schedule-ambiguous',
   'limit-reached',
+  'limit-near',
   'heap-small',
   'key-window-short',
   'disk-slow',

@@ -2,24 +2,26 @@
 // no check of /readyz, because their remedy is often a restart of one node after the other.
 
 import { since } from '../../../base/cluster-version.ts'
-import { limits } from '../../../store/commands/limits.ts'
 import type { NodeStatus, StoreStatus } from '../../contract.ts'
 import { heapShortage } from '../../shared/heap.ts'
 import { type FoundProblem, list, plural, some, warning } from '../../shared/problem.ts'
 import { backupProblems, droppedJobProblems, restoreProblems } from './backups.ts'
 import { differingStores } from './differing-stores.ts'
+import { type ApiUsage, limitProblems } from './limits.ts'
 import { isFull, roomProblems } from './room.ts'
 import { scheduleProblems } from './schedules.ts'
 
 const maxTimeAheadMs = 60_000
+/** Retries after an outage or a deployment come within this time. Three keys per second already shorten the day. */
+const safeKeyWindowMs = 60 * 60_000
 
-export function storeProblems(status: NodeStatus, heapLimitBytes: number): readonly FoundProblem[] {
+export function storeProblems(status: NodeStatus, heapLimitBytes: number, api?: ApiUsage): readonly FoundProblem[] {
   return [
     ...differingStores(status),
     ...roomProblems(status),
     ...memoryProblems(status, heapLimitBytes),
     ...keyWindowProblems(status.store),
-    ...countProblems(status.store),
+    ...limitProblems(status, api),
     ...timeProblems(status),
     ...scheduleProblems(status, isCurrent(status), isFull(status.store)),
     ...versionProblems(status),
@@ -40,25 +42,11 @@ function memoryProblems({ id, store }: NodeStatus, heapLimitBytes: number): read
 }
 
 function keyWindowProblems({ shortKeyWindowMs: windowMs }: StoreStatus): readonly FoundProblem[] {
-  if (windowMs === null) return []
-  const minutes = Math.max(Math.floor(windowMs / 60_000), 1)
-  const window = minutes < 120 ? plural(minutes, 'minute', 'minutes') : `${Math.floor(minutes / 60)} hours`
+  if (windowMs === null || windowMs >= safeKeyWindowMs) return []
+  const window = plural(Math.max(Math.floor(windowMs / 60_000), 1), 'minute', 'minutes')
   const what = `Idempotency keys are kept for only ${window} instead of 24 hours, because of MAX_IDEMPOTENCY_KEYS. A later repeat takes effect again.`
-  const next = 'If clients repeat requests that late, raise MAX_IDEMPOTENCY_KEYS on every member.'
+  const next = 'Raise MAX_IDEMPOTENCY_KEYS on every member. At one minute, new keys are refused.'
   return [warning('key-window-short', what, next)]
-}
-
-function countProblems({ queues, schedules, sessions, locks }: StoreStatus): readonly FoundProblem[] {
-  const counts = [
-    [queues.length, limits.queues, 'queues'],
-    [schedules.count, limits.schedules, 'schedules'],
-    [sessions, limits.sessions, 'sessions'],
-    [locks.held + locks.awaited, limits.claims, 'held or awaited locks'],
-  ] as const
-  const reached = counts.filter(([count, limit]) => count >= limit).map(([, limit, what]) => `${limit} ${what}`)
-  if (reached.length === 0) return []
-  const what = `The cluster has ${list(reached)}, and refuses more.`
-  return [warning('limit-reached', what, 'Remove those that you do not need.')]
 }
 
 /** The time of the store never goes back, so it stands still after the clocks of a majority were set back. */

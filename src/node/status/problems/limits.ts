@@ -1,0 +1,107 @@
+// The limits that use can reach over time. Each row gives a warning and two series of metrics, from numbers that the
+// node has anyway. The disk, the heap and the size of the store have problems of their own.
+
+import { limits } from '../../../store/commands/limits.ts'
+import type { NodeStatus } from '../../contract.ts'
+import { maxMembers } from '../../members/member-changes.ts'
+import { type FoundProblem, warning } from '../../shared/problem.ts'
+
+export interface Usage {
+  readonly used: number
+  readonly max: number
+}
+
+/** The requests that stay open on this node, and the connections that they take. */
+export type ApiUsage = Readonly<Record<'sessions' | 'streams' | 'connections', Usage>>
+
+interface Limit {
+  /** The label `limit` of the metrics. It begins with `node-` if each node has its own usage. */
+  readonly name: string
+  readonly holder: string
+  readonly unit: string
+  readonly remedy: string
+  /** Undefined when the limit does not apply, or its usage is unknown. */
+  readonly read: (status: NodeStatus, api?: ApiUsage) => Usage | undefined
+}
+
+/** systemd/alerts.yml has the same share. */
+const nearShare = 0.9
+
+export const watchedLimits: readonly Limit[] = [
+  {
+    name: 'queues',
+    holder: 'The cluster',
+    unit: 'queues',
+    remedy:
+      'Empty queues count too. Find unused ones with `raft-sidecar queues`. `raft-sidecar delete-queue` deletes one with its jobs.',
+    read: ({ store }) => ({ used: store.queues.length, max: limits.queues }),
+  },
+  {
+    name: 'schedules',
+    holder: 'The cluster',
+    unit: 'schedules',
+    remedy: 'Remove unused schedules with `raft-sidecar unschedule`, or let one schedule add many jobs.',
+    read: ({ store }) => ({ used: store.schedules.count, max: limits.schedules }),
+  },
+  {
+    name: 'sessions',
+    holder: 'The cluster',
+    unit: 'sessions',
+    remedy: 'Use one client for each process. `raft-sidecar sessions` lists the sessions.',
+    read: ({ store }) => ({ used: store.sessions, max: limits.sessions }),
+  },
+  {
+    name: 'locks',
+    holder: 'The cluster',
+    unit: 'held or awaited locks',
+    remedy: 'Look for locks that are never released with `raft-sidecar locks`.',
+    read: ({ store: { locks } }) => ({ used: locks.held + locks.awaited, max: limits.claims }),
+  },
+  {
+    name: 'members',
+    holder: 'The cluster',
+    unit: 'members',
+    remedy: 'Let further machines use the API of a member, instead of a node of their own.',
+    read: ({ members }) => ({ used: members.filter(({ lostAtMs }) => lostAtMs === null).length, max: maxMembers }),
+  },
+  {
+    name: 'node-sessions',
+    holder: 'This node',
+    unit: 'sessions',
+    remedy: 'Close unused clients, or spread the clients over more nodes.',
+    read: (_, api) => api?.sessions,
+  },
+  {
+    name: 'node-streams',
+    holder: 'This node',
+    unit: 'streams and waiting reads',
+    remedy: 'End unused watches, or watch a prefix instead of many keys.',
+    read: (_, api) => api?.streams,
+  },
+  {
+    name: 'node-connections',
+    holder: 'This node',
+    unit: 'connections for sessions and streams',
+    remedy: 'Raise its limit of open files (`LimitNOFILE`, or `ulimit -n`), and restart it.',
+    read: (_, api) => api?.connections,
+  },
+]
+
+/** These fail no check of /readyz, because the remedies need a node that serves. */
+export function limitProblems(status: NodeStatus, api?: ApiUsage): readonly FoundProblem[] {
+  const tight = watchedLimits.flatMap((limit) => {
+    const usage = limit.read(status, api)
+    return usage === undefined || usage.used < nearShare * usage.max ? [] : [{ ...limit, ...usage }]
+  })
+  return (['limit-reached', 'limit-near'] as const).flatMap((name) => {
+    const found = tight.filter(({ used, max }) => name === (used < max ? 'limit-near' : 'limit-reached'))
+    if (found.length === 0) return []
+    return [warning(name, found.map(describe).join(' '), [...new Set(found.map(({ remedy }) => remedy))].join(' '))]
+  })
+}
+
+function describe({ holder, unit, used, max }: Limit & Usage): string {
+  return used < max
+    ? `${holder} has ${used} of at most ${max} ${unit}.`
+    : `${holder} has reached its limit of ${max} ${unit}.`
+}
