@@ -11,7 +11,8 @@
 // and on another machine with a shared file system.
 
 import { randomUUID } from 'node:crypto'
-import { link, readdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises'
+import * as fs from 'node:fs'
+import { link, readdir, readFile, readlink, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { constants } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -29,6 +30,8 @@ const staleMs = 10_000
 const updateMs = 2_000
 /** The lock of an owner that died long ago is not watched. Clocks of two machines may differ by less than this. */
 const oldMs = 60_000
+/** File systems that may answer `stat` from a cache, by their types in statfs(2). */
+const cachingTypes = { nfs: 0x6969, fuse: 0x65735546, cifs: 0xff534d42, smb2: 0xfe534d42 }
 
 /**
  * Creates the directory if it is missing. Resolves with a function that releases it. Rejects with FatalError
@@ -45,11 +48,13 @@ export async function lockDirectory(
     const lockPath = lockPathIn(directory)
     // The claim succeeded, so a lock that is left here belongs to a dead process.
     await rm(lockPath, { recursive: true, force: true })
+    const isCaching = Object.values(cachingTypes).includes((await statfs(directory)).type >>> 0)
     const unlock = await freeingReserveIfFull(directory, () =>
       lockfile.lock(directory, {
         lockfilePath: lockPath,
         stale: staleMs,
         update: updateMs,
+        ...(isCaching && { fs: refreshingAlso(claim) }),
         onCompromised: (error) => onCompromised(lost(directory, error)),
       }),
     )
@@ -61,6 +66,20 @@ export async function lockDirectory(
   } catch (error) {
     throw diskFailure(`lock the data directory ${directory}`, error)
   }
+}
+
+/**
+ * Makes each refresh of the lock touch the owner's file first. A cache can hide that another process has replaced the
+ * lock. But that process has also removed this file, and a write always reaches the server. It also lets release 0.7
+ * see that the owner lives: by default, NFS caches the time of a changing file for 3 s, and of a directory for 30 s.
+ */
+function refreshingAlso(claim: Claim) {
+  function utimes(lockPath: string, accessed: Date, modified: Date, done: fs.NoParamCallback): void {
+    fs.utimes(claim.path, accessed, modified, (error) =>
+      error ? done(error) : fs.utimes(lockPath, accessed, modified, done),
+    )
+  }
+  return { ...fs, utimes }
 }
 
 /**
@@ -163,14 +182,25 @@ function isHidden(pid: number): boolean {
  * may have another clock.
  */
 async function isRefreshed(directory: string, path: string): Promise<boolean> {
-  const read = async () => Math.max(await modifiedMs(path), await modifiedMs(lockPathIn(directory)))
-  const before = await read()
+  const before = await refreshedMs(directory, path)
   if (before < Date.now() - oldMs) return false
   for (let watchedMs = 0; watchedMs < staleMs; watchedMs += staleMs / 40) {
     await delay(staleMs / 40)
-    if ((await read()) !== before) return true
+    if ((await refreshedMs(directory, path)) !== before) return true
   }
   return false
+}
+
+/**
+ * NFS and FUSE may answer `stat` from a cache for longer than the lock is watched. Reading a file or a directory makes
+ * them ask their server again.
+ */
+async function refreshedMs(directory: string, path: string): Promise<number> {
+  const lockPath = lockPathIn(directory)
+  // The cache may also remember that the lock did not exist.
+  await readdir(directory)
+  await Promise.allSettled([readFile(path), readdir(lockPath)])
+  return Math.max(await modifiedMs(path), await modifiedMs(lockPath))
 }
 
 async function modifiedMs(path: string): Promise<number> {

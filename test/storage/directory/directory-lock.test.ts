@@ -2,10 +2,11 @@ import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmod, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises'
+import { chmod, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import test, { describe } from 'node:test'
 import { compiledPath } from '../../../scripts/build/compile.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { exitCodes, FatalError } from '../../../src/base/errors.ts'
 import { holderOf, lockDirectory } from '../../../src/storage/directory/directory-lock.ts'
 import { isLockName, parseOwner, startTimeOf } from '../../../src/storage/directory/lock-owner.ts'
@@ -159,6 +160,48 @@ describe('an owner whose process cannot be seen', { concurrency: true }, () => {
     await once(child, 'exit')
     await rewriteOwner(directory, { bootId: 'another' })
     await (await lockDirectory(directory, untouched))()
+  })
+})
+
+/** Mounts `$0` at `$1` with attributes that never expire, until standard input ends. No other process sees the mount. */
+const mountCaching = 'bindfs -o attr_timeout=3600,entry_timeout=3600 "$0" "$1" && echo && cat'
+
+/** The directory as a client of NFS sees it. Null: this machine cannot mount it, and the test is skipped. */
+async function cachedView(t: test.TestContext, directory: string): Promise<string | null> {
+  const view = await temporaryDirectory(t)
+  const command = ['--mount', '--pid', '--fork', 'sh', '-c', mountCaching, directory, view]
+  const mount = spawn('unshare', command, { stdio: ['pipe', 'pipe', 'ignore'] })
+  t.after(() => mount.stdin.destroy())
+  for await (const _ of mount.stdout) return `/proc/${mount.pid}/root${view}`
+  t.skip('Needs root, FUSE and bindfs')
+  return null
+}
+
+describe('where attributes are cached', { concurrency: true }, () => {
+  test('a live owner on another machine keeps its directory', async (t) => {
+    const directory = await temporaryDirectory(t)
+    const view = await cachedView(t, directory)
+    if (view === null) return
+    const { child, said } = start(t, directory)
+    assert.equal(await said, 'locked')
+    await rewriteOwner(directory, { bootId: 'another' })
+    await assert.rejects(lockDirectory(view, untouched), isRefusal(view, child.pid))
+    assert.equal(await holderOf(view), child.pid)
+  })
+
+  test('an owner refreshes its own file too, and notices that its directory was taken away', async (t) => {
+    const directory = await temporaryDirectory(t)
+    const view = await cachedView(t, directory)
+    if (view === null) return
+    const errors: FatalError[] = []
+    await lockDirectory(view, (error) => errors.push(error))
+    await utimes(`${directory}/owner-1`, 0, 0)
+    await until('a refresh', async () => (await stat(`${directory}/owner-1`)).mtimeMs > 0)
+    await rewriteOwner(directory, { startTime: '1' })
+    const unlock = await lockDirectory(directory, () => {})
+    await until('the first owner to notice', () => errors.length > 0)
+    assert.equal(errors[0]?.exitCode, exitCodes.temporaryFailure)
+    await unlock()
   })
 })
 
