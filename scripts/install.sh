@@ -400,6 +400,63 @@ check_data_directory() { # PATH
   fail "The service cannot write to DATA_DIR=$1. Leave DATA_DIR out. To keep the data on another disk, mount that disk at $data"
 }
 
+data_directory() {
+  directory=$(saved_value DATA_DIR)
+  case $directory in /*) echo "$directory" ;; *) echo "$data/$name/$directory" ;; esac
+}
+
+disks_file() { # SERVICE
+  echo "$units/$1@$name.service.d/raft-sidecar-disks.conf"
+}
+
+# Prints the first mount point that the service has used, and that has no disk now.
+missing_disk() { # SERVICE
+  sed -n 's/%%/%/g; s/^AssertPathIsMountPoint=//p' "$(disks_file "$1")" 2>/dev/null | while read -r path; do
+    mountpoint -q "$path" || { echo "$path" && break; }
+  done
+}
+
+# Prints the lines of a unit for each path on standard input. RequiresMountsFor= follows no symlink, and ignores a disk
+# that is not in /etc/fstab. The assertion keeps the service from starting without such a disk.
+disk_lines() {
+  while read -r given; do
+    path=$(realpath -m "$given")
+    printf 'RequiresMountsFor="%s"\n' "$(realpath -ms "$given")" "$path"
+    while [ -n "$path" ]; do
+      ! mountpoint -q "$path" || echo "AssertPathIsMountPoint=$path"
+      path=${path%/*}
+    done
+  done | sed 's/%/%%/g' | LC_ALL=C sort -u
+}
+
+# Ties a service to the disks of these paths, and of those that the operator's drop-ins let it write to.
+tie_to_disks() { # SERVICE PATH ...
+  service=$1
+  shift
+  # A disk must not be forgotten because it is missing.
+  [ -z "$(missing_disk "$service")" ] || return 0
+  lines=$({
+    printf '%s\n' "$@"
+    systemctl show --property ReadWritePaths --property BindPaths --value "$service@$name" | tr ' ' '\n' | sed -n 's/:.*//; /^\//p'
+  } | disk_lines)
+  install -d -m 755 "$units/$service@$name.service.d"
+  put "$(disks_file "$service")" 644 "[Unit]
+$lines"
+}
+
+record_disks() {
+  tie_to_disks raft-sidecar "$data/$name" "$(data_directory)"
+  tie_to_disks raft-sidecar-backup "/var/lib/raft-sidecar-backups/$name"
+  systemctl daemon-reload
+  (check_disks raft-sidecar-backup) || true
+}
+
+check_disks() { # SERVICE
+  missing=$(missing_disk "$1")
+  [ -z "$missing" ] ||
+    fail "$1@$name cannot start, because no disk is mounted at $missing. Mount the disk or its replacement. If the service should no longer use a disk there, delete $(disks_file "$1"), and run this command again"
+}
+
 use_name() { # NAME
   name=$1
   case $name in . | .. | *[!A-Za-z0-9_.-]*) fail "Not a name for a service. Begin with a name of letters, digits and _ . -, such as orders" ;; esac
@@ -410,6 +467,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   use_name "$1"
   shift
   check_application_urls "$@"
+  check_disks raft-sidecar
   opens=
   install_units
   install -d -m 755 "$settings"
@@ -450,6 +508,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
     esac
   done
   write_drop_in "$@"
+  record_disks
   provide_application_token
   provide_application_url
   systemctl enable --quiet "raft-sidecar@$name" "raft-sidecar-backup@$name.timer"
@@ -579,14 +638,12 @@ replace_data() { # NAME FORM [ARGUMENT ...]
   shift 2
   case " $* " in *' --help '* | *' -h '*) usage && exit ;; esac
   [ -e "$env" ] || fail "This machine has no service raft-sidecar@$name"
+  check_disks raft-sidecar
+  record_disks
   find_node
   case $form in
     --restore) restore "$@" ;;
-    --recover)
-      directory=$(saved_value DATA_DIR)
-      case $directory in /*) ;; *) directory=$data/$name/$directory ;; esac
-      while_stopped recover "$directory" --replace "$@"
-      ;;
+    --recover) while_stopped recover "$(data_directory)" --replace "$@" ;;
     --rejoin) while_stopped reset "$@" ;;
     --undo) while_stopped reset --undo "$@" ;;
   esac
@@ -605,14 +662,18 @@ upgrade() {
   refused=
   for name in $(instances); do
     # systemd also knows a service that an application only wants. That application must not start before its token exists.
-    [ ! -e "$settings/$name.env" ] || provide_application_token
-    [ ! -e "$settings/$name.env" ] || provide_application_url
+    env=$settings/$name.env
+    if [ -e "$env" ]; then
+      provide_application_token
+      provide_application_url
+      record_disks
+    fi
     if systemctl is-active --quiet "raft-sidecar@$name"; then
       # One cluster that cannot do without its node does not hold back the others.
       (restart "$name") || refused="$refused raft-sidecar@$name"
     elif systemctl is-failed --quiet "raft-sidecar@$name"; then
       echo "raft-sidecar@$name has failed before, and is not restarted. To see why: systemctl status raft-sidecar@$name" >&2
-    elif [ -e "$settings/$name.env" ]; then
+    elif [ -e "$env" ]; then
       echo "raft-sidecar@$name is not running, and is not restarted. To start it: raft-sidecar-install $name" >&2
     fi
   done

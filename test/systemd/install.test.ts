@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, realpathSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -143,7 +143,8 @@ function withFunctions(names: readonly string[], commands: string, variables: Re
 
 it('an installation and an upgrade stop before their first change when systemd is older than 247', () => {
   const real = ['fail', 'use_name', 'check_systemd', 'install_units', 'install_instance', 'upgrade']
-  const faked = 'systemctl() { echo "$printed"; }; check_application_urls() { :; }; find_node() { echo next; exit; }'
+  const faked =
+    'systemctl() { echo "$printed"; }; check_application_urls() { :; }; check_disks() { :; }; find_node() { echo next; exit; }'
   for (const command of ['install_instance shop', 'upgrade']) {
     const run = (printed: string) => withFunctions(real, `${faked}; ${command}`, { printed, settings: '/nowhere' })
     for (const printed of ['systemd 219\n+PAM', 'systemd 246 (246.6-1ubuntu1)\n+PAM', '']) {
@@ -175,6 +176,49 @@ it('a node keeps its secret beside certificates from --keep-secret until it gets
   assert.deepEqual(calls.map(hasSecret), [false, true, true, false, false])
 })
 
+it('an upgrade ties a service to its disks, and no command forgets or uses a disk that is missing', async (t) => {
+  const root = realpathSync(await temporaryDirectory(t))
+  const disk = join(root, 'disk 100%')
+  symlinkSync(disk, join(root, 'link'))
+  writeFileSync(join(root, 'shop.env'), `DATA_DIR=${root}/link/shop\n`)
+  const real =
+    `fail put use_name saved_value data_directory disks_file missing_disk disk_lines tie_to_disks record_disks
+    check_disks upgrade install_instance replace_data`.split(/\s+/)
+  const idle =
+    'install_units provide_application_token provide_application_url restart check_application_urls find_node'
+  const faked = `${idle.replace(/\w+/g, '$&() { :; };')} instances() { echo shop; }; while_stopped() { echo "$1"; }
+    systemctl() { case $* in show*sidecar@shop) echo -/optional /bound/shop:/inside:rbind ;; esac; }
+    mountpoint() { echo "$mounted" | grep -Fqx "$2"; }`
+  const run = (command: string, ...mounted: readonly string[]) =>
+    withFunctions(real, `${faked}; ${command}`, {
+      settings: root,
+      units: root,
+      data: '/d',
+      mounted: mounted.join('\n'),
+    })
+  const values = (service: string, key: string) =>
+    readFileSync(`${root}/${service}@shop.service.d/raft-sidecar-disks.conf`, 'utf8').match(
+      RegExp(`(?<=${key}=).*`, 'g'),
+    )
+
+  const backups = '/var/lib/raft-sidecar-backups'
+  for (const mounted of [[disk, '/bound', backups], []]) {
+    assert.equal(run('upgrade', ...mounted).status, 0)
+    const paths = ['/bound', '/d', `${disk}%`, `${root}/link`].map((path) => `"${path}/shop"`)
+    assert.deepEqual(values('raft-sidecar', 'RequiresMountsFor'), paths.sort())
+    assert.deepEqual(values('raft-sidecar', 'AssertPathIsMountPoint'), ['/bound', `${disk}%`].sort())
+    assert.deepEqual(values('raft-sidecar-backup', 'AssertPathIsMountPoint'), [backups])
+  }
+  for (const command of ['install_instance shop', 'replace_data shop --rejoin']) {
+    const { status, stdout, stderr } = run(command, '/bound')
+    assert.deepEqual([status, stdout], [1, ''])
+    assert.match(stderr, /no disk is mounted at .*disk 100%\. Mount/)
+  }
+  const { stdout, stderr } = run('replace_data shop --rejoin', disk, '/bound')
+  assert.equal(stdout, 'reset\n', 'the node does not need the disk of its backups')
+  assert.match(stderr, /raft-sidecar-backup@shop cannot start/)
+})
+
 /** Installs `shop` with its settings in `directory`. Each step that would change the machine only prints its name. */
 function install(directory: string, ...given: readonly string[]) {
   const real = [
@@ -191,7 +235,7 @@ function install(directory: string, ...given: readonly string[]) {
     'install_instance',
   ]
   const faked =
-    'install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
+    'check_disks record_disks install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
   const run = [
     `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
     ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),

@@ -62,6 +62,15 @@ describe('the unit', () => {
     assert.match(stderr, /UMaks/)
   })
 
+  it('waits for a data disk that the boot does not wait for', { skip: missing }, async () => {
+    const mount = 'var-lib-private-raft\\x2dsidecar.mount'
+    const text = '[Mount]\nWhat=/dev/disk/by-label/data\nWhere=/var/lib/private/raft-sidecar\nOptions=nofail\n'
+    await writeFile(join(directory, mount), text)
+    const options = { env: { ...process.env, SYSTEMD_LOG_LEVEL: 'debug' }, maxBuffer: 2 ** 28 }
+    const { stdout } = await run('systemd-analyze', ['verify', await instance()], options)
+    for (const kind of ['Requires', 'After']) assert.ok(stdout.includes(`${kind}: ${mount}`), kind)
+  })
+
   it('has an exposure level of at most 1.5 of 10', { skip: missing }, async () => {
     const { stdout } = await run('systemd-analyze', ['security', '--offline=yes', '--no-pager', await instance()])
     const exposure = Number(/Overall exposure level for \S+: ([0-9.]+)/.exec(stdout)?.[1])

@@ -41,8 +41,8 @@ export class Machine {
     this.#hosts = hostsOf(number)
   }
 
-  /** Resolves when systemd has started every service. */
-  async boot(): Promise<void> {
+  /** Resolves when systemd has started every service, or when the given command succeeds. */
+  async boot(isBooted = "systemctl is-system-running | grep -E 'running|degraded'"): Promise<void> {
     const root = await this.#mount()
     const { mounts } = this.#site
     const bound = Object.entries(mounts).map(([from, to]) => `--bind-ro=${from}:${to}`)
@@ -67,9 +67,7 @@ export class Machine {
       if (container.exitCode !== null) throw new Error(`${this.name} did not boot: ${output}`)
       const children = await readFile(`/proc/${container.pid}/task/${container.pid}/children`, 'utf8')
       this.#pid = Number(children.trim().split(' ')[0])
-      return (
-        this.#pid > 0 && /running|degraded/.test(await this.sh('systemctl is-system-running || true').catch(() => ''))
-      )
+      return this.#pid > 0 && (await this.sh(isBooted).catch(() => null)) !== null
     })
   }
 

@@ -15,6 +15,7 @@ import { checkApplicationWrites, checkClosed, checkOpen, tokenOf } from './acces
 import { Clients } from './clients.ts'
 import { checkCompose, checkStatefulSet } from './containers.ts'
 import { checkDeployments, programOf } from './deployments.ts'
+import { checkDisks } from './disks.ts'
 import { checkSignedListener } from './listener.ts'
 import { Machine, type Site } from './machine.ts'
 import { checkMistakes } from './mistakes.ts'
@@ -394,6 +395,7 @@ class Scenario {
       'The npm package': () =>
         this.#onEmptyMachines([new Machine({ ...this.#site, image: this.#site.imageWithNode }, 6)], checkNpm),
       'A signed listener': () => this.#onEmptyMachines([n1, n2, n3], checkSignedListener),
+      'A data disk that mounts late': () => this.#onEmptyMachines([n1], checkDisks),
       'Containers of Compose': () => this.#onEmptyMachines([n1, n2, n3], checkCompose),
       'Containers of the StatefulSet': () => this.#onEmptyMachines([n1, n2, n3], checkStatefulSet),
       'Move from npm to the deb': (move = '') => this.#moveAndClose(move),
