@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkHistory, checkRegister, type Operation } from './history/linearizability.ts'
+import { findUnlinearizable, type Operation } from './history/linearizability.ts'
 import { Random } from './world/random.ts'
 
 const never = Number.POSITIVE_INFINITY
@@ -84,29 +84,63 @@ const bad: Readonly<Record<string, readonly Operation[]>> = {
 }
 
 for (const [name, history] of Object.entries(good)) {
-  test(`linearizable: ${name}`, () => assert.equal(checkHistory(history).verdict, 'linearizable'))
+  test(`linearizable: ${name}`, () => assert.equal(findUnlinearizable(history), null))
 }
 
 for (const [name, history] of Object.entries(bad)) {
-  test(`not linearizable: ${name}`, () => assert.equal(checkHistory(history).verdict, 'not-linearizable'))
+  test(`not linearizable: ${name}`, () => assert.notEqual(findUnlinearizable(history), null))
 }
 
-test('a search that exceeds its limit is undecided', () => {
-  const writes = Array.from({ length: 12 }, (_, i) => write(`${i}`, i + 1, 100 + i))
-  assert.equal(checkRegister([...writes, read('nobody wrote this', 200, 201)], 500), 'undecided')
+test('a thousand writes and deletions at once get a verdict', () => {
+  const writes = Array.from({ length: 1000 }, (_, i) => write(i % 2 === 0 ? `${i}` : null, i, 1000 + i))
+  assert.equal(findUnlinearizable([...writes, read('0', 2000, 2001)]), null)
+  assert.equal(findUnlinearizable([...writes, read('0', 2000, 2001), read(null, 2002, 2003)]), 'k')
 })
+
+test('a value that is written twice is an error, and not a pass', () => {
+  assert.throws(() => findUnlinearizable([write('a', 1, 2), write('a', 3, 4)]), /written twice/)
+})
+
+test('the verdict is that of trying every order', () => {
+  const counts = { good: 0, bad: 0 }
+  for (let seed = 1; seed <= 20_000; seed++) {
+    const random = new Random(seed, 'orders')
+    const values = ['a', 'b', 'c', null, null].filter(() => random.chance(0.8))
+    const times = (): [number, number] => {
+      const calledAt = random.below(20)
+      return [calledAt, random.chance(0.1) ? never : calledAt + random.below(14)]
+    }
+    const reads = Array.from({ length: 4 }, () => read(random.pick([...values, null]), ...times()))
+    const history = [...values.map((value) => write(value, ...times())), ...reads]
+    const isGood = hasAnyOrder(history, null)
+    counts[isGood ? 'good' : 'bad']++
+    assert.equal(findUnlinearizable(history) === null, isGood, `seed ${seed}`)
+  }
+  assert.ok(counts.good > 2000 && counts.bad > 2000, JSON.stringify(counts))
+})
+
+function hasAnyOrder(operations: readonly Operation[], state: string | null): boolean {
+  const firstAnswer = Math.min(...operations.map(({ returnedAt }) => returnedAt))
+  if (firstAnswer === never) return true
+  return operations.some(
+    ({ kind, value, calledAt }, at) =>
+      calledAt <= firstAnswer &&
+      (kind === 'write' || value === state) &&
+      hasAnyOrder(operations.toSpliced(at, 1), value),
+  )
+}
 
 test('a simulated register is linearizable until one of its reads is falsified', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const history = simulatedRegister(new Random(seed, 'register'))
-    assert.equal(checkRegister(history, 200_000), 'linearizable', `seed ${seed}`)
+    assert.equal(findUnlinearizable(history), null, `seed ${seed}`)
     const reads = history.filter(({ kind, value }) => kind === 'read' && value !== null)
     const last = reads.at(-1)
     if (last === undefined) continue
     const falsified = history.map((operation) =>
       operation === last ? { ...operation, value: 'never written' } : operation,
     )
-    assert.equal(checkRegister(falsified, 200_000), 'not-linearizable', `seed ${seed}`)
+    assert.equal(findUnlinearizable(falsified), 'k', `seed ${seed}`)
   }
 })
 

@@ -6,7 +6,7 @@ import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
 import { Fleet } from './fleet/fleet.ts'
 import { watchGaining } from './gaining.ts'
-import { checkHistory } from './history/linearizability.ts'
+import { findUnlinearizable } from './history/linearizability.ts'
 import { Deviation } from './instances/deviation.ts'
 import { Inspector } from './instances/inspector.ts'
 import { Releases } from './instances/releases.ts'
@@ -223,9 +223,8 @@ class Simulation {
   }
 
   #checkHistory(): void {
-    const { verdict, key } = checkHistory(this.#clients.history.operations)
-    if (verdict === 'not-linearizable')
-      this.#world.violated('clients see one register', `The history of ${key} is not linearizable`)
+    const key = findUnlinearizable(this.#clients.history.operations)
+    if (key !== null) this.#world.violated('clients see one register', `The history of ${key} is not linearizable`)
   }
 
   result(): HistoryResult {

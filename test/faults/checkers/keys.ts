@@ -1,8 +1,8 @@
 // Keys and transactions are linearizable together. Every value is the id of its write, and every version is an index of
 // the log. So the answers name an order, and it is enough to check that this order explains them and agrees with time.
-// The search of the simulator, which trusts no index, checks each key once more.
+// The checker of the simulator, which trusts no index, checks each key once more.
 
-import { checkHistory, type Operation as RegisterOperation } from '../../sim/history/linearizability.ts'
+import { findUnlinearizable, type Operation as RegisterOperation } from '../../sim/history/linearizability.ts'
 import { type History, type Operation, operationsOf, type Version } from '../history.ts'
 import {
   type Checker,
@@ -134,7 +134,6 @@ function* searchEachKey(history: History): Generator<Violation> {
     if (operation.outcome === 'refused' || (isOk(operation) && operation.output.failed !== null)) return []
     return operation.input.set.map((key) => ({ kind: 'write', key, value: operation.id, ...times }))
   })
-  const { verdict, key } = checkHistory(steps, 5_000_000)
-  if (verdict !== 'linearizable')
-    yield violation(`The search for an order of the operations on ${key} says: ${verdict}`)
+  const key = findUnlinearizable(steps)
+  if (key !== null) yield violation(`The operations on ${key} are not linearizable`)
 }

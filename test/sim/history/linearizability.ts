@@ -1,6 +1,8 @@
 // Checks whether one register explains what the clients of a key saw, if each operation takes effect at one moment
-// between its call and its answer. It is the search of Wing and Gong, with Lowe's cache of visited configurations. Keys
-// are checked separately, because linearizability is composable.
+// between its call and its answer. Keys are checked separately, because linearizability is composable.
+//
+// In general, that takes a search of exponential length. But here each value is written only once, and only deletions
+// look alike. So the order can be built without ever taking a choice back, and every history gets a verdict.
 
 export interface Operation {
   readonly kind: 'write' | 'read'
@@ -13,152 +15,85 @@ export interface Operation {
   readonly returnedAt: number
 }
 
-export type Verdict = 'linearizable' | 'not-linearizable' | 'undecided'
-
-interface Node {
-  readonly operation: Operation
-  readonly number: number
-  readonly isCall: boolean
-  /** The answer of a call. */
-  answer: Node | null
-  prev: Node | null
-  next: Node | null
+/**
+ * Operations that take effect with no other one between them. A `value` is a write with all its reads, and has their
+ * last call and their first answer. A `miss` is a read that found nothing.
+ */
+interface Step {
+  readonly kind: 'value' | 'deletion' | 'miss'
+  calledAt: number
+  returnedAt: number
 }
 
-/**
- * Returns the first key whose history is not linearizable, if there is one. `maxSteps` bounds the search of each key.
- */
-export function checkHistory(
-  operations: readonly Operation[],
-  maxSteps = 200_000,
-): { readonly verdict: Verdict; readonly key: string | null } {
+const never = Number.POSITIVE_INFINITY
+
+/** Returns the first key whose history is not linearizable, or null. Each key begins without a value. */
+export function findUnlinearizable(operations: readonly Operation[]): string | null {
   const byKey = new Map<string, Operation[]>()
   for (const operation of operations) {
     const ofKey = byKey.get(operation.key)
     if (ofKey === undefined) byKey.set(operation.key, [operation])
     else ofKey.push(operation)
   }
-  let undecided: string | null = null
   for (const [key, ofKey] of byKey) {
-    const verdict = checkRegister(ofKey, maxSteps)
-    if (verdict === 'not-linearizable') return { verdict, key }
-    if (verdict === 'undecided') undecided ??= key
+    const steps = stepsOf(ofKey)
+    if (steps === null || !hasOrder(steps)) return key
   }
-  return { verdict: undecided === null ? 'linearizable' : 'undecided', key: undecided }
+  return null
 }
 
-/** The register begins empty. */
-export function checkRegister(operations: readonly Operation[], maxSteps: number): Verdict {
-  const relevant = withoutIdleUnknowns(operations).sort((a, b) => a.calledAt - b.calledAt)
-  const head = linkedList(relevant)
-  const taken = new Uint8Array(relevant.length)
-  const seen = new Set<string>()
-  const path: { readonly call: Node; readonly before: string | null }[] = []
-  let state: string | null = null
-  let unanswered = relevant.filter((operation) => operation.returnedAt !== Number.POSITIVE_INFINITY).length
-  let highest = 0
-  let steps = 0
-  let at = head.next
-  while (unanswered > 0) {
-    if (++steps > maxSteps) return 'undecided'
-    if (at?.isCall) {
-      const { operation } = at
-      if (operation.kind === 'write' || operation.value === state) {
-        const after: string | null = operation.kind === 'write' ? operation.value : state
-        taken[at.number] = 1
-        highest = Math.max(highest, at.number)
-        const configuration = `${configurationOf(head, taken, highest)}${after ?? ''}`
-        if (!seen.has(configuration)) {
-          seen.add(configuration)
-          path.push({ call: at, before: state })
-          state = after
-          if (at.answer !== null) unanswered--
-          lift(at)
-          at = head.next
-          continue
-        }
-        taken[at.number] = 0
-      }
-      at = at.next
+/** Null when a read has returned a value that no client had begun to write. */
+function stepsOf(operations: readonly Operation[]): Step[] | null {
+  const steps: Step[] = []
+  const writes = new Map<string, { readonly calledAt: number; readonly step: Step }>()
+  for (const { kind, key, value, calledAt, returnedAt } of operations) {
+    if (kind !== 'write') continue
+    const step: Step = { kind: value === null ? 'deletion' : 'value', calledAt, returnedAt }
+    steps.push(step)
+    if (value === null) continue
+    if (writes.has(value)) throw new Error(`Cannot check ${key}: ${value} is written twice. Write each value once.`)
+    writes.set(value, { calledAt, step })
+  }
+  for (const { kind, value, calledAt, returnedAt } of operations) {
+    if (kind !== 'read' || returnedAt === never) continue
+    if (value === null) {
+      steps.push({ kind: 'miss', calledAt, returnedAt })
       continue
     }
-    // The search has met an answer whose call has not taken effect, or the end of the list. So the last choice was
-    // wrong.
-    const last = path.pop()
-    if (last === undefined) return 'not-linearizable'
-    state = last.before
-    taken[last.call.number] = 0
-    if (last.call.answer !== null) unanswered++
-    unlift(last.call)
-    at = last.call.next
+    const write = writes.get(value)
+    if (write === undefined || returnedAt < write.calledAt) return null
+    write.step.calledAt = Math.max(write.step.calledAt, calledAt)
+    write.step.returnedAt = Math.min(write.step.returnedAt, returnedAt)
   }
-  return 'linearizable'
+  return steps
 }
 
 /**
- * Names the operations that have taken effect: the first one that has not, and a mark for each later one through
- * `highest`.
+ * A step may be next unless another remaining step was answered before its call. Of those steps, this takes:
+ *
+ * 1. A miss, while the register is empty. It changes nothing.
+ * 2. Otherwise a value. Some write has to be next, and no other step needs this one later.
+ * 3. Otherwise the deletion with the first answer. The other deletions can do the same, and can wait longer.
  */
-function configurationOf(head: Node, taken: Uint8Array, highest: number): string {
-  // The list holds the remaining operations, in the order of their calls.
-  let first = head.next?.number ?? 0
-  while (taken[first] === 1) first++
-  let marks = ''
-  let length = 0
-  for (let number = first + 1; number <= highest; number++) {
-    marks += taken[number] === 1 ? '1' : '0'
-    if (taken[number] === 1) length = marks.length
+function hasOrder(steps: readonly Step[]): boolean {
+  // Each list ends with its earliest step, where a removal is cheap.
+  const remaining = steps.toSorted((a, b) => b.returnedAt - a.returnedAt || 0)
+  const byCall = steps.toSorted((a, b) => b.calledAt - a.calledAt)
+  const ofKind = (kind: Step['kind']) => byCall.filter((step) => step.kind === kind)
+  const lists = { value: ofKind('value'), deletion: ofKind('deletion'), miss: ofKind('miss') }
+  const mayBeNext = (step: Step) =>
+    step.calledAt <= (remaining.at(step === remaining.at(-1) ? -2 : -1)?.returnedAt ?? never)
+  const next = (kind: Step['kind']) =>
+    [lists[kind].at(-1), remaining.at(-1)].find((step) => step?.kind === kind && mayBeNext(step))
+  let isEmpty = true
+  while (remaining.length > 0) {
+    const step: Step | undefined =
+      (isEmpty ? next('miss') : undefined) ??
+      next('value') ??
+      remaining.findLast((each) => each.kind === 'deletion' && mayBeNext(each))
+    if (step === undefined) return false
+    for (const list of [remaining, lists[step.kind]]) list.splice(list.lastIndexOf(step), 1)
+    isEmpty = step.kind !== 'value'
   }
-  return `${first}:${marks.slice(0, length)}/`
-}
-
-/** Leaves out operations that cannot change the verdict: unanswered reads, and unanswered writes that no read saw. */
-function withoutIdleUnknowns(operations: readonly Operation[]): Operation[] {
-  const seen = new Set(operations.filter(({ kind }) => kind === 'read').map(({ value }) => value))
-  return operations.filter(
-    ({ kind, value, returnedAt }) => returnedAt !== Number.POSITIVE_INFINITY || (kind === 'write' && seen.has(value)),
-  )
-}
-
-function linkedList(operations: readonly Operation[]): Node {
-  const nodes = operations.flatMap((operation, number) => {
-    const call: Node = { operation, number, isCall: true, answer: null, prev: null, next: null }
-    if (operation.returnedAt === Number.POSITIVE_INFINITY) return [{ at: operation.calledAt, node: call }]
-    const answer: Node = { operation, number, isCall: false, answer: null, prev: null, next: null }
-    call.answer = answer
-    return [
-      { at: operation.calledAt, node: call },
-      { at: operation.returnedAt, node: answer },
-    ]
-  })
-  nodes.sort((a, b) => a.at - b.at)
-  const nothing: Operation = { kind: 'read', key: '', value: null, calledAt: 0, returnedAt: 0 }
-  const head: Node = { operation: nothing, number: -1, isCall: false, answer: null, prev: null, next: null }
-  let last = head
-  for (const { node } of nodes) {
-    last.next = node
-    node.prev = last
-    last = node
-  }
-  return head
-}
-
-function lift(call: Node): void {
-  unlink(call)
-  if (call.answer !== null) unlink(call.answer)
-}
-
-function unlift(call: Node): void {
-  if (call.answer !== null) relink(call.answer)
-  relink(call)
-}
-
-function unlink(node: Node): void {
-  if (node.prev !== null) node.prev.next = node.next
-  if (node.next !== null) node.next.prev = node.prev
-}
-
-function relink(node: Node): void {
-  if (node.prev !== null) node.prev.next = node
-  if (node.next !== null) node.next.prev = node
+  return true
 }
