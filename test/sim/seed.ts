@@ -49,9 +49,16 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const before = runShortFaults(seed, options)
   if (before.violation !== null || seed % statusSeedStep !== 0 || options.without?.includes('status')) return before
   const plot = drawPlot(seed)
-  const { violation, hash, events } = runPlot(plot, options.listener)
+  const { violation, hash, events, excuses } = runPlot(plot, options.listener)
   const profile = `${before.profile}. Then ${describePlot(plot)}`
-  return { ...before, profile, violation, hash: `${before.hash}${hash}`, events: before.events + events }
+  return {
+    ...before,
+    profile,
+    violation,
+    hash: `${before.hash}${hash}`,
+    events: before.events + events,
+    excuses: [...new Set([...before.excuses, ...excuses])],
+  }
 }
 
 function runShortFaults(seed: number, { without = [], listener }: SeedOptions): SeedResult {
@@ -68,6 +75,7 @@ function runShortFaults(seed: number, { without = [], listener }: SeedOptions): 
     violation: second.violation,
     hash: `${first.hash}${second.hash}`,
     events: first.events + second.events,
+    excuses: [...new Set([...first.excuses, ...second.excuses])],
     clusters: second.clusters,
   }
 }

@@ -4,6 +4,7 @@
 import { type ClientCounts, Clients } from './clients.ts'
 import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
+import type { Excuse } from './exemptions.ts'
 import { Fleet } from './fleet/fleet.ts'
 import { watchGaining } from './gaining.ts'
 import { findUnlinearizable } from './history/linearizability.ts'
@@ -40,6 +41,7 @@ export interface HistoryResult {
   readonly counts: ClientCounts
   readonly snapshots: SnapshotCounts
   readonly situations: SituationCounts
+  readonly excuses: readonly Excuse[]
 }
 
 /** After the faults, the cluster must recover within this time, which includes the backoff of delivery. */
@@ -240,6 +242,7 @@ class Simulation {
       counts: this.#clients.counts,
       snapshots: this.#invariants.snapshots,
       situations: this.#world.situations,
+      excuses: [...this.#world.excuses],
     }
   }
 }

@@ -7,6 +7,7 @@ import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import { type AnyFaultKind, anyFaultKinds, runSeed, statusSeedStep } from '../seed.ts'
 import { shrink } from '../shrink.ts'
 import { type Report, reportOf } from '../worker.ts'
+import { describeExcuses, type ExcusedRun } from './excuses.ts'
 import { instanceSeedsFrom, listenerSeedsFrom, type PoolOptions, runSeeds, seedsFrom } from './pool.ts'
 import { printTraffic } from './traffic.ts'
 
@@ -97,11 +98,13 @@ async function runMany(
     clusters: 0,
   }
   const reached = new Map(situations.map((situation) => [situation, 0]))
+  const runs: ExcusedRun[] = []
   await runSeeds({
     seeds,
     jobs,
     without,
     onReport: (report) => {
+      runs.push({ seed: report.seed, excuses: report.excuses })
       total.histories++
       total.ticks += report.ticks
       total.events += report.events
@@ -133,6 +136,7 @@ async function runMany(
       `${total.clusters} clusters founded or restored`,
   )
   console.log([...reached].map(([situation, count]) => `${situation}: ${count}`).join(', '))
+  console.log(describeExcuses(runs))
   return total.failed === 0 ? 0 : 1
 }
 
@@ -143,6 +147,7 @@ async function runOne(seed: number, isTold: boolean, without: readonly AnyFaultK
   console.log(
     `${result.ticks} ticks, ${result.events} events, ${result.committed} entries committed, trace ${result.hash}`,
   )
+  console.log(`exemptions: ${result.excuses.join(', ') || 'none'}`)
   if (result.violation !== null) describeFailure(reportOf(result))
   return result.violation === null ? 0 : 1
 }

@@ -54,7 +54,13 @@ export function runPlot(plot: Plot, listener: ((line: string) => void) | null = 
   const world = new World(plot.seed, listener)
   const history = new History(new Site(world, profileOf(plot)), plot)
   runTrapped(world, () => history.run())
-  return { violation: world.violation, hash: world.trace.hash, events: world.events, demands: history.checker.demands }
+  return {
+    violation: world.violation,
+    hash: world.trace.hash,
+    events: world.events,
+    demands: history.checker.demands,
+    excuses: [...world.excuses],
+  }
 }
 
 function profileOf({ members, learners, receiver }: Plot): Profile {
