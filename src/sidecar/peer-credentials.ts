@@ -13,7 +13,9 @@ import {
   type SecretSource,
 } from '../config/config.ts'
 import { type Certificate, type Credentials, isCertificateOf, type Secrets } from '../peers/handshake/security.ts'
+import { isInvalid } from '../status/certificate.ts'
 import type { Logger } from '../telemetry/logger.ts'
+import { CertificateDates } from './certificate-dates.ts'
 
 /** Interval at which the files are read again. */
 const rereadMs = 10_000
@@ -54,6 +56,7 @@ export class CredentialFiles {
   readonly #nodeId: string
   readonly #logger: Pick<Logger, 'info' | 'warn'>
   #used: Credentials
+  #dates: CertificateDates | null
   #problem = ''
   #isReading = false
 
@@ -62,11 +65,17 @@ export class CredentialFiles {
     this.#source = source
     this.#nodeId = nodeId
     this.#used = used
+    this.#dates = CertificateDates.of(used)
     this.#logger = logger
   }
 
   get used(): Credentials {
     return this.#used
+  }
+
+  /** The dates of the certificates in use, which may differ from those in the files. Null without certificates. */
+  get dates(): CertificateDates | null {
+    return this.#dates
   }
 
   /** Calls `renew` regularly. The returned function ends this. */
@@ -85,11 +94,8 @@ export class CredentialFiles {
     this.#isReading = true
     try {
       const credentials = await readCredentials(this.#source, this.#nodeId)
+      if (!isDeepStrictEqual(credentials, this.#used)) this.#replace(credentials, use)
       this.#problem = ''
-      if (isDeepStrictEqual(credentials, this.#used)) return
-      use(credentials)
-      this.#used = credentials
-      this.#logger.info({ event: 'credentials' }, 'New connections between peers use the new credentials')
     } catch (error) {
       const problem = messageOf(error)
       if (problem !== this.#problem)
@@ -98,6 +104,20 @@ export class CredentialFiles {
     } finally {
       this.#isReading = false
     }
+  }
+
+  /** Throws rather than replace valid certificates with invalid ones, such as those of an issuer with a fast clock. */
+  #replace(credentials: Credentials, use: (credentials: Credentials) => void): void {
+    const dates = CertificateDates.of(credentials)
+    const invalid = dates?.due(Date.now()).find(isInvalid)
+    if (invalid !== undefined && !this.#dates?.due(Date.now()).some(isInvalid)) {
+      const { kind, state, time } = invalid
+      throw new Error(`the new ${kind} certificate is not valid ${state === 'expired' ? 'after' : 'before'} ${time}`)
+    }
+    use(credentials)
+    this.#used = credentials
+    this.#dates = dates
+    this.#logger.info({ event: 'credentials' }, 'New connections between peers use the new credentials')
   }
 }
 

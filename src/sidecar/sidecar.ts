@@ -238,6 +238,7 @@ async function assemble(
       release: version,
       runtime: process.versions.node,
       allowsInsecurePeers: allowsInsecurePeers(config),
+      dueCertificates: () => credentials?.dates?.due(systemClock.unixMs()),
       settings: config.shared,
       isPermanent: config.members !== null && !config.leaveOnStop,
       zone: config.zone,

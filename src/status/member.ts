@@ -2,6 +2,7 @@
 
 import { Type } from 'typebox'
 import { ApplicationOrNone, InstanceReport } from './application.ts'
+import { DueCertificate } from './certificate.ts'
 import { ErasureReport } from './erasure.ts'
 import { added, listOf, onWire, orNull, Sentence, type View } from './fields.ts'
 import { ListenerStatus } from './listener.ts'
@@ -109,6 +110,12 @@ export const MemberReport = Type.Object({
     ),
   ),
   erasure: Type.Optional(ErasureReport),
+  dueCertificates: Type.Optional(
+    listOf(
+      DueCertificate,
+      'Its certificates that are not valid, or soon expire; missing without certificates, and before release 0.8',
+    ),
+  ),
   isStopping: Type.Optional(
     Type.Literal(true, { description: 'Present while it was told to stop, but still serves workers' }),
   ),

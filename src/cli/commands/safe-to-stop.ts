@@ -2,6 +2,7 @@
 // status alone, so that it also works with the node of an earlier release, before an upgrade.
 
 import type { Client, Member, Status } from '../../client/client.ts'
+import { isInvalid } from '../../status/certificate.ts'
 import { impairmentOf } from '../../status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
@@ -11,8 +12,16 @@ export interface Verdict {
   /**
    * `too-few-voters`: all voters are well, but one or two never have a majority without one of them.
    * `last-instance`: a majority remains, but no other instance of the application would answer commands.
+   * `certificate-expired`: the remaining majority would depend on connections that cannot be opened again.
    */
-  readonly reason: 'no-vote' | 'majority-remains' | 'no-leader' | 'too-few-voters' | 'voters-unwell' | 'last-instance'
+  readonly reason:
+    | 'no-vote'
+    | 'majority-remains'
+    | 'no-leader'
+    | 'too-few-voters'
+    | 'voters-unwell'
+    | 'last-instance'
+    | 'certificate-expired'
   readonly detail: string
 }
 
@@ -21,8 +30,8 @@ export async function showSafeToStop(client: Client): Promise<Printed> {
   const verdict = judgeStop(status)
   const { safeToStop } = verdict
   // Most stops are the first half of a restart.
-  const noStart = status.problems.find(({ name }) => name === 'token-file-unusable')
-  const detail = noStart === undefined ? verdict.detail : `${verdict.detail} ${noStart.what}`
+  const noStart = status.problems.filter(({ name }) => name === 'token-file-unusable' || name === 'certificate-expired')
+  const detail = [verdict.detail, ...noStart.map(({ what }) => what)].join(' ')
   const exitCode = safeToStop ? cliExitCodes.ok : cliExitCodes.refused
   return { json: { ...verdict, detail }, text: `${safeToStop ? 'Yes' : 'No'}. ${detail}`, exitCode }
 }
@@ -57,16 +66,26 @@ function judgeVotes(status: Status): Verdict {
   const voters = members.filter((member) => member.role === 'voter')
   const others = voters.filter(({ self }) => !self)
   const doubts = others.flatMap((member) => doubtAbout(member, status) ?? [])
-  const well = others.length - doubts.length
+  const expired = others.filter((member) => doubtAbout(member, status) === null && mayHaveExpired(member, status))
+  const well = others.length - doubts.length - expired.length
   const hasMajority = well > voters.length / 2
   if (others.length === voters.length) return { safeToStop: true, reason: 'no-vote', detail: `${id} has no vote.` }
   if (hasMajority) {
     const detail = `Without ${id}, ${well} of the ${voters.length} voters are well, which is a majority.`
     return { safeToStop: true, reason: 'majority-remains', detail }
   }
+  if (well + expired.length > voters.length / 2) {
+    const next = 'Follow "Renew expired certificates" in docs/operate/secrets.md.'
+    return no('certificate-expired', `Without ${id}, too few voters are known to have valid certificates. ${next}`)
+  }
   if (doubts.length === 0)
     return no('too-few-voters', `Writes stop without ${id}, because the cluster has fewer than three voters.`)
   return no('voters-unwell', `Without ${id}, writes would stop: ${[...new Set(doubts)].join(' ')}`)
+}
+
+/** An earlier release does not report its certificates. They were probably issued together with the others. */
+function mayHaveExpired({ report }: Member, { members }: Status): boolean {
+  return (report?.dueCertificates ?? members.flatMap((each) => each.report?.dueCertificates ?? [])).some(isInvalid)
 }
 
 /** Says why this voter may not acknowledge writes. Null when it is known to be well. */

@@ -9,6 +9,7 @@ import { originOf } from '../../raft/origin.ts'
 import { Raft } from '../../raft/raft.ts'
 import type { RaftOptions } from '../../raft/state.ts'
 import type { Input } from '../../raft/work.ts'
+import type { DueCertificate } from '../../status/certificate.ts'
 import { type Instance, instanceOf, type Repair } from '../../store/application.ts'
 import type { NextTurn } from '../../store/snapshot.ts'
 import { type Digest, Store } from '../../store/store.ts'
@@ -88,6 +89,8 @@ export interface NodeOptions {
   readonly runtime?: string
   /** Whether PEER_INSECURE lets in peers that this node would otherwise refuse. */
   readonly allowsInsecurePeers?: boolean
+  /** See MemberReport. */
+  readonly dueCertificates?: () => readonly DueCertificate[] | undefined
   /** See MemberReport. */
   readonly settings: Readonly<Record<string, string>>
   /** See MemberReport. */

@@ -5,6 +5,7 @@ import type { NodeStatus } from '../contract.ts'
 import { type FoundProblem, type Problem, problemNames, sentence, warning } from '../shared/problem.ts'
 import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
+import { certificateProblems } from './problems/certificates.ts'
 import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { differingInstances } from './problems/differing-instances.ts'
 import { failingCalls } from './problems/failing-calls.ts'
@@ -94,6 +95,7 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
     ...machineProblems(status),
     ...(status.listener === undefined ? [] : listenerProblems('The listener', status.listener, status)),
     ...memberProblems(status),
+    ...certificateProblems(status),
     ...storeProblems(status, settings.heapLimitBytes),
     ...queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0),
   ]

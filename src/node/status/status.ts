@@ -247,6 +247,7 @@ export class Status implements Duty {
     const instance = this.#neighbours.instances.ownReport(nowMs)
     const { report: erasure } = this.#neighbours.eraser
     const failing = this.#neighbours.symptoms.describe(nowMs)
+    const dueCertificates = options.dueCertificates?.()
     // While the store replays the log, it passes sessions that have ended long ago.
     const restarts = this.#neighbours.readers.isCaughtUp ? restartsInSession(this.#core, nowMs) : null
     return {
@@ -272,6 +273,7 @@ export class Status implements Duty {
       ...(listener !== null && { listener }),
       ...(snapshotTurn !== null && { snapshotTurn }),
       ...(erasure !== null && { erasure }),
+      ...(dueCertificates !== undefined && { dueCertificates }),
       ...(failing !== null && { failing }),
       ...(restarts !== null && { restarts }),
     }
