@@ -285,6 +285,7 @@ export class Clients {
     member.tellCommitIndex()
     if (answer instanceof ProposalError) return this.#failed(member, write, answer, firstBefore)
     this.#invariants.acknowledged(member.id, command, answer, waits ? answer.result : undefined)
+    if (waits) member.acknowledges(command, answer)
     if (waits) member.givesResult(answer)
     if (wait === 'delivered') member.listener?.inbox.checkDelivered(answer.index)
     if (historyId !== null) this.#wrote(historyId, answer.index)
@@ -388,6 +389,7 @@ export class Clients {
     await this.#pause(this.#random.exponential(2))
     const isCurrent = listener.position >= barrier.position
     if (isCurrent) this.history.saw(id, listener.database.valueOf(key))
+    else this.#world.excuse('read before the barrier')
     this.#world.reached(isCurrent ? 'database of a listener read' : 'reader found an old database')
     return isCurrent
   }
@@ -415,7 +417,9 @@ export class Clients {
       const message = `${id} reads at ${index}; its application said that it is at ${position}, ${calledMs - atMs} ms before it was asked`
       this.#world.violated('reads are of what the application holds', message)
     }
-    return app.position < this.#invariants.lastTaken(index) ? null : { json: app.valueOf(key) }
+    if (app.position >= this.#invariants.lastTaken(index)) return { json: app.valueOf(key) }
+    this.#world.excuse('read of a lost state')
+    return null
   }
 
   /** Resolves with null when the node dies before it answers. */

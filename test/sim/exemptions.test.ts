@@ -25,6 +25,13 @@ test('the table of the README lists exactly the exemptions', () => {
   )
 })
 
+test('each excused outcome is named in one of its files, where it is counted', () => {
+  const uncounted = Object.entries(excusedOutcomes).filter(
+    ([name, { files }]) => !files.map((file) => read(`test/sim/${file}`)).some((text) => text.includes(`'${name}'`)),
+  )
+  assert.deepEqual(uncounted, [])
+})
+
 test('the summary counts the runs that each exemption touches, and names their first seeds', () => {
   const runs = [5, 6, 7, 8].map((seed) => ({ seed, excuses: ['fork' as const] }))
   const text = describeExcuses([{ seed: 4, excuses: ['timeout'] }, ...runs])

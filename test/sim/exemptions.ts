@@ -12,13 +12,16 @@ export interface Exemption {
 export const excusedOutcomes = {
   timeout: {
     files: ['disks/promises.ts'],
-    what: 'A history may fork after the wait. The second promise is then checked.',
+    what: 'An election may fork the history, if a node votes without its lost data after the wait.',
     guarantees: ['no acknowledged write is lost, if the node catches up with a leader within 30 seconds'],
   },
   'no boot': {
     files: ['disks/promises.ts'],
     what: 'The same without a boot or a torn end, and for an emptied founder.',
-    guarantees: ['A data directory that you set back without a boot gets only the second promise.'],
+    guarantees: [
+      'A data directory that you set back without a boot gets only the second promise.',
+      'It does not notice if those writes are gone without a trace.',
+    ],
   },
   'sole voter': {
     files: ['disks/promises.ts'],
@@ -32,12 +35,12 @@ export const excusedOutcomes = {
   },
   'frozen leader': {
     files: ['disks/promises.ts'],
-    what: 'The same beside a leader of a forgotten term.',
+    what: 'A history may fork if a leader of a forgotten term runs when the node starts.',
     guarantees: ['It also excludes a deposed leader that was frozen throughout the boot.'],
   },
   'second disk': {
     files: ['disks/promises.ts', 'nemesis.ts', 'clusters/faults.ts'],
-    what: 'The same for a second disk. That one fails only while a majority is intact.',
+    what: 'An election may fork if two such nodes vote in it. A second disk fails only beside an intact majority.',
     guarantees: ['For **one** such disk, there are two promises'],
   },
   'unsaved commit': {
@@ -46,15 +49,16 @@ export const excusedOutcomes = {
     guarantees: ['A node may not know of the commits of its last second.'],
   },
   fork: {
-    files: ['disks/aftermath.ts'],
-    what: 'After a fork or its first sign, only the second promise, exits and listeners are checked.',
+    files: ['disks/promises.ts', 'disks/aftermath.ts'],
+    what: 'After a fork or its first sign, the checks that need one history end, and so do those of progress.',
     guarantees: [
       'After a fork, reads can be stale, and a lock can have two holders.',
       'Indexes and fencing tokens can repeat.',
+      'Jobs and retried writes can take effect again, instances can differ, and a side without a majority stops.',
     ],
   },
   'earlier release': {
-    files: ['disks/aftermath.ts'],
+    files: ['disks/promises.ts', 'disks/aftermath.ts'],
     what: 'Nothing is checked after a fork by a copy from before the upgrade. No copy includes memory.',
     guarantees: [
       "Both promises exclude snapshots that include the machine's memory",
@@ -62,7 +66,7 @@ export const excusedOutcomes = {
     ],
   },
   'copy of a sole voter': {
-    files: ['clusters/faults.ts'],
+    files: ['clusters/faults.ts', 'clusters/clients.ts'],
     what: 'The copy of a sole voter counts as another cluster, whose reads are not checked.',
     guarantees: ['The first promise excludes a sole voter'],
   },
@@ -91,13 +95,21 @@ export const excusedOutcomes = {
     what: 'A restored or recovered cluster has only the writes of its source.',
     guarantees: ['you can lose the newest writes.'],
   },
+  'time ahead': {
+    files: ['invariants/truth.ts'],
+    what: 'The clock of a sole voter may move timestamps, and jobs then wait.',
+    guarantees: [
+      'After a write while most clocks were ahead',
+      'delays, schedules and timers wait until the true time has caught up.',
+    ],
+  },
   'paused holder': {
-    files: ['coordination/beliefs.ts'],
+    files: ['coordination/holder.ts'],
     what: 'A paused client counts as a holder only for its promised time.',
     guarantees: ['A paused process learns of the loss too late.'],
   },
   'expired key': {
-    files: ['writes.ts', 'invariants/keys.ts'],
+    files: ['writes.ts', 'invariants/committed-log.ts'],
     what: 'A write may take effect again after its key has expired.',
     guarantees: ['The cluster remembers a key for 24 hours.'],
   },
@@ -135,7 +147,7 @@ export const excusedOutcomes = {
     guarantees: ['If most voters are wrong in the same way, they can outvote a right instance.'],
   },
   'uncompared result': {
-    files: ['instances/naming.ts'],
+    files: ['instances/naming.ts', 'instances/deviation.ts'],
     what: 'Only wrong results that running nodes hold must be named.',
     guarantees: ['An answer is not compared if it was lost, or if its node was killed before the comparison.'],
   },
@@ -169,7 +181,7 @@ export const excusedOutcomes = {
     guarantees: ['A skip does not ask a node that has left or was removed'],
   },
   'listener gap': {
-    files: ['listeners/gaps.ts'],
+    files: ['listeners/gaps.ts', 'listeners/inbox.ts'],
     what: 'A listener may miss what one of these causes has taken from its node. It must be told.',
     guarantees: [
       'It can miss commands before its first delivery',
@@ -218,12 +230,9 @@ export const omittedFaults = {
     guarantees: ['This needs disks that honour `fsync`.'],
   },
   'wrong clocks': {
-    files: ['nemesis.ts', 'invariants/truth.ts'],
-    what: 'Only one clock is far off. That of a sole voter may move timestamps, and jobs then wait.',
-    guarantees: [
-      'After a write while most clocks were ahead',
-      'delays, schedules and timers wait until the true time has caught up.',
-    ],
+    files: ['nemesis.ts'],
+    what: 'Only one clock is far off.',
+    guarantees: ['A wrong clock, a slow disk or a failing application on one machine stops no other node.'],
   },
   'fast drift': {
     files: ['nemesis.ts'],

@@ -63,6 +63,7 @@ export class Site {
       onChange: (change) => {
         for (const watcher of watchers) watcher.changed?.(change)
       },
+      forkedTerms: (snapshot) => (aftermath.hasBegun ? disks.branches.termsOf(snapshot) : null),
       leases: () => (profile.raft.leaseReads ? this.members.flatMap((member) => member.lease ?? []) : []),
     })
     const network = new Network(world, world.random('network'), profile.network, {

@@ -62,7 +62,7 @@ export class Clients {
     const { node, cluster } = machine
     if (node === null || cluster === null) return
     // The members of the original cluster may replace what an old image has acknowledged alone.
-    if (cluster.copyOf !== null) return
+    if (cluster.copyOf !== null && this.#world.excuse('copy of a sole voter')) return
     const wanted = cluster.writesOf('store')
     try {
       await node.readBarrier('store', timeoutMs)

@@ -145,6 +145,9 @@ export class Operator {
       const { nodeId: name, address: peerAddress } = machine
       const identity = { cluster: clusterName, name, peerAddress, incarnation: machine.randomId() }
       await restoreDirectory({ ...beginning.options, disk, directory, identity, segmentBytes, mayGoOn: () => {} })
+      const { store, application } = beginning.inherited
+      const writes = [...(machine.cluster?.acknowledged.keys() ?? [])]
+      if (writes.some((write) => !store.has(write) && !application.has(write))) this.#world.excuse('lost by a restore')
       machine.use(directory, this.#truth.begin(`${how} on ${machine.name}`, beginning.inherited))
     } catch (error) {
       if (!(error instanceof FatalError) || error.exitCode === exitCodes.software) throw error

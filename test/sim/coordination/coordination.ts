@@ -137,6 +137,7 @@ export class Coordination {
     const [spare] = ['failed', 'done', 'cancelled', 'queued', 'blocked', 'running'].flatMap((wanted) =>
       jobs.filter(({ state }) => state === wanted),
     )
+    if (spare !== undefined) this.#stage.world.excuse('full store')
     return spare && { queue: spare.queue, id: spare.id }
   }
 

@@ -26,10 +26,11 @@ export class Holder {
   }
 
   get validLocks(): readonly HeldLock[] {
-    const { stage, untilMs } = this.#session
-    return [...this.#tasks.values()].filter(
-      ({ fencingToken, lostUntilMs }) => fencingToken > 0 && stage.world.trueMs < (lostUntilMs ?? untilMs),
-    )
+    const { stage, untilMs, process } = this.#session
+    const held = [...this.#tasks.values()].filter(({ fencingToken }) => fencingToken > 0)
+    const valid = held.filter(({ lostUntilMs }) => stage.world.trueMs < (lostUntilMs ?? untilMs))
+    if (valid.length < held.length && process.owner.isPaused) stage.world.excuse('paused holder')
+    return valid
   }
 
   start(): void {

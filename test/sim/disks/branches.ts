@@ -2,7 +2,8 @@
 // history. This tree stays true after a fork, when a term may have two leaders and an index two committed entries.
 
 import { crc32 } from 'node:zlib'
-import type { Entry } from '../../../src/raft/entry.ts'
+import { decodeConfiguration, hasDeparted, isMember } from '../../../src/raft/configuration.ts'
+import type { Entry, EntryId } from '../../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
 import type { Recovered, Save } from '../../../src/raft/work.ts'
 import type { World } from '../world/world.ts'
@@ -37,6 +38,8 @@ export class Branches {
   readonly #origins = new Map<string, Branch>()
   /** The last entry that a node of each term knew to be committed. */
   readonly #commits = new Map<number, Place>()
+  /** The commit that each node knew before a restart, and had not saved. */
+  readonly #unsaved = new Map<string, Place>()
 
   constructor(world: World, onFork: (how: string) => void) {
     this.#world = world
@@ -55,12 +58,34 @@ export class Branches {
     return end && index <= end.index ? at(end, index).branch.entries.get(index) : undefined
   }
 
+  committedAt(id: string, index: number): Entry | undefined {
+    return index <= this.#log(id).known.index ? this.entryAt(id, index) : undefined
+  }
+
+  lastEntry(id: string): EntryId {
+    const { branch, index } = this.#log(id).end
+    return { term: branch.term, index }
+  }
+
+  /** The terms of the entries that a snapshot replaces, by index. */
+  termsOf(snapshot: SnapshotMetadata): number[] {
+    const end = this.#endOf(snapshot)
+    return Array.from({ length: end.index + 1 }, (_, index) => at(end, index).branch.term)
+  }
+
+  /** Whether the node was removed in a history that has every commit which the node knows. */
+  hasRemoved(id: string): boolean {
+    const ends = [...this.#commits.values(), ...[...this.#logs.values()].map(({ known }) => known)]
+    return ends.some((end) => holds(end, this.#log(id).known) && lacksMember(end, id))
+  }
+
   started(id: string, { base, termRuns, lastIndex, snapshot }: Recovered, commitIndex: number): void {
     const { term } = termRuns.at(-1) ?? base
     if (this.#all.length === 0) this.#all.push({ term, after: null, entries: new Map() })
     const held = this.#logs.get(id)?.held ?? new Map<number, Branch>()
     const branch = snapshot?.lastIncluded.term === term ? this.#endOf(snapshot).branch : (held.get(term) ?? this.#root)
     const end = { branch, index: lastIndex }
+    if (this.#logs.has(id) && commitIndex < this.#log(id).known.index) this.#unsaved.set(id, this.#log(id).known)
     this.#logs.set(id, { end, known: at(end, Math.max(commitIndex, snapshot?.lastIncluded.index ?? 0)), held })
   }
 
@@ -70,6 +95,8 @@ export class Branches {
 
   saves(id: string, { snapshot, entries }: Save): void {
     const log = this.#log(id)
+    const unsaved = this.#unsaved.get(id)
+    const hadUnsaved = unsaved !== undefined && holds(log.end, unsaved)
     if (snapshot !== null) log.end = this.#endOf(snapshot)
     for (const entry of entries) {
       const { index, term } = entry
@@ -81,6 +108,7 @@ export class Branches {
     }
     if (!holds(log.end, log.known))
       this.#world.violated('a known commit is kept', `${id} replaces ${describe(log.known)}`)
+    if (hadUnsaved && !holds(log.end, unsaved)) this.#world.excuse('unsaved commit')
   }
 
   commits(id: string, index: number, currentTerm: number): void {
@@ -136,6 +164,16 @@ function at({ branch }: Place, index: number): Place {
 
 function holds(end: Place, { branch, index }: Place): boolean {
   return index <= end.index && at(end, index).branch === branch
+}
+
+function lacksMember(end: Place, id: string): boolean {
+  for (let { index } = end; index > 0; index--) {
+    const entry = at(end, index).branch.entries.get(index)
+    if (entry?.kind !== 'configuration') continue
+    const configuration = decodeConfiguration(entry.payload)
+    return !isMember(configuration, id) && !hasDeparted(configuration, id)
+  }
+  return false
 }
 
 function keyOf({ lastIncluded, timestampMs, clusterTimeMs }: SnapshotMetadata): string {

@@ -8,7 +8,7 @@ import { reports } from '../problems.ts'
 import type { Profile } from '../profile.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import type { DiskImage } from '../world/disk.ts'
-import type { Limit } from './promises.ts'
+import type { Limit } from './loss.ts'
 
 /** Enough for a few elections, and much shorter than the wait after a boot. */
 export const soonMs = 10_000

@@ -3,20 +3,13 @@
 
 import type { RaftNode } from '../../../src/node/node.ts'
 import { decodeConfiguration, voterIds } from '../../../src/raft/configuration.ts'
+import { isUpToDate } from '../../../src/raft/entry.ts'
+import type { HardState, Save } from '../../../src/raft/work.ts'
 import type { DurableStorage } from '../../../src/storage/storage.ts'
 import { reports } from '../problems.ts'
 import type { Owner, World } from '../world/world.ts'
 import { Branches } from './branches.ts'
-
-/** The limits of the first promise. With an earlier release, the second one ends too. */
-export type Limit =
-  | 'no boot'
-  | 'timeout'
-  | 'sole voter'
-  | 'two voters become three'
-  | 'frozen leader'
-  | 'second disk'
-  | 'earlier release'
+import { type Limit, Loss, type Reach } from './loss.ts'
 
 export interface WatchedProcess {
   readonly id: string
@@ -32,14 +25,18 @@ export interface WatchedProcess {
 export class DiskPromises {
   readonly branches: Branches
   isForked = false
+  /** The history has forked beyond a limit, or has shown a sign of that. */
+  hasExcusedFork = false
   readonly #world: World
   readonly #running = new Map<string, WatchedProcess>()
-  /** The highest term that each node has saved. */
-  readonly #terms = new Map<string, number>()
+  readonly #hardStates = new Map<string, HardState>()
+  /** The furthest that each node has ever come. */
+  readonly #reaches = new Map<string, Reach>()
   /** Every configuration that a log has held, in the order of their appearance. */
   readonly #configurations = new Map<string, { readonly index: number; readonly voters: number }>()
-  #loss: { readonly id: string; readonly commitIndex: number; hasCaughtUp: boolean } | null = null
-  #limit: Limit | null = null
+  readonly #losses: Loss[] = []
+  /** A node beyond this limit has acted on its loss. Candidates and leaders through this term may have profited. */
+  #exposure: { readonly limit: Limit; readonly term: number } | null = null
 
   constructor(world: World) {
     this.#world = world
@@ -49,13 +46,21 @@ export class DiskPromises {
       world.tell('', `FORKED: ${how}. Limit: ${this.limit}`)
       if (this.limit === null) world.violated('the history does not fork', how)
       else world.reached('history forked')
+      this.excuseFork()
     })
   }
 
-  /** The first limit that this history has passed. Null: the first promise applies. */
+  /** The limit that would excuse a fork now, or has excused one. Null: the first promise applies. */
   get limit(): Limit | null {
-    this.#updateLimit()
-    return this.#limit
+    if (this.#exposure === null) return null
+    return this.#losses.some(({ limit }) => limit === 'earlier release') ? 'earlier release' : this.#exposure.limit
+  }
+
+  /** Does nothing while the first promise applies. */
+  excuseFork(): void {
+    if (this.limit === null) return
+    this.hasExcusedFork = true
+    this.#world.excuse(this.limit === 'earlier release' ? this.limit : 'fork')
   }
 
   /** Call it before the node gets the storage. */
@@ -66,25 +71,21 @@ export class DiskPromises {
     if (process.loss !== null) this.#wentBack(process)
     this.branches.started(id, storage.recovered, storage.found.commitIndex)
     this.#running.set(id, process)
+    this.#hardStates.set(id, storage.recovered.hardState)
     owner.whenDead(() => {
-      this.#updateLimit()
+      for (const loss of this.#lossesOf(id)) this.#updateLimit(loss)
       this.#running.delete(id)
     })
-    storage.save = observed(storage.save.bind(storage), (save) => {
-      if (save.hardState !== null) this.#terms.set(id, save.hardState.currentTerm)
-      for (const { kind, term, index, payload } of save.entries) {
-        if (kind !== 'configuration') continue
-        this.#configurations.set(`${term} ${index}`, { index, voters: voterIds(decodeConfiguration(payload)).length })
-      }
-      this.branches.saves(id, save)
-    })
+    storage.save = observed(storage.save.bind(storage), (save) => this.#saves(id, save))
     storage.takeSnapshot = observed(storage.takeSnapshot.bind(storage), (metadata) =>
       this.branches.takesSnapshot(id, metadata),
     )
     storage.note = observed(storage.note.bind(storage), ({ isUnconfirmed }) => {
-      if (isUnconfirmed || this.#loss?.id !== id) return
-      this.#updateLimit()
-      this.#loss.hasCaughtUp = true
+      if (isUnconfirmed) return
+      for (const loss of this.#lossesOf(id)) {
+        this.#updateLimit(loss)
+        loss.isConfirmed = true
+      }
     })
   }
 
@@ -107,31 +108,84 @@ export class DiskPromises {
     return null
   }
 
-  #wentBack({ id, storage, loss }: WatchedProcess): void {
+  #wentBack({ id, storage, loss: kind }: WatchedProcess): void {
     this.#world.reached('disk went back')
-    if (this.#loss !== null) this.#limit ??= 'second disk'
-    if (loss === 'no boot') this.#limit ??= loss
-    if (loss === 'earlier release') this.#limit = loss
-    this.#loss = { id, commitIndex: storage.found.commitIndex, hasCaughtUp: false }
-    const isForgotten = (term: number) =>
-      storage.recovered.hardState.currentTerm <= term && term < (this.#terms.get(id) ?? 0)
+    const loss = new Loss(id, storage.found.commitIndex, this.#reaches.get(id) ?? nowhere)
+    if (kind !== 'evident') loss.limit = kind
+    this.#losses.push(loss)
+    const isForgotten = (term: number) => storage.recovered.hardState.currentTerm <= term && term < loss.forgotten.term
     for (const { node } of this.#running.values()) {
       const leader = node()?.leader()
-      if (leader?.self && isForgotten(leader.term)) this.#limit ??= 'frozen leader'
+      if (!leader?.self || !isForgotten(leader.term)) continue
+      loss.limit ??= 'frozen leader'
+      // This leader needs no save of the node to confirm a stale read, and a follower may answer that read much later.
+      this.#expose(loss.limit, Number.POSITIVE_INFINITY)
     }
   }
 
-  /** These limits count from the state to which the disk went back, until its node has caught up. */
-  #updateLimit(): void {
-    if (this.#loss === null || this.#loss.hasCaughtUp) return
-    const { id, commitIndex } = this.#loss
+  #saves(id: string, save: Save): void {
+    if (save.hardState !== null) this.#hardStates.set(id, save.hardState)
+    for (const { kind, term, index, payload } of save.entries) {
+      if (kind !== 'configuration') continue
+      this.#configurations.set(`${term} ${index}`, { index, voters: voterIds(decodeConfiguration(payload)).length })
+    }
+    if (save.hardState?.votedFor) this.#acts(id, 'vote')
+    if (save.entries.length > 0) this.#acts(id, 'append')
+    this.branches.saves(id, save)
+    const [{ term, end }, before] = [this.#reachOf(id), this.#reaches.get(id) ?? nowhere]
+    this.#reaches.set(id, { term: Math.max(term, before.term), end: isUpToDate(end, before.end) ? end : before.end })
+    if (this.#exposure !== null && !this.hasExcusedFork && this.#isDecided(this.#exposure.term)) {
+      this.#exposure = null
+      this.#world.tell('', 'PROMISED again: no write is lost')
+    }
+  }
+
+  #acts(id: string, action: 'vote' | 'append'): void {
+    for (const loss of this.#lossesOf(id)) {
+      const reach = this.#reachOf(id)
+      if (!loss.affects(action, reach)) continue
+      this.#updateLimit(loss)
+      loss.terms.add(reach.term)
+      const acting = this.#losses.filter(({ terms }) => terms.has(reach.term))
+      const limit = loss.limit ?? (acting.length > 1 ? 'second disk' : null)
+      if (limit !== null) this.#expose(limit, Math.max(reach.term, ...acting.map(({ forgotten }) => forgotten.term)))
+    }
+  }
+
+  #expose(limit: Limit, term: number): void {
+    this.#world.excuse(limit)
+    this.#exposure = { limit: this.#exposure?.limit ?? limit, term: Math.max(term, this.#exposure?.term ?? 0) }
+  }
+
+  /** Whether no node can still win this term, or lead an earlier one. */
+  #isDecided(term: number): boolean {
+    return [...this.#running.values()].every(({ id, node }) => {
+      const { currentTerm, votedFor } = this.#hardStates.get(id) as HardState
+      const mayStand = node() === null || votedFor === node()?.id
+      return term < Number.POSITIVE_INFINITY && (!mayStand || currentTerm > term || this.#reachOf(id).end.term >= term)
+    })
+  }
+
+  /** These limits count from the state to which the disk went back, until its node is confirmed. */
+  #updateLimit(loss: Loss): void {
+    if (loss.isConfirmed) return
     const all = [...this.#configurations.values()]
-    const sizes = all.slice(all.findLastIndex(({ index }) => index <= commitIndex)).map(({ voters }) => voters)
-    if (sizes.includes(1)) this.#limit ??= 'sole voter'
-    if (sizes.some((size, at) => size === 2 && sizes[at + 1] === 3)) this.#limit ??= 'two voters become three'
-    if (this.#running.get(id)?.hasWaited()) this.#limit ??= 'timeout'
+    const sizes = all.slice(all.findLastIndex(({ index }) => index <= loss.commitIndex)).map(({ voters }) => voters)
+    if (sizes.includes(1)) loss.limit ??= 'sole voter'
+    if (sizes.some((size, at) => size === 2 && sizes[at + 1] === 3)) loss.limit ??= 'two voters become three'
+    if (this.#running.get(loss.id)?.hasWaited()) loss.limit ??= 'timeout'
+  }
+
+  #lossesOf(id: string): readonly Loss[] {
+    return this.#losses.filter((loss) => loss.id === id)
+  }
+
+  #reachOf(id: string): Reach {
+    return { term: this.#hardStates.get(id)?.currentTerm ?? 0, end: this.branches.lastEntry(id) }
   }
 }
+
+const nowhere: Reach = { term: 0, end: { term: 0, index: 0 } }
 
 /** Whether both nodes take both for voters. Other members need not connect to each other. */
 function areVoters(...nodes: readonly RaftNode[]): boolean {

@@ -111,8 +111,10 @@ export class Fleet {
         (member, at) =>
           member !== departed && !member.hasRefused && (at < profile.members || isMember(last, member.id)),
       )
+      if (!known.every(({ isOff }) => isOff)) continue
+      this.#site.world.excuse('departed member')
       if (known.length === 0) departed.takeAway()
-      else if (known.every(({ isOff }) => isOff)) known[0]?.switchOn()
+      else known[0]?.switchOn()
     }
   }
 

@@ -17,6 +17,7 @@ export function leaveTogether(world: World, members: readonly Member[]): void {
       if (why === null) leftMs = world.nowMs
       else if (!why.endsWith('in time') || member.isVoter || world.nowMs - leftMs > movingMs)
         world.violated('machines leave in order', `${member.id} stays, because ${why}`)
+      else world.excuse('failed leave')
     })
   }
 }

@@ -52,6 +52,7 @@ export class Deviation {
       () => this.#behind(core) ?? whatIsUnnamed(site, core),
     )
     if (core.some((member) => evidenceAgainst(site, member, core).length > 0)) world.reached('first wrong result named')
+    if (core.some((member) => member.app?.flaw === 'shown' && !this.#isNamed(member))) world.excuse('uncompared result')
     this.#awaitCalm(withinMs)
     if (core.every(({ app }) => !app?.hasWrongRules)) run('states can be compared', () => this.#compare(core))
     run('a repair ends', () => this.#repairAll(core))
@@ -64,8 +65,10 @@ export class Deviation {
 
   /** Call it when the applications have been restarted, and have caught up. */
   checkEnd(core: readonly Member[]): void {
-    const { world, repairs } = this.#site
+    const { world, repairs, invariants } = this.#site
     repairs.check()
+    const hasFinding = core.some(({ id }) => invariants.model.application.of(id).finding !== null)
+    if (this.#isAccepted || hasFinding) world.excuse('lasting finding')
     if (this.#isAccepted) return
     const wrong = core.find(({ app }) => app?.flaw)
     if (wrong !== undefined) world.violated('a repair ends the wrong state', `${wrong.id} has it again`)

@@ -24,7 +24,9 @@ export class Isolation implements Watcher {
     // An operator may choose this instance as the source of a repair.
     const isChosen = type !== 'ResultsResponse' && repair?.state === 'running' && repair.from === from
     const isLastResort = type !== 'ResultsResponse' && sender?.isSetAside && this.#hasLedForLong(sender)
-    if (!isChosen && !isLastResort) sender?.gives(`a ${type} to ${to}`)
+    if (isChosen) return
+    if (isLastResort) this.#site.world.excuse('withheld snapshot')
+    else sender?.gives(`a ${type} to ${to}`)
   }
 
   committed(): void {

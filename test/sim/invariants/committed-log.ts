@@ -237,7 +237,8 @@ export class CommittedLog {
     if (proposals === undefined) return
     const earlier = this.#indexOfCommand.get(command)
     // A command with a key may commit again after the key has expired: see Keys.
-    if (earlier !== undefined && entry.key === null) {
+    if (earlier !== undefined && entry.key !== null) this.#truth.world.excuse('expired key')
+    else if (earlier !== undefined) {
       this.#truth.world.violated(
         'a proposal commits once',
         `entry ${entry.index} is the command of entry ${earlier} again: ${command}`,

@@ -110,7 +110,7 @@ export class Instances {
     if (outcome !== 'replay-differs') return
     this.#truth.world.reached('replay differed')
     const { wrong, received } = this.#of(id)
-    const isTrue = received.get(index) === true || (wrong.has(index) && this.hasWrongMajority)
+    const isTrue = received.get(index) === true || (wrong.has(index) && this.#excuseWrongMajority())
     if (!isTrue) this.#falseAlarm(`${id} says: ${sentence}`)
   }
 
@@ -141,7 +141,7 @@ export class Instances {
       this.#check(member, finding)
       world.reached(finding.by === 'digests' ? 'digests differed' : 'results differed')
       if (!finding.isOutvoted) world.reached('difference without a majority')
-      else if (this.#of(member).lastWrongAt < clearedIndex && !this.hasWrongMajority)
+      else if (this.#of(member).lastWrongAt < clearedIndex && !this.#excuseWrongMajority())
         this.#blamed(`${member} is outvoted at ${finding.index}, and has been right since ${clearedIndex}`)
       if (!finding.isSetAside) continue
       world.reached('instance set aside')
@@ -163,13 +163,17 @@ export class Instances {
     if (![id, ...others].some((each) => this.flawed.has(each))) this.#falseAlarm(claim)
     if (by === 'results' && ![...this.flawed].some((each) => this.#of(each).wrong.has(index)))
       this.#falseAlarm(`${claim}, where all results are equal`)
-    if (isOutvoted && !this.flawed.has(id) && !this.hasWrongMajority) this.#blamed(`${claim}, and is outvoted`)
+    if (isOutvoted && !this.flawed.has(id) && !this.#excuseWrongMajority()) this.#blamed(`${claim}, and is outvoted`)
   }
 
   #of(id: NodeId): Answers {
     const answers = this.#answers.get(id) ?? new Answers()
     this.#answers.set(id, answers)
     return answers
+  }
+
+  #excuseWrongMajority(): boolean {
+    return this.hasWrongMajority && this.#truth.world.excuse('wrong majority')
   }
 
   #falseAlarm(message: string): void {

@@ -37,6 +37,7 @@ export interface InvariantsOptions {
   /** Called after each entry, when the first node has committed it. */
   readonly onCommit?: () => void
   readonly onChange?: (change: Change) => void
+  readonly forkedTerms?: Truth['forkedTerms']
 }
 
 /** Position of a command in the log, as a client is told. */
@@ -62,9 +63,13 @@ export class Invariants {
   readonly #keys: Keys
   readonly #leadership: LeadershipEvents
 
-  constructor(world: World, { founding, application, leases, onCommit = () => {}, onChange }: InvariantsOptions) {
+  constructor(
+    world: World,
+    { founding, application, leases, onCommit = () => {}, onChange, forkedTerms }: InvariantsOptions,
+  ) {
     this.#truth = new Truth(world, founding, leases)
     if (onChange !== undefined) this.#truth.onChange = onChange
+    if (forkedTerms !== undefined) this.#truth.forkedTerms = forkedTerms
     this.#store = new ReferenceStore(world)
     this.#keys = new Keys(world, this.#store)
     this.versions = new Versions(this.#truth, this.model.application)

@@ -4,14 +4,15 @@
 // effects.
 
 import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
 import type { HardState, Recovered, Save } from '../../../src/raft/work.ts'
 import { isErasure } from '../../../src/storage/log/record.ts'
 
 /** Terms by index; index 0 is before the first entry. */
 export type Terms = number[]
 
-/** The terms of the committed log through an index. */
-export type CommittedTerms = (through: number) => Terms
+/** The terms of the committed log through a snapshot. */
+export type CommittedTerms = (snapshot: SnapshotMetadata | null) => Terms
 
 const nowhere: EntryId = { term: 0, index: 0 }
 
@@ -88,7 +89,7 @@ export class NodeRecord {
 
   /** Accepts whatever the node finds at its start, because its disk was emptied or set back. */
   becameAnother(recovered: Recovered): void {
-    const found = termsOf(recovered, this.#committedTerms(recovered.base.index))
+    const found = termsOf(recovered, this.#committedTerms(recovered.snapshot))
     this.snapshot = recovered.snapshot?.lastIncluded ?? nowhere
     this.compactedThrough = recovered.base.index
     this.#begin(recovered, found)
@@ -110,7 +111,7 @@ export class NodeRecord {
     const { base } = recovered
     if (base.index > snapshot.index)
       return `it found a log that begins after ${base.index}, and a snapshot through ${snapshot.index}`
-    const behindSnapshot = this.#committedTerms(snapshot.index)
+    const behindSnapshot = this.#committedTerms(recovered.snapshot)
     if (behindSnapshot.length <= snapshot.index || behindSnapshot[snapshot.index] !== snapshot.term)
       return `it found a snapshot through ${snapshot.index}/t${snapshot.term}, which is not committed`
     const found = termsOf(recovered, behindSnapshot)
@@ -152,7 +153,7 @@ export class NodeRecord {
 
   /** The log as it is after a save. */
   #after(terms: Terms, { snapshot, entries }: Save): Terms {
-    const result = snapshot === null ? terms : this.#committedTerms(snapshot.lastIncluded.index)
+    const result = snapshot === null ? terms : this.#committedTerms(snapshot)
     put(result, entries)
     return result
   }

@@ -75,6 +75,7 @@ export class ReferenceStore {
     this.#findings = {
       violated: (invariant, message) => findings.violated(invariant, `entry ${this.model.now.index}: ${message}`),
       reached: (situation) => findings.reached(situation),
+      excuse: (name) => findings.excuse?.(name),
     }
     this.model = new Model(this.#findings, this.#witness, jobVersion)
     this.#numberedKeys = new ModelNumberedKeys(this.#findings)

@@ -163,7 +163,8 @@ export class Snapshots {
     if (isMember(membersAt(index), id) || hasDeparted(membersAt(index), id)) return false
     for (let command = 1; command < index; command++) {
       const skippedAt = this.#log.at(command)?.skippedAt ?? null
-      if (skippedAt !== null && isMember(membersAt(command), id) && !isMember(membersAt(skippedAt), id)) return true
+      if (skippedAt !== null && isMember(membersAt(command), id) && !isMember(membersAt(skippedAt), id))
+        return this.#truth.world.excuse('skip after removal')
     }
     return false
   }

@@ -2,6 +2,7 @@
 
 import { type Configuration, voterIds } from '../../../src/raft/configuration.ts'
 import type { Entry, NodeId } from '../../../src/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
 import { epochMs, maxRate } from '../world/clock.ts'
 import type { World } from '../world/world.ts'
 import { Configurations } from './configurations.ts'
@@ -39,6 +40,8 @@ export class Truth {
   /** Highest term in which a node was a candidate. */
   highestTerm = 0
   onChange: (change: Change) => void = () => {}
+  /** Returns the terms in the history of a snapshot. Null while there is only one history. */
+  forkedTerms: (snapshot: SnapshotMetadata) => Terms | null = () => null
   /** Returns the leases that nodes hold now. */
   readonly leases: () => readonly Lease[]
 
@@ -51,7 +54,11 @@ export class Truth {
   record(id: NodeId): NodeRecord {
     let record = this.records.get(id)
     if (record === undefined) {
-      record = new NodeRecord(id, (through) => this.committedTerms.slice(0, through + 1))
+      record = new NodeRecord(id, (snapshot) =>
+        snapshot === null
+          ? [0]
+          : (this.forkedTerms(snapshot) ?? this.committedTerms.slice(0, snapshot.lastIncluded.index + 1)),
+      )
       this.records.set(id, record)
     }
     return record
@@ -85,7 +92,8 @@ export class Truth {
     if (clusterTimeMs > (trueMs - suspendedMs) * maxRate + suspendedMs)
       this.world.violated('cluster time is elapsed time', `entry ${index} is of ${clusterTimeMs}, at ${trueMs}`)
     const aheadMs = timestampMs - epochMs - trueMs
-    if (this.configurations.fewestVoters > 1 && aheadMs > maxSkewMs)
-      this.world.violated('one clock does not move timestamps', `entry ${index} is ${aheadMs} ms in the future`)
+    if (aheadMs <= maxSkewMs) return
+    if (this.configurations.fewestVoters <= 1) this.world.excuse('time ahead')
+    else this.world.violated('one clock does not move timestamps', `entry ${index} is ${aheadMs} ms in the future`)
   }
 }

@@ -65,9 +65,12 @@ export class Gaps implements Watcher {
     const held = invariants.record(id).issued.findLastIndex((term, at) => term === invariants.committed(at)?.entry.term)
     if (
       source !== null &&
+      index > log.excusedThrough &&
       Math.max(held, 0) < Math.min(source.base, Math.max(source.excusedThrough, log.excusedThrough))
-    )
+    ) {
+      this.#site.world.excuse('inherited gap')
       this.#excuse(id, index, 'its source had reason to drop the next entry')
+    }
     this.#dropped(id, index)
   }
 

@@ -65,6 +65,7 @@ export class Inbox {
     const gap = `gets ${first}, and lacks ${lacking[0]?.index} through ${last.index}`
     if (!request.isMissed) this.#violated('a listener is told of each gap', gap)
     if (!this.#around.gaps.mayMiss(this.#member.id, last.index)) this.#violated('the log is kept for listeners', gap)
+    else this.#around.world.excuse('listener gap')
   }
 
   /** The node has answered a proposal with `wait=delivered`. */

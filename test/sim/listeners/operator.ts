@@ -120,6 +120,7 @@ export class ListenerOperator {
         'no-application': false,
       }[state]
       if (!isTrue) violated(`says ${state} of ${id}`)
+      else if (state === 'waiting' && listener.inbox.has(command)) world.excuse('forgotten delivery')
       if (state !== 'no-application' && state !== 'rejected') world.reached(`skip: listener ${state}`)
     }
     if (mode === 'strict') world.reached('strict skip')

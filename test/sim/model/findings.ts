@@ -1,6 +1,8 @@
 // What models and clients report: broken rules, and the situations that a history has reached. A check proves nothing
 // unless its situation occurs, so a test demands each of them.
 
+import type { Excuse } from '../exemptions.ts'
+
 export const sessionSituations = [
   'version raised from 5',
   'transaction applied',
@@ -202,4 +204,5 @@ export type SituationCounts = Partial<Record<Situation, number>>
 export interface Findings {
   violated(invariant: string, message: string): void
   reached(situation: Situation): void
+  excuse?(name: Excuse): void
 }

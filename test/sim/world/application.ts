@@ -19,6 +19,7 @@ import type {
 } from '../../../src/delivery/hooks.ts'
 import { type Description, undescribed } from '../../../src/delivery/machine.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
+import type { Aftermath } from '../disks/aftermath.ts'
 import type { Invariants } from '../invariants/invariants.ts'
 import { ReferenceItems, resultOf } from '../invariants/reference-items.ts'
 import { decodeState, encodeState, type Flaw, type State } from '../invariants/state-text.ts'
@@ -62,6 +63,7 @@ export class Application {
   readonly #world: World
   readonly #random: Random
   readonly #invariants: Invariants
+  readonly #aftermath: Aftermath
   readonly #profile: AppProfile
   readonly #name: string
   #items = new ReferenceItems()
@@ -93,10 +95,16 @@ export class Application {
   /** Probability that it applies a batch, and prints a warning before its answer. */
   noiseChance = 0
 
-  constructor(world: World, random: Random, invariants: Invariants, profile: AppProfile, name: string) {
+  constructor(
+    { world, invariants, aftermath }: { world: World; invariants: Invariants; aftermath: Aftermath },
+    profile: AppProfile,
+    name: string,
+  ) {
+    const random = world.random(`app ${name}`)
     this.#world = world
     this.#random = random
     this.#invariants = invariants
+    this.#aftermath = aftermath
     this.#profile = profile
     this.#name = name
     this.isBehindProxy = world.random(`proxy ${name}`).chance(0.5)
@@ -410,14 +418,14 @@ export class Application {
   #apply(command: Entry, version: number): unknown {
     const { index, term, kind, payload } = command
     const committed = this.#invariants.committed(index)
-    if (committed === null || committed.entry.term !== term) {
+    if (committed?.entry.term !== term && !this.#aftermath.hasBegun) {
       this.#violated('state machine safety', `gets entry ${index} of term ${term}, which is not committed`)
       return null
     }
-    if (committed.skippedAt !== null) this.#violated('skipped commands are not delivered', `gets ${index}`)
+    if (committed?.skippedAt) this.#violated('skipped commands are not delivered', `gets ${index}`)
     this.#invariants.versions.delivered(this.#name, index, version)
     if (index > this.#position) {
-      const previous = this.#invariants.lastTaken(index - 1)
+      const previous = this.#previous(command)
       if (previous !== this.#position)
         this.#violated(
           'commands are delivered in order',
@@ -437,7 +445,14 @@ export class Application {
     if (!this.#profile.hidesPosition)
       this.#violated('commands are applied once', `is at ${this.#position} and gets ${index} again`)
     // A repeated command gets its first answer, in other words.
-    return { ...resultOf(committed.result), repeated: true }
+    return { ...resultOf(committed?.result ?? null), repeated: true }
+  }
+
+  /** The position at which it must be before this command. After a fork, any marked command may have been skipped. */
+  #previous(command: Entry): number {
+    if (!this.#aftermath.hasBegun) return this.#invariants.lastTaken(command.index - 1)
+    const between = this.#aftermath.commandsBetween(this.#name, this.#position, command)
+    return between.findLast((each) => !isMarked(each.payload))?.index ?? this.#position
   }
 
   #violated(invariant: string, message: string): void {

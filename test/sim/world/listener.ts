@@ -84,8 +84,9 @@ export class SimListener {
 
   /** The checks begin again at a position of another history, if the node could not have recognised it. */
   excuseForeignPosition(): void {
-    if (this.#isUndetectable && this.#member.node?.status().listener?.position === this.position)
-      this.rebuild(this.position)
+    if (!this.#isUndetectable || this.#member.node?.status().listener?.position !== this.position) return
+    this.#around.world.excuse('foreign position')
+    this.rebuild(this.position)
   }
 
   hookFor(owner: Owner): ListenerHook {

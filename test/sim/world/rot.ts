@@ -32,11 +32,17 @@ export function rot(disk: SimDisk, random: Random, directory: string): string | 
 
 /** Flips a bit of the first byte. Without a bit, the whole place becomes zeros. */
 export function damage(disk: SimDisk, directory: string, { inode, from, to }: Place, bit: number | null): void {
-  const newest = batches(disk, directory).at(-1)
+  const log = batches(disk, directory)
+  const before = Buffer.from(inode.durable.bytes)
   disk.hasRotted = true
-  disk.hasDamagedEnd = inode === newest?.inode && from < newest.to && to > newest.from
   if (bit === null) inode.zero(from, to)
   else inode.rot(from, bit)
+  const { bytes } = inode.durable
+  const hit = log.filter(
+    (each) => each.inode === inode && bytes.compare(before, each.from, each.to, each.from, each.to) !== 0,
+  )
+  if (hit[0] === undefined || hit.at(-1) !== log.at(-1)) return
+  disk.damagedEnd = bytes.subarray(hit[0].from).some((byte) => byte !== 0) ? 'torn' : 'gone without a trace'
 }
 
 /** The durable batches of the log, oldest first. */

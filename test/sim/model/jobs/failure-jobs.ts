@@ -31,6 +31,7 @@ export function addFailureJob(model: Model, failed: Job, stored: (name: string) 
   const bytes = 256 + jsonBytes(short, model) + jsonBytes(failed.json, model)
   const isTight = model.isCrowded || model.peakBytes + bytes > model.maxBytes
   const hasRoom = isTimed && isTight ? found.json === long : model.hasRoom(bytes)
+  if (isTimed && isTight) model.findings.excuse?.('failure job without data')
   const json = hasRoom ? long : short
   from.demand(found.json === json, rule, failed)
   model.findings.reached(hasRoom ? 'failure added a job' : 'failure added a job to a full store')
