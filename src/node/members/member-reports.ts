@@ -11,6 +11,8 @@ type Uses = Pick<Core, 'clocks' | 'members' | 'options' | 'peer' | 'raft'>
 
 /** Longer than a working connection ever delays a report. */
 const maxSilenceMs = 3000
+/** A report also waits for the next tick of its sender. `maxSilenceMs` allows for a wait of this length. */
+const usualTickMs = 1500
 /** A process can count its restarts only when it has caught up, which usually takes less time than this. */
 const catchUpMs = 1000
 
@@ -25,6 +27,8 @@ export class MemberReports {
   readonly #known = new Map<NodeId, Known>()
   /** When each other member was connected or has reported to this node last. */
   readonly #heardMs = new Map<NodeId, number>()
+  /** When the last report of each other member came over its own connection. */
+  readonly #toldMs = new Map<NodeId, number>()
 
   constructor(core: Uses) {
     this.#core = core
@@ -47,6 +51,7 @@ export class MemberReports {
       atMs: nowMs,
     })
     this.#heardMs.set(from, nowMs)
+    this.#toldMs.set(from, nowMs)
     this.#core.clocks.told(from, unixMs)
   }
 
@@ -76,6 +81,7 @@ export class MemberReports {
     for (const [id, { report }] of this.#known) {
       if (ids.has(id) || (this.#heardMs.has(id) && !report.isLeaving)) continue
       this.#known.delete(id)
+      this.#toldMs.delete(id)
       this.#core.clocks.forget(id)
     }
   }
@@ -94,13 +100,21 @@ export class MemberReports {
     return this.#known.get(id)?.atMs ?? Number.NEGATIVE_INFINITY
   }
 
+  /** Whether the member has sent a report to this node itself after that time. It does so whenever it connects. */
+  hasToldSince(id: NodeId, sinceMs: number): boolean {
+    return (this.#toldMs.get(id) ?? Number.NEGATIVE_INFINITY) > sinceMs
+  }
+
   /**
    * Whether the member can send to this node. Reports come over the member's own connection, so they show the direction
    * that `Peer.connected` does not show.
    */
   heard(id: NodeId, nowMs: number): boolean {
-    // A member that fetches the log reports less often.
-    const pauseMs = this.of(id)?.source === undefined ? 0 : this.#core.options.raft.electionTimeoutMaxMs
+    const { heartbeatIntervalMs, electionTimeoutMinMs, electionTimeoutMaxMs } = this.#core.options.raft
+    // A member that fetches the log ticks and reports less often (wiring/ticks.ts).
+    const fetches = this.of(id)?.source !== undefined
+    const tickMs = 1.5 * (fetches ? electionTimeoutMinMs : heartbeatIntervalMs)
+    const pauseMs = (fetches ? electionTimeoutMaxMs : 0) + Math.max(tickMs - usualTickMs, 0)
     return nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < maxSilenceMs + pauseMs
   }
 

@@ -32,6 +32,8 @@ interface Source {
   /** When it was chosen, or when it last proved useful. */
   usefulMs: number
   hasAnswered: boolean
+  /** Whether its last answer had neither a leader nor entries. */
+  isUseless: boolean
   sendsSnapshot: boolean
   /** When it last sent all the entries that it had, and the leader that it named then. Null after any other answer. */
   complete: { readonly atMs: number; readonly leader: NodeId } | null
@@ -56,6 +58,8 @@ export class Fetcher implements Duty {
   #leaderHeardMs: number
   /** When each source failed last. */
   readonly #failedMs = new Map<NodeId, number>()
+  /** Sources that this node gave up for their silence, and when, until it hears from them again. */
+  readonly #muteSinceMs = new Map<NodeId, number>()
   /** When this node last gave up a source that had not answered at all. */
   #silenceMs = Number.NEGATIVE_INFINITY
   /**
@@ -98,9 +102,11 @@ export class Fetcher implements Duty {
   answered(message: CommittedEntries, nowMs: number): boolean {
     const { from, fetchId, prev, entries, sendsSnapshot, leader, leaderCommit } = message
     const source = this.#source
+    this.#muteSinceMs.delete(from)
     if (source?.id !== from) return this.#recent.includes(from)
     this.#leaderCommit = leaderCommit
-    if (leader !== null || entries.length > 0) source.usefulMs = nowMs
+    source.isUseless = leader === null && entries.length === 0
+    if (!source.isUseless) source.usefulMs = nowMs
     source.sendsSnapshot = sendsSnapshot
     source.hasAnswered = true
     const isComplete = leader !== null && entries.length > 0 && prev.index + entries.length >= leaderCommit
@@ -140,6 +146,8 @@ export class Fetcher implements Duty {
     // Nothing is forgotten while a source is silent. Otherwise two silent sources could take turns forever.
     for (const [id, atMs] of current?.hasAnswered === false ? [] : this.#failedMs)
       if (nowMs - Math.max(atMs, this.#silenceMs) >= avoidFactor * electionTimeoutMaxMs) this.#failedMs.delete(id)
+    for (const [id, sinceMs] of this.#muteSinceMs)
+      if (this.#reports.of(id) === null || this.#reports.hasToldSince(id, sinceMs)) this.#muteSinceMs.delete(id)
     if (current !== null) {
       const hasFailed = nowMs - current.usefulMs > this.#slowness * (electionTimeoutMinMs + electionTimeoutMaxMs)
       if (hasFailed && !current.hasAnswered) {
@@ -148,13 +156,15 @@ export class Fetcher implements Duty {
       }
       if (hasFailed) {
         this.#failedMs.set(current.id, nowMs)
+        if (!current.isUseless) this.#muteSinceMs.set(current.id, nowMs)
         this.#source = null
       }
     }
     const ranked = this.#rank()
     const id = this.#choose(ranked, nowMs)
     if (id !== null && id !== this.#source?.id) {
-      this.#source = { id, usefulMs: nowMs, hasAnswered: false, sendsSnapshot: false, complete: null, open: null }
+      const unanswered = { hasAnswered: false, isUseless: false, sendsSnapshot: false, complete: null }
+      this.#source = { id, usefulMs: nowMs, open: null, ...unanswered }
       this.#recent = [...this.#recent.filter((each) => each !== id), id].slice(-maxRecent)
     }
     const works = id !== null && this.#isUsable(id)
@@ -243,7 +253,10 @@ export class Fetcher implements Duty {
     if (this.#source?.sendsSnapshot) return this.#source.id
     // On a busy machine, every link is stalled now and then. So a stalled source is better than none.
     const current = this.#source?.id ?? null
-    const id = ranked.find((each) => this.#isUsable(each))
+    // A connection to a silent node does not prove that it can answer, because answers come over its own connection.
+    // So such a node is tried only when there is no source to lose.
+    const isWorthTrying = (each: NodeId) => current === null || each === current || !this.#muteSinceMs.has(each)
+    const id = ranked.find((each) => this.#isUsable(each) && isWorthTrying(each))
     if (id === undefined) return current
     if (id === ranked[0] || (current !== null && this.#isUsable(current))) return id
     // A better source may be connected in a moment.

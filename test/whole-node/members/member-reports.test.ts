@@ -42,6 +42,19 @@ test('a member is unknown until it has reported, and while it is not reachable',
   assert.deepEqual(reported(), ['0.4.0', null, null])
 })
 
+test('a member counts as heard between two long heartbeats, but not after it has missed several', async () => {
+  const raft = { heartbeatIntervalMs: 5000, electionTimeoutMinMs: 30_000, electionTimeoutMaxMs: 60_000 }
+  const kit = await follower({ raft })
+  const isHeard = () => kit.node.status().members[2]?.reachesBack
+  await kit.advance(10_000)
+  kit.clock.wallMs += 10_000
+  await kit.receive(memberReport('n3'))
+  await kit.advance(7500)
+  assert.equal(isHeard(), true)
+  await kit.advance(7500)
+  assert.equal(isHeard(), false)
+})
+
 test('a follower shows how far the leader has brought each member', async () => {
   const leading = await leader()
   await leading.advance(500 + momentMs)

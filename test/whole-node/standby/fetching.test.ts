@@ -100,6 +100,18 @@ describe('a member that stands by', () => {
     assert.ok(['n3', 'n4', 'n6'].includes(sourceOf(kit) ?? ''))
   })
 
+  test('keeps a source that works, until a better one that was silent connects again', async () => {
+    const kit = await standby()
+    await kit.advance(4500)
+    const working = sourceOf(kit)
+    assert.notEqual(working, 'n5')
+    await pass(kit, 30)
+    assert.deepEqual([sourceOf(kit), wanted(kit).includes('n5')], [working, true])
+    await meet(kit, { n5: { zone: 'a', leader: 'n2' } })
+    await pass(kit, 2)
+    assert.equal(sourceOf(kit), 'n5')
+  })
+
   test('fetches from the leader when it reaches no follower', async () => {
     const kit = await standby()
     for (const id of voters.slice(1)) kit.transport.connected.delete(id)
