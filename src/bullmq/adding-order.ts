@@ -59,6 +59,10 @@ export class AddingOrder {
     return this.#enter(Number.POSITIVE_INFINITY, forProducers, act, undefined)
   }
 
+  get isIdle(): boolean {
+    return !this.#isRunning
+  }
+
   /** The function of the newest turn, unless that has begun. */
   get lastWaiting(): object | undefined {
     return this.#waiting.at(-1)?.act

@@ -6,6 +6,7 @@ import { createKeyValue, type KeyValue } from '../client/key-value.ts'
 import { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
 import { AddingOrder } from './adding-order.ts'
+import { forgetUnused } from './forget-unused.ts'
 import type { SidecarOptions } from './options.ts'
 import { QueueLimits } from './queue-limits.ts'
 import { Holds } from './workers/holds.ts'
@@ -42,12 +43,14 @@ export class Connection {
   }
 
   takesOf(storeName: string): Takes {
+    if (!this.#takes.has(storeName)) forgetUnused(this.#takes, (takes) => takes.closeIfUnused())
     const takes = this.#takes.get(storeName) ?? new Takes(this, storeName)
     this.#takes.set(storeName, takes)
     return takes
   }
 
   orderOf(storeName: string): AddingOrder {
+    if (!this.#orders.has(storeName)) forgetUnused(this.#orders, ({ isIdle }) => isIdle)
     const order = this.#orders.get(storeName) ?? new AddingOrder(this)
     this.#orders.set(storeName, order)
     return order

@@ -6,6 +6,7 @@ import type { Caller, CallOptions } from '../client/calls/caller.ts'
 import { call, requestOf } from '../client/calls/request.ts'
 import { nowMs } from '../client/clock.ts'
 import { hasCode } from '../client/error.ts'
+import { forgetUnused } from './forget-unused.ts'
 import { durationOf, maxCount, maxDurationMs } from './plan.ts'
 import { warnOfIgnored } from './warnings.ts'
 
@@ -21,6 +22,7 @@ const noLimits = JSON.stringify({
 })
 /** Another process may delete the queue, and its settings with it. */
 const checkAgainMs = 10_000
+const unusedAfterMs = 60_000
 
 export class QueueLimits {
   readonly #caller: Caller
@@ -57,6 +59,7 @@ export class QueueLimits {
     }
     // A node of release 0.5 does not show this setting.
     if (settings.wholeJobs === false) await this.#keepJobsWhole(path, options)
+    if (!this.#checkedMs.has(storeName)) forgetUnused(this.#checkedMs, (atMs) => nowMs() - atMs > unusedAfterMs)
     this.#checkedMs.set(storeName, nowMs())
   }
 

@@ -192,7 +192,7 @@ func (w *Worker) stop(ctx context.Context, grace time.Duration) (lost []*RawJob)
 	for a := range w.running {
 		delete(w.unfinished, a)
 		if a.state == attemptAborted {
-			w.all.giveBack(w.queue, a)
+			w.all.giveBack(a)
 		}
 	}
 	wait(context.Background(), releasePatience, func() bool { return len(w.unfinished) == 0 && !w.queue.isOffering })
@@ -206,6 +206,7 @@ func (w *Worker) stop(ctx context.Context, grace time.Duration) (lost []*RawJob)
 		}
 	}
 	delete(w.queue.workers, w)
+	w.all.forgetIfUnused(w.queue)
 	session.leave()
 	session.notify()
 	return lost

@@ -32,6 +32,8 @@ type localQueue struct {
 	surplus []*attempt
 	// The requests that set the slots are sent one after the other.
 	isOffering, isOfferWanted bool
+	// An offer without an answer must be repeated on the next stream, even without a worker.
+	isAnswered bool
 }
 
 func newWorkers(s *session, t *transactions) *workers {
@@ -70,6 +72,12 @@ func (ws *workers) queueOf(name string) *localQueue {
 		ws.queues[name] = &localQueue{name: name, workers: map[*Worker]bool{}}
 	}
 	return ws.queues[name]
+}
+
+func (ws *workers) forgetIfUnused(queue *localQueue) {
+	if queue.isAnswered && !queue.isOffering && len(queue.workers) == 0 {
+		delete(ws.queues, queue.name)
+	}
 }
 
 // Events of the session
@@ -121,7 +129,7 @@ func (ws *workers) cancelled(key attemptKey, why string) {
 	})
 	// The next job must not be sent to a slot that this handler still takes.
 	if a.worker != nil && a.worker.running[a] {
-		ws.offer(a.worker.queue)
+		ws.offer(ws.queueOf(key.Queue))
 	}
 }
 
@@ -242,7 +250,7 @@ func (ws *workers) complete(a *attempt, result *outcome) {
 	case attemptOver, attemptCancelled:
 		ws.forget(a)
 	case attemptOpen, attemptAborted:
-		ws.giveBack(w.queue, a)
+		ws.giveBack(a)
 	}
 	delete(w.unfinished, a)
 	if w.state == workerStopping {
@@ -251,7 +259,8 @@ func (ws *workers) complete(a *attempt, result *outcome) {
 }
 
 // giveBack releases the job after the lower number of slots, because it would otherwise come straight back.
-func (ws *workers) giveBack(queue *localQueue, a *attempt) {
+func (ws *workers) giveBack(a *attempt) {
+	queue := ws.queueOf(a.key.Queue)
 	a.state = attemptFinishing
 	queue.surplus = append(queue.surplus, a)
 	ws.offer(queue)
@@ -306,6 +315,7 @@ func (ws *workers) offer(queue *localQueue) {
 			ws.setSlots(queue)
 		}
 		queue.isOffering = false
+		ws.forgetIfUnused(queue)
 		ws.session.notify()
 	}()
 }
@@ -326,6 +336,7 @@ func (ws *workers) setSlots(queue *localQueue) {
 	mutex.Unlock()
 	isKnown, err := ws.session.request(r)
 	mutex.Lock()
+	queue.isAnswered = isKnown || err != nil
 	mustRepeat := false
 	for _, w := range offered {
 		switch {
@@ -343,7 +354,7 @@ func (ws *workers) setSlots(queue *localQueue) {
 		time.AfterFunc(offerAgainAfter, func() {
 			mutex.Lock()
 			defer mutex.Unlock()
-			ws.offer(queue)
+			ws.offer(ws.queueOf(queue.name))
 		})
 	}
 	mutex.Unlock()

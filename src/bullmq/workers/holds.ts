@@ -174,6 +174,10 @@ export class Holds {
     return ids
   }
 
+  forgetStalled(storeName: string): void {
+    this.#stalled.delete(storeName)
+  }
+
   #release({ job: { queue, id, token } }: Hold, fields?: Fields): Promise<unknown> {
     const changes = [{ finishJob: id, queue, token, release: true, toFront: true, ...fields }]
     return this.#connection.transactions.sendForAttempt(transactionJson({ changes }), patiently)

@@ -39,6 +39,9 @@ const lateAfterMs = 1000
 
 export class Takes {
   readonly lock: TakeLock
+  /** The workers that have not closed. A paused one counts, because `lock` holds its duration. */
+  openWorkers = 0
+  readonly #stopListening: () => void
   readonly #parts: Parts
   readonly #storeName: string
   /** In the order of sending, each with its number. */
@@ -62,7 +65,7 @@ export class Takes {
     this.#parts = parts
     this.#storeName = storeName
     this.lock = new TakeLock(parts, () => this.#tryLockAgain())
-    parts.session.listen({
+    this.#stopListening = parts.session.listen({
       cancelled: ({ queue }) => {
         if (queue === storeName) this.#renewWaiting()
       },
@@ -81,6 +84,15 @@ export class Takes {
   /** Whether the cluster would have started a job already, if there were one. */
   get isWaiting(): boolean {
     return this.#waitingSinceMs !== null
+  }
+
+  /** Returns whether it has closed. */
+  closeIfUnused(): boolean {
+    const uses = this.openWorkers + this.#open.size + this.#unclaimed.size + this.#expected.length
+    if (uses > 0 || this.#isWorker || this.#adjusting !== null) return false
+    this.#stopListening()
+    this.#parts.holds.forgetStalled(this.#storeName)
+    return true
   }
 
   /** Call `end` for each take, whatever becomes of it. */

@@ -49,10 +49,13 @@ class Fetcher {
     const { session } = queue.connection
     this.#queue = queue
     this.#slots = Math.ceil(queue.options.concurrency ?? 1)
-    queue.connection.takesOf(queue.storeName).lock.raise(lockDurationOf(queue))
+    const takes = queue.connection.takesOf(queue.storeName)
+    takes.openWorkers++
+    takes.lock.raise(lockDurationOf(queue))
     session.enter()
     queue.atClose.push(async () => {
       await this.interrupt()
+      takes.openWorkers--
       session.leave()
     })
   }

@@ -75,6 +75,8 @@ interface LocalQueue {
   /** The requests that set the slots, one after the other. */
   offered: Promise<void>
   isOfferWaiting: boolean
+  /** The cluster has answered the newest offer. Otherwise the next stream must repeat it, even without a worker. */
+  isSettled: boolean
 }
 
 const maxSlots = 10_000
@@ -191,10 +193,21 @@ export class Workers {
   #queueOf(name: string): LocalQueue {
     let queue = this.#queues.get(name)
     if (queue === undefined) {
-      queue = { name, workers: new Set(), surplus: [], offered: Promise.resolve(), isOfferWaiting: false }
+      queue = {
+        name,
+        workers: new Set(),
+        surplus: [],
+        offered: Promise.resolve(),
+        isOfferWaiting: false,
+        isSettled: false,
+      }
       this.#queues.set(name, queue)
     }
     return queue
+  }
+
+  #forgetIfUnused({ name, workers, isSettled }: LocalQueue): void {
+    if (isSettled && workers.size === 0) this.#queues.delete(name)
   }
 
   // Jobs
@@ -237,13 +250,14 @@ export class Workers {
     else if (worker.state !== 'stopping') this.#offer(worker.queue)
     if (attempt.state === 'over') this.#attempts.delete(key)
     else if (attempt.state === 'cancelled') await this.#forget(attempt, key)
-    else if (attempt.state !== 'finishing') this.#giveBack(worker.queue, attempt)
+    else if (attempt.state !== 'finishing') this.#giveBack(attempt)
     worker.unfinished.delete(attempt)
     if (worker.state === 'stopping' && worker.unfinished.size === 0) worker.drained.resolve()
   }
 
   /** The release waits for the lower number of slots, because the job would otherwise come straight back. */
-  #giveBack(queue: LocalQueue, attempt: Attempt): void {
+  #giveBack(attempt: Attempt): void {
+    const queue = this.#queueOf(attempt.job.queue)
     attempt.state = 'finishing'
     queue.surplus.push(attempt)
     this.#offer(queue)
@@ -272,6 +286,7 @@ export class Workers {
   #offer(queue: LocalQueue): void {
     if (queue.isOfferWaiting) return
     queue.isOfferWaiting = true
+    queue.isSettled = false
     queue.offered = queue.offered.then(() => this.#setSlots(queue))
   }
 
@@ -280,11 +295,13 @@ export class Workers {
     const workers = [...queue.workers].filter(({ state }) => state !== 'stopping')
     const slots = workers.reduce((sum, worker) => sum + usableSlots(worker), 0)
     const surplus = queue.surplus.splice(0)
+    let isAnswered = true
     try {
       // The key keeps a late copy of this request from undoing the next one.
       const headers = { 'idempotency-key': randomUUID() }
       const path = `/v1/jobs/${encodeURIComponent(queue.name)}/work`
-      if (await this.#session.request('POST', path, { slots: String(slots) }, headers)) {
+      isAnswered = await this.#session.request('POST', path, { slots: String(slots) }, headers)
+      if (isAnswered) {
         for (const worker of workers) {
           if (worker.state === 'starting') worker.state = 'working'
           worker.ready.resolve()
@@ -294,10 +311,12 @@ export class Workers {
       if (workers.some(({ state }) => state === 'starting')) this.#refuse(workers, error)
       else if (workers.length > 0) {
         this.#report(error)
-        inBackgroundAfter(offerAgainMs, () => this.#offer(queue))
+        inBackgroundAfter(offerAgainMs, () => this.#offer(this.#queueOf(queue.name)))
       }
     }
     await Promise.all(surplus.map((attempt) => this.#passOn(queue, attempt)))
+    queue.isSettled = isAnswered && !queue.isOfferWaiting
+    this.#forgetIfUnused(queue)
   }
 
   // Stopping
@@ -329,11 +348,12 @@ export class Workers {
     if (worker.running.size > 0) await within(Promise.race([drained.promise, stopped.promise]), abortPatienceMs)
     for (const attempt of worker.running) {
       worker.unfinished.delete(attempt)
-      if (attempt.state === 'aborted') this.#giveBack(queue, attempt)
+      if (attempt.state === 'aborted') this.#giveBack(attempt)
     }
     if (worker.unfinished.size === 0) drained.resolve()
     await within(Promise.all([drained.promise, allOffers(queue)]), releasePatienceMs)
     if (!queue.workers.delete(worker)) return
+    this.#forgetIfUnused(queue)
     const message = 'The worker has stopped before the sidecar accepted the outcome, so the job may run again'
     for (const { state, job } of worker.unfinished)
       if (state === 'finishing') worker.report(ownError('worker-stopped', message), job)

@@ -76,7 +76,7 @@ export class Session {
   readonly #caller: Caller
   readonly #label: string
   readonly #report: (error: unknown) => void
-  readonly #listeners: SessionListener[] = []
+  readonly #listeners = new Set<SessionListener>()
   readonly #validity = new Validity(() => this.#expire())
   #state: 'idle' | 'running' | 'closed' = 'idle'
   #current: { readonly id: string; readonly node: Node; readonly abort: AbortController; hasKeys: boolean } | null =
@@ -118,8 +118,10 @@ export class Session {
     return this.#outage?.error ?? ownError('no-answer', 'The sidecar did not confirm the session in time')
   }
 
-  listen(listener: SessionListener): void {
-    this.#listeners.push(listener)
+  /** Returns a function that removes the listener. */
+  listen(listener: SessionListener): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
   }
 
   /** Keeps a session open and the process alive, until `leave`. */

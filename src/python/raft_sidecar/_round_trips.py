@@ -5,7 +5,9 @@ Reading runs the application's validators and `from_json`, which may block. So t
 
 from __future__ import annotations
 
+import contextlib
 import functools
+from collections import OrderedDict
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, TypeVar, cast
 
@@ -17,19 +19,31 @@ from ._reports import text_of
 
 Method = TypeVar("Method", bound=Callable[..., Coroutine[Any, Any, Any]])
 
+# Twice as many as a cluster can have. The type that was used longest ago is forgotten first.
+_MAX_QUEUES = 2000
+
 
 class RoundTrips:
     def __init__(self, plain: Callable[[Any], Any], rebuilder: Rebuilder, only_writes: bool) -> None:
         self._plain, self._rebuilder = plain, rebuilder
         self._only_writes = only_writes
         """The client has `to_json` without `from_json`, so its workers may read more than it can."""
-        self._data_types: dict[str, Any] = {}
+        self._data_types: OrderedDict[str, Any] = OrderedDict()
 
     def declare(self, queue: str, kind: Any) -> None:
         if _is_declared(kind):
             self._data_types[queue] = kind
+            self._note_use(queue)
+            if len(self._data_types) > _MAX_QUEUES:
+                self._data_types.popitem(last=False)
+
+    def _note_use(self, queue: str) -> None:
+        if queue in self._data_types:
+            with contextlib.suppress(KeyError):  # Another thread may have dropped it.
+                self._data_types.move_to_end(queue)
 
     def check_data(self, queue: str, kind: Any, data: Any) -> None:
+        self._note_use(queue)
         if not _is_declared(kind):
             return self.check_values(self._data_types.get(queue, Any), data, "data")
         try:

@@ -6,6 +6,7 @@ import { writeFile } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { freePorts } from '../../../scripts/harness/ports.ts'
+import { until } from '../../../scripts/harness/until.ts'
 import { temporaryDirectory } from '../../apps/temporary-directory.ts'
 import { NodeProxy } from '../proxy.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
@@ -32,6 +33,27 @@ export const connections: Scenarios = {
     await Promise.all(calls.map((call) => assert.rejects(call, { code: 'unauthorized' })))
     await s.start({ url })
     await assert.rejects(s.add('b'), { code: 'unauthorized', message: /option `token`/ })
+  },
+
+  async 'a client forgets a queue whose last worker has stopped, and can work for it again'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const { attempt } = await s.running()
+    attempt.end('return')
+    await s.queue('stop')
+    const offers = (queue: string) => proxy.sent.includes(`/v1/jobs/${queue}/work`)
+    const other = `${s.name}-other`
+    s.work({ queue: other })
+    await until(() => offers(other))
+    // A stop does not wait indefinitely for its last offer, so one more stream may repeat that.
+    await until('a new stream without the queue', async () => {
+      proxy.sent = ''
+      proxy.cut()
+      await until(() => offers(other))
+      await s.outlast(100)
+      return !offers(s.name)
+    })
+    await s.add('b')
+    assertHas((await s.work().next()).given, { id: 'b' })
   },
 
   async 'a client finds its sidecar in RAFT_SIDECAR_URL, unless it is given an address'(s) {

@@ -66,6 +66,8 @@ class _Queue:
     """Jobs that found no free slot. They are released as soon as the cluster knows the lower number of slots."""
     offering: asyncio.Task[None] | None = None
     is_offer_waiting: bool = False
+    is_settled: bool = False
+    """The cluster has answered the newest offer. Otherwise the next stream must repeat it, even without a worker."""
 
 
 class Workers:
@@ -113,6 +115,10 @@ class Workers:
 
     def _queue_of(self, name: str) -> _Queue:
         return self._queues.get(name) or self._queues.setdefault(name, _Queue(name))
+
+    def _forget_if_unused(self, queue: _Queue) -> None:
+        if queue.is_settled and not queue.workers:
+            del self._queues[queue.name]
 
     # Events of the session
 
@@ -182,13 +188,14 @@ class Workers:
         if attempt.state in ("over", "cancelled"):
             await self._forget(attempt)
         elif attempt.state != "finishing":
-            self._give_back(queue, attempt)
+            self._give_back(worker, attempt)
         worker.unfinished.discard(attempt)
         if worker.state == "stopping" and not worker.unfinished:
             settle(worker.drained)
 
-    def _give_back(self, queue: _Queue, attempt: Attempt) -> None:
+    def _give_back(self, worker: LocalWorker, attempt: Attempt) -> None:
         """The release waits for the lower number of slots, because the job would otherwise come straight back."""
+        queue = self._queue_of(worker.queue)
         attempt.state = "finishing"
         queue.surplus.append(attempt)
         self._offer(queue)
@@ -212,7 +219,7 @@ class Workers:
     # Slots
 
     def _offer(self, queue: _Queue) -> None:
-        queue.is_offer_waiting = True
+        queue.is_offer_waiting, queue.is_settled = True, False
         if queue.offering is None or queue.offering.done():
             queue.offering = spawn(self._set_slots(queue))
 
@@ -226,8 +233,10 @@ class Workers:
             )
             # The key keeps a late copy of this request from undoing the next one.
             request.headers["idempotency-key"] = os.urandom(16).hex()
+            is_answered = True
             try:
-                for worker in workers if await self._session.request(request) else ():
+                is_answered = await self._session.request(request)
+                for worker in workers if is_answered else ():
                     if worker.state == "starting":
                         worker.state = "working"
                     settle(worker.ready)
@@ -236,8 +245,10 @@ class Workers:
                     self._refuse(workers, error)
                 elif workers:
                     self._caller.report(error)
-                    asyncio.get_running_loop().call_later(_OFFER_AGAIN, self._offer, queue)
+                    asyncio.get_running_loop().call_later(_OFFER_AGAIN, lambda: self._offer(self._queue_of(queue.name)))
             await asyncio.gather(*(self._pass_on(queue, attempt) for attempt in surplus))
+            queue.is_settled = is_answered and not queue.is_offer_waiting
+        self._forget_if_unused(queue)
 
     # Stopping
 
@@ -250,12 +261,13 @@ class Workers:
                 self._begin_stop(worker, 0)
 
     def _begin_stop(self, worker: LocalWorker, grace: float) -> None:
+        if worker.stopped.done():
+            return
         queue = self._queue_of(worker.queue)
         if worker.state != "stopping":
             worker.state = "stopping"
             self._offer(queue)
-        if not worker.stopped.done():
-            spawn(self._stop(queue, worker, grace))
+        spawn(self._stop(queue, worker, grace))
 
     async def _stop(self, queue: _Queue, worker: LocalWorker, grace: float) -> None:
         reason = SidecarError("The worker has stopped", "worker-stopped")
@@ -271,7 +283,7 @@ class Workers:
         for attempt in worker.running:
             worker.unfinished.discard(attempt)
             if attempt.state == "aborted":
-                self._give_back(queue, attempt)
+                self._give_back(worker, attempt)
         if not worker.unfinished:
             settle(worker.drained)
         await within(_RELEASE_PATIENCE, waiting := spawn(_all_sent(queue, worker)))
@@ -279,6 +291,7 @@ class Workers:
         if worker.stopped.done():
             return
         queue.workers.remove(worker)
+        self._forget_if_unused(queue)
         for attempt in worker.unfinished:
             if attempt.state == "finishing":
                 message = "The worker has stopped before the sidecar accepted the outcome, so the job may run again"
