@@ -15,10 +15,14 @@ const maxSilenceMs = 3000
 const usualTickMs = 1500
 /** A process can count its restarts only when it has caught up, which usually takes less time than this. */
 const catchUpMs = 1000
+/** For this long, a slow link may still bring a report that a newer one has overtaken. */
+const overtakenForMs = 10_000
 
 interface Known extends Pick<RelayedReport, 'report' | 'progress' | 'appUrl'> {
   /** When the member sent the report. */
   readonly atMs: number
+  /** The node that has relayed the report, if any. */
+  readonly via?: NodeId
 }
 
 export class MemberReports {
@@ -55,12 +59,14 @@ export class MemberReports {
     this.#core.clocks.told(from, unixMs)
   }
 
-  relayed({ reports }: RelayedReports, nowMs: number): void {
+  relayed({ from: via, reports }: RelayedReports, nowMs: number): void {
     const { members, options } = this.#core
     for (const { id, ageMs, unixMs, report, progress, appUrl } of reports) {
       const atMs = nowMs - ageMs
       if (id === options.id || atMs <= this.reportedMs(id) || !members.some((member) => member.id === id)) continue
-      this.#known.set(id, { report, progress, appUrl, atMs })
+      const known = this.#known.get(id)
+      if (known !== undefined && known.via !== via && isOvertaken(report, known, nowMs)) continue
+      this.#known.set(id, { report, progress, appUrl, atMs, via })
       this.#core.clocks.told(id, unixMs)
     }
   }
@@ -70,7 +76,7 @@ export class MemberReports {
     const known = this.#known.get(id)
     const unixMs = this.#core.clocks.of(id)
     if (known === undefined || unixMs === null) return null
-    const { atMs, ...said } = known
+    const { atMs, via: _, ...said } = known
     return { id, ageMs: nowMs - atMs, unixMs: Math.max(unixMs, 0), ...said }
   }
 
@@ -141,4 +147,12 @@ export class MemberReports {
     if (leader === null) return null
     return reporter?.progress.find((member) => member.id === nodeName(id)) ?? null
   }
+}
+
+/**
+ * The age of a relayed report lacks its time on the link, so an old report can look new. The member's own `roleMs`
+ * gives the order. It restarts with a new role or process, but is then less than the age of the known report.
+ */
+function isOvertaken({ roleMs }: MemberReport, known: Known, nowMs: number): boolean {
+  return roleMs < known.report.roleMs && nowMs - known.atMs < Math.min(roleMs, overtakenForMs)
 }
