@@ -51,6 +51,7 @@ const quick = ['test/cluster/commands-and-jobs', 'test/cluster/failures', 'test/
 /** These take so long that `test:slow` leaves them to `test:long`. CI runs both. */
 const long = [
   'test/store/heap',
+  'test/sim/year/year',
   'test/cluster/recovery/failing-disks',
   'test/bullmq/faults',
   'test/cluster/members/rivals',
@@ -68,6 +69,7 @@ const long = [
   'test/sim/bugs/smoke',
   'test/cluster/containers/',
   'test/cluster/instances/',
+  'test/cluster/years',
   'test/clients/slow/',
   'test/clients/quiet/',
 ]
@@ -81,6 +83,7 @@ const quiet = [
   'test/clients/quiet/',
   'test/cluster/flow-control',
   'test/cluster/stop-with-workers',
+  'test/cluster/years',
   'test/cli/programs/lock-and-work',
 ]
 

@@ -120,6 +120,7 @@ async function scrapeSample(): Promise<string> {
   const metrics = createMetrics({
     node: () => ({ status: () => zeroByDefault(status as NodeStatus), counters: () => counters }),
     problems: () => [{ name: 'no-leader', severity: 'critical' } as Problem],
+    certificates: () => [{ kind: 'node', fingerprint: '', fromMs: 0, untilMs: 0 }],
     version: '0',
   })
   metrics.observe({ type: 'workflow', queue: 'mails', event: 'step-retried', timestampMs: Date.now() })

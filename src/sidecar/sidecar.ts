@@ -200,9 +200,16 @@ async function assemble(
     const { appUrl } = config
     const tokenFile: TokenFile | null =
       apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
-    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile }
+    const apiUsage = () => api.usage()
+    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
-    const metrics = createMetrics({ version, node: () => node, problems: () => diagnosis.problems() })
+    const metrics = createMetrics({
+      version,
+      node: () => node,
+      problems: () => diagnosis.problems(),
+      apiUsage,
+      certificates: () => credentials?.dates?.all(systemClock.unixMs()) ?? [],
+    })
     const audit = openAuditJournal(logger, config.dataDir, storage.recovered.lastIndex)
     const node: RaftNode = new RaftNode({
       id: identity.nodeId,
@@ -245,7 +252,7 @@ async function assemble(
       appUrl: config.advertiseAppUrl,
       onFatal,
     })
-    const api = createApi({
+    const api: Api = createApi({
       node,
       cluster: config.cluster,
       version,

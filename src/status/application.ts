@@ -193,6 +193,18 @@ export const InstanceReport = Type.Object(
     ),
     failedTimers: failures('Timers that have thrown'),
     unsafeThrows: failures('Commands that have thrown without `atomic`'),
+    usage: Type.Optional(
+      Type.Object(
+        {
+          queues: Type.Integer(),
+          outboxJobs: Type.Integer(),
+          outboxBytes: Type.Integer(),
+          stateBytes: Type.Integer(),
+          entries: Type.Integer(),
+        },
+        { description: 'How much of its limits a state machine uses' },
+      ),
+    ),
     stuckOutboxes: Type.Optional(
       onWire(
         { maxItems: 20 },

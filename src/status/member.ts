@@ -68,6 +68,12 @@ export const MemberReport = Type.Object({
     ),
   ),
   otherCluster: Type.Optional(orNull(FoundCluster, 'A node of another cluster that it has found')),
+  sharedNames: Type.Optional(
+    listOf(
+      Type.Object({ id: Type.String(), address: Type.String() }),
+      'The members under whose names it refuses a second machine, with the address of that machine',
+    ),
+  ),
   zone: Type.Optional(onWire(text, Type.String({ description: 'Missing when it has no ZONE' }))),
   source: Type.Optional(
     orNull(

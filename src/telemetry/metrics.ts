@@ -8,6 +8,7 @@ import type { Problem } from '../node/status/diagnosis.ts'
 import type { ApiUsage } from '../node/status/problems/limits.ts'
 import type { LostLeader } from '../raft/work.ts'
 import { applicationMetrics } from './application-metrics.ts'
+import { certificateMetrics, type DatedCertificate } from './certificate-metrics.ts'
 import { limitMetrics } from './limit-metrics.ts'
 import { processMetrics } from './process-metrics.ts'
 import { storeMetrics } from './store-metrics.ts'
@@ -24,6 +25,7 @@ export interface MetricsOptions {
   readonly node: () => Pick<Node, 'status' | 'counters'>
   readonly problems: () => readonly Problem[]
   readonly apiUsage?: () => ApiUsage
+  readonly certificates?: () => readonly DatedCertificate[]
   readonly version: string
 }
 
@@ -124,7 +126,7 @@ const memberGauges: readonly (readonly [name: string, help: string, read: Member
   ],
 ]
 
-export function createMetrics({ node, problems, apiUsage, version }: MetricsOptions): Metrics {
+export function createMetrics({ node, problems, apiUsage, certificates, version }: MetricsOptions): Metrics {
   const registry = new Registry()
   const registers = [registry]
   const measureProcess = processMetrics(registry)
@@ -273,6 +275,7 @@ export function createMetrics({ node, problems, apiUsage, version }: MetricsOpti
         limitMetrics(status, apiUsage?.()),
         workflows.render(status.store.queues),
         application.render(status),
+        certificateMetrics(certificates?.() ?? []),
       ])
       return { contentType: registry.contentType, body: parts.join('') }
     },

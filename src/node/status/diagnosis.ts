@@ -10,6 +10,7 @@ import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { differingInstances } from './problems/differing-instances.ts'
 import { failingCalls } from './problems/failing-calls.ts'
 import { withFork } from './problems/forks.ts'
+import type { ApiUsage } from './problems/limits.ts'
 import { listenerProblems } from './problems/listener.ts'
 import { machineProblems } from './problems/machine.ts'
 import { memberProblems } from './problems/members.ts'
@@ -40,6 +41,7 @@ export interface DiagnosisSettings {
   readonly heapLimitBytes: number
   /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
   readonly tokenFile: { readonly problem: string | null } | null
+  readonly apiUsage?: () => ApiUsage
 }
 
 /** Remembers since when each problem exists. */
@@ -96,7 +98,7 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
     ...(status.listener === undefined ? [] : listenerProblems('The listener', status.listener, status)),
     ...memberProblems(status),
     ...certificateProblems(status),
-    ...storeProblems(status, settings.heapLimitBytes),
+    ...storeProblems(status, settings.heapLimitBytes, settings.apiUsage?.()),
     ...queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0),
   ]
   if (settings.tokenFile?.problem) {

@@ -241,6 +241,7 @@ export class Status implements Duty {
       connected ? this.#isMute(id, nowMs) : this.#isMissed(id, nowMs),
     )
     const unreached = [...missed, ...this.#justLost(nowMs)]
+    const sharedNames = peers.flatMap(({ id, namesakeAt: address }) => (address ? [{ id: nodeName(id), address }] : []))
     const { source } = fetcher
     const listener = this.#neighbours.listeners.describe(nowMs)
     const { turn: snapshotTurn } = this.#neighbours.snapshotTaker
@@ -260,6 +261,7 @@ export class Status implements Duty {
       leaderAddress: peers.find(({ id }) => id === raft.leader)?.address ?? null,
       unreached: unreached.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
       otherCluster: rivals.found(nowMs),
+      ...(sharedNames.length > 0 && { sharedNames }),
       ...(options.runtime !== undefined && { runtime: options.runtime }),
       ...(options.isPermanent && { isPermanent: true }),
       ...(options.allowsInsecurePeers && { allowsInsecurePeers: true }),
