@@ -50,7 +50,7 @@ export interface Leader {
   /** Index of the no-op that began the term. Reads wait until it is committed (§6.4 of Ongaro's thesis). */
   readonly noopIndex: number
   /** Cluster time minus this node's monotonic time. It makes cluster time continue where the last leader stopped. */
-  readonly clusterTimeOffsetMs: number
+  clusterTimeOffsetMs: number
   heartbeatDueMs: number
   /** The latest confirmation round that was sent. */
   round: number

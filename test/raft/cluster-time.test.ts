@@ -39,6 +39,25 @@ describe('cluster time', () => {
     assert.equal(lastOf(cluster.node('n2')).clusterTimeMs, before + 40)
   })
 
+  for (const next of ['n1', 'n2']) {
+    test(`includes the quiet time of n1, but not the outage after it, when ${next} is elected`, () => {
+      const cluster = new Cluster({ voters: 3 })
+      cluster.elect('n1')
+      const before = lastOf(cluster.node('n1')).clusterTimeMs
+      cluster.run(20_000)
+      cluster.isolate('n1')
+      cluster.isolate('n2')
+      cluster.advance(60_000)
+      cluster.tickAll()
+      cluster.settle()
+      cluster.heal()
+      cluster.elect(next)
+      cluster.propose(next)
+      const countedMs = lastOf(cluster.node(next)).clusterTimeMs - before
+      assert(countedMs > 19_000 && countedMs <= 20_000, `${countedMs} ms were counted`)
+    })
+  }
+
   test('does not advance during an outage, however long it lasts', () => {
     const cluster = new Cluster({ voters: 3 })
     cluster.elect('n1')

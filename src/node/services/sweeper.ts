@@ -7,11 +7,8 @@ import { ownChange, type Routing } from '../writes/routing.ts'
 
 type Uses = Pick<Core, 'clusterTimeMs' | 'options' | 'raft' | 'store' | 'unixMs'>
 
-/**
- * A new leader continues at the cluster time of the last entry. Without these entries, each election in an idle cluster
- * would start all TTLs again.
- */
-const recordTimeEveryMs = 10_000
+/** After a crash, a cluster continues at the time of its last entry. Without such entries, TTLs would restart. */
+export const recordTimeEveryMs = 10_000
 
 /** A look at the store visits every queue. With more queues, a tick costs less than a look after each entry. */
 const maxQueuesInTurn = 16

@@ -71,11 +71,13 @@ export class Loop implements Turns {
       raft.step(nowMs, { type: 'patience', isPatient: !raft.isPatient })
     for (const input of this.core.takeInputs()) {
       this.ticks.see(input, nowMs)
+      this.parts.timeRecorder.see(input)
       if (input.type !== 'receive' || this.parts.forks.admits(input.message)) raft.step(nowMs, input)
     }
     this.parts.timekeeper.silenceEarlierSessions(nowMs)
     if (this.ticks.isDue) this.ticks.run(nowMs)
     routing.proposeWaiting(nowMs)
+    this.parts.timeRecorder.recordIfDue(nowMs)
     readers.catchUp()
     const readId = reads.takeQuestion(nowMs)
     if (readId !== null) raft.step(nowMs, { type: 'readIndex', readId })
@@ -180,8 +182,9 @@ export class Loop implements Turns {
   async #settled(graceMs: number): Promise<void> {
     const { clock, id: own } = this.#options
     const { raft } = this.core
-    const { proposals, usefulLeader } = this.parts
+    const { proposals, usefulLeader, timeRecorder } = this.parts
     const deadlineMs = clock.monotonicMs() + graceMs
+    const timeIndex = timeRecorder.record(clock.monotonicMs()) ?? 0
     let to = usefulLeader.successor()
     while (clock.monotonicMs() < deadlineMs && this.core.state === 'stopping') {
       // Repeat this, because the node that should take over may die. Null keeps a transfer in progress.
@@ -189,7 +192,8 @@ export class Loop implements Turns {
       to = null
       // Wait until another node leads. Otherwise this node's application is never told that it lost leadership.
       const leads = this.core.voters.some((id) => id !== own) && raft.reachesQuorum(clock.monotonicMs())
-      if (!leads && proposals.size === 0) return
+      const isTimeSaved = raft.log.durableIndex >= Math.min(timeIndex, raft.log.lastIndex)
+      if (!leads && proposals.size === 0 && isTimeSaved) return
       await new Promise<void>((resolve) => clock.after(this.ticks.intervalMs, resolve))
     }
   }

@@ -34,6 +34,7 @@ import { Reads } from '../reads/reads.ts'
 import { Jobs } from '../services/jobs/jobs.ts'
 import { ScheduleService } from '../services/schedules/schedules.ts'
 import { Sessions } from '../services/sessions/sessions.ts'
+import { TimeRecorder } from '../services/time-recorder.ts'
 import { Timekeeper } from '../services/timekeeper.ts'
 import type { Core } from '../shared/core.ts'
 import { Lags } from '../shared/lag.ts'
@@ -196,6 +197,7 @@ export function createParts(core: Core) {
     jobs,
     sessions,
     timekeeper,
+    timeRecorder: new TimeRecorder(core, routing),
     scheduler,
     reports,
     reporter,
