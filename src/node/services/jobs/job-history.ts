@@ -85,7 +85,11 @@ export class JobHistory {
     this.#byQueue.delete(queue)
     this.#byQueue.set(queue, sums)
     // Queues come and go, so there may be more names in a day than queues at one time.
-    if (this.#byQueue.size > limits.queues) this.#byQueue.delete(this.#byQueue.keys().next().value as string)
+    for (const [name, { minuteEndMs }] of this.#byQueue) {
+      const isShown = timestampMs - minuteEndMs < ranges.day.steps * ranges.day.stepMs
+      if (isShown && this.#byQueue.size <= limits.queues) break
+      this.#byQueue.delete(name)
+    }
     return sums
   }
 }
