@@ -27,6 +27,7 @@ import { roomBugs } from './room.ts'
 import { storageBugs } from './storage.ts'
 import { storeBugs } from './store.ts'
 import { workflowBugs } from './workflows.ts'
+import { yearBugs } from './year.ts'
 
 export const plantedBugs: readonly PlantedBug[] = [
   ...deliveryBugs,
@@ -48,6 +49,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...jobBugs,
   ...workflowBugs,
   ...roomBugs,
+  ...yearBugs,
   ...instanceBugs,
   ...diskBugs,
   ...erasureBugs,

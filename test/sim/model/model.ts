@@ -251,6 +251,10 @@ export class Model {
         add(this.queue(job.queue), this.families, { ...job, json, id, atMs }, id, false)
         return done
       }
+      // These change only what the status and the audit record show.
+      case 'backup':
+      case 'note':
+        return done
       default:
         this.findings.violated('the model knows every command', command.op)
         return done

@@ -86,8 +86,9 @@ export class ModelSchedules {
   }
 }
 
-/** The cron expressions of the clients only name a step of seconds that divides a minute. */
+/** The cron expressions of the clients name midnight in UTC, or a step of seconds that divides a minute. */
 function periodOf({ timing }: Definition): number {
   if (timing.kind === 'at') return Number.POSITIVE_INFINITY
+  if (timing.kind === 'cron' && timing.cron === '0 0 * * *') return 86_400_000
   return timing.kind === 'every' ? timing.everyMs : Number.parseInt(timing.cron.slice(2), 10) * 1000
 }

@@ -1,0 +1,33 @@
+// The planted bugs that show only after a long time. See planted-bugs.ts.
+
+import { bug, type PlantedBug } from './bug.ts'
+
+const loop = 'node/wiring/loop.ts'
+
+function inTest(file: string, title: string, planted: PlantedBug): PlantedBug {
+  return { ...planted, directed: `test/sim/year/${file}.test.ts: ${title}` }
+}
+
+export const yearBugs: readonly PlantedBug[] = [
+  inTest(
+    'year',
+    'in a year, nothing keeps growing',
+    bug('history of old queues never cleaned', 'node/services/jobs/job-history.ts', 'this.#byQueue.delete(name)', ''),
+  ),
+  inTest(
+    'limits',
+    'is announced a tenth ahead',
+    bug('limit reached without a warning', 'node/status/problems/store.ts', '...limitProblems(status, api),', ''),
+  ),
+  inTest(
+    'quiet-time',
+    'a power loss of the leader',
+    bug('quiet time lost in an election', 'raft/leader.ts', 'role.clusterTimeOffsetMs += quietMs', ''),
+  ),
+  inTest(
+    'quiet-time',
+    'a crash of one node after the other',
+    bug('quiet time lost in a rolling restart', loop, 'this.parts.timeRecorder.see(input)', ''),
+  ),
+  inTest('quiet-time', 'a stop of the only node', bug('quiet time lost in a stop', loop, ' && isTimeSaved', '')),
+]
