@@ -11,12 +11,13 @@ import { cycleDays, upgradeDay, Year, yearProfile } from './year.ts'
 
 const seed = Number(process.env.SEED ?? 1)
 
-/** These tables drop their oldest items at a size that this small cluster does not reach in a year. */
+/** These tables level off at a size that this small cluster does not reach in a year. */
 const capped = [
   /^Audit\.#lines/, // maxLines
   /^Changes\.#changes/, // maxChanges
   /^IdempotencyTable\.#queue/, // 1,024 expired keys
   /^KeptResults\.#results/, // minSweptResults
+  /^Lags\.#marks/, // precision
   /^Quotes\.#recent/, // maxRecentBytes
   /^ResultHashes\.#chunks/, // minChunks
   /(^RaftLog\.#|\.)history(\[\])?$/, // maxHistoryTerms
