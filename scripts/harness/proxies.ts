@@ -34,10 +34,12 @@ export async function configure(name: ProxyName, text: string, directory: string
   return name === 'haproxy' ? ['-db', '-f', file] : ['-e', 'stderr', '-p', directory, '-c', file]
 }
 
-/** Resolves when the proxy answers, even with 503. */
-export async function startProxy(name: ProxyName, nodes: readonly Ports[], directory: string) {
+/** Resolves when the proxy answers, even with 503. `example` is the text of the configuration, if a user changed it. */
+export async function startProxy(name: ProxyName, nodes: readonly Ports[], directory: string, example?: string) {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
-  let text = (await exampleOf(name)).replace('0.0.0.0:8200', address)
+  let text = (example ?? (await exampleOf(name))).replace('0.0.0.0:8200', address)
+  // Only root can become another user.
+  if (process.getuid?.() !== 0) text = text.replace(/^ +(user|group) haproxy$/gm, '')
   for (const [at, { port, statusPort }] of nodes.entries()) {
     text = text
       .replaceAll(`10.0.0.${at + 1}:8080`, `127.0.0.1:${port}`)
@@ -52,5 +54,5 @@ export async function startProxy(name: ProxyName, nodes: readonly Ports[], direc
     assert(proxy.isRunning, `${name} ended unexpectedly: ${proxy.log.join('')}`)
     return fetch(url, { method: 'HEAD' }).catch(() => null)
   })
-  return { url, close: () => proxy.stop() }
+  return { url, pid: proxy.pid, close: () => proxy.stop() }
 }

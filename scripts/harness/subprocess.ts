@@ -32,6 +32,10 @@ export class Subprocess {
     return this.#child !== null
   }
 
+  get pid(): number | undefined {
+    return this.#child?.pid
+  }
+
   run([program, ...args]: Command, { onStderr, ...options }: SubprocessOptions = {}): void {
     if (this.isRunning) throw new Error(`Cannot start ${this.#name}: it is already running`)
     const child = spawn(program, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] })

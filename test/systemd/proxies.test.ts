@@ -115,7 +115,7 @@ it('nginx finds each new leader immediately, and a working application without o
     assert.equal(await statusOf(write.path, write.method, write.body), 200)
     assert.deepEqual(received.splice(0), [{ at: leader ?? 2, ...write }])
   }
-  for (const path of ['/raft/check/leader', '/raft/check/working']) assert.equal(await statusOf(path, 'GET'), 404)
+  for (const path of ['/raft/check/leader', '/raft/check/working']) assert.equal(await statusOf(path, 'GET'), 403)
   passing = []
   assert.deepEqual([await statusOf('/'), received], [503, []])
 })
