@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { createMetrics } from '../../src/telemetry/metrics.ts'
+import { temporaryDirectory } from '../apps/temporary-directory.ts'
 import { counters, status } from '../telemetry/fake-node.ts'
 
 interface Dashboard {
-  readonly panels: readonly { readonly targets: readonly { readonly expr: string }[] }[]
+  readonly panels: readonly { readonly targets: readonly { readonly expr: string; readonly interval?: string }[] }[]
 }
 
 const missing = spawnSync('promtool', ['--version']).error !== undefined && 'promtool is not installed'
@@ -38,8 +38,7 @@ it('each metric of the dashboard is limited to the chosen cluster', () => {
 })
 
 it('Prometheus can parse each query of the dashboard', { skip: missing }, async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-dashboard-'))
-  t.after(() => rm(directory, { recursive: true }))
+  const directory = await temporaryDirectory(t)
   // Grafana fills in its variables before it sends a query.
   const rules = queries.map((query, at) => ({
     record: `query:${at}`,
@@ -48,5 +47,21 @@ it('Prometheus can parse each query of the dashboard', { skip: missing }, async 
   const file = join(directory, 'rules.yml')
   await writeFile(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
   const { status: exitCode, stdout, stderr } = spawnSync('promtool', ['check', 'rules', file], { encoding: 'utf8' })
+  assert.equal(exitCode, 0, stdout + stderr)
+})
+
+it('each rate has data when Prometheus scrapes once a minute, as it does by default', { skip: missing }, async (t) => {
+  const rates = panels.flatMap(({ targets }) => targets).filter(({ expr }) => expr.includes('$__rate_interval'))
+  assert.ok(rates.length > 0)
+  // Grafana's window is four times the `interval` of the query, for which it otherwise assumes 15 s.
+  const checks = rates.map(({ interval = '15s' }) => ({
+    expr: `count(rate(counter[${interval.replace(/\d+/, (number) => String(4 * Number(number)))}]))`,
+    eval_time: '607s',
+    exp_samples: [{ labels: '{}', value: 1 }],
+  }))
+  const scraped = { interval: '1m', input_series: [{ series: 'counter', values: '0+10x20' }] }
+  const file = join(await temporaryDirectory(t), 'test.yml')
+  await writeFile(file, JSON.stringify({ tests: [{ ...scraped, promql_expr_test: checks }] }))
+  const { status: exitCode, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })
   assert.equal(exitCode, 0, stdout + stderr)
 })
