@@ -33,7 +33,8 @@ export class WebhookSigner {
    * `name` must be unique among the messages of this node. `content` is the body, or the text that is signed instead.
    */
   sign(name: string, content: Uint8Array | string): SignatureHeaders {
-    const id = `${this.#sender}-${name}`
+    // The standard forbids dots in an id. No name of a cluster or node has a colon, so different ids stay different.
+    const id = `${this.#sender}-${name}`.replaceAll('.', ':')
     const timestamp = String(Math.floor(this.#clock.unixMs() / 1000))
     const head = `${id}.${timestamp}.`
     const signatures = this.#keys.map(

@@ -204,6 +204,13 @@ test('a signer that is printed does not show its secrets', () => {
   assert.ok(!printed.includes(oldSecret.slice(6)) && !printed.includes('oldold'))
 })
 
+test('a webhook-id has colons instead of dots, and keeps all other characters', () => {
+  const signer = new WebhookSigner({ secrets: [oldSecret], cluster: 'my_shop.eu', node: 'N-1.example.com', clock })
+  const headers = signer.sign('42-46', '{}')
+  assert.equal(headers['webhook-id'], 'my_shop:eu-N-1:example:com-42-46')
+  assert.deepEqual(new ReferenceWebhook(oldSecret).verify('{}', headers), {})
+})
+
 test('the moments in webhook-ids always increase, even if the clock goes back', () => {
   const times = [5, 5, 3, 9]
   const signer = new WebhookSigner({
