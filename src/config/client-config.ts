@@ -1,6 +1,7 @@
 // Settings with which the command line finds the API of a sidecar on this machine. The sidecar uses the same variables.
 
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
 import { join, resolve } from 'node:path'
 import { Type } from 'typebox'
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
@@ -125,9 +126,15 @@ export function readInstance(name: string, directory: string): Environment {
   }
 }
 
-/** No client can connect to a wildcard address, so this returns the loopback address of the same family. */
+/** No client can connect to a wildcard address, so this returns a loopback address. */
 function dialable({ host, port }: Address): Address {
   if (host === '0.0.0.0') return { host: '127.0.0.1', port }
-  if (host === '::') return { host: '::1', port }
+  if (host === '::') return { host: hasIPv6Loopback() ? '::1' : '127.0.0.1', port }
   return { host, port }
+}
+
+/** Containers often have none. A listener at `[::]` accepts IPv4, too. */
+function hasIPv6Loopback(): boolean {
+  const addresses = Object.values(orNull(networkInterfaces) ?? {}).flat()
+  return addresses.some((each) => each?.address === '::1')
 }

@@ -9,7 +9,8 @@ import type { Config } from './config.ts'
 
 /**
  * The same settings, but listeners at a name that only this machine maps to loopback listen on all addresses. Peers and
- * clients already need credentials there, because the name is not `localhost`.
+ * clients already need credentials there, because the name is not `localhost`. `[::]` stands for all addresses, also
+ * where the kernel has no IPv6.
  */
 export async function withReachableListeners(config: Config): Promise<Config> {
   const { peerListen, apiListen, statusListen } = config
@@ -22,10 +23,13 @@ export async function withReachableListeners(config: Config): Promise<Config> {
 }
 
 async function reachable({ host, port }: Address, config: Config): Promise<Address> {
-  // `localhost` is meant for this machine alone.
-  if (isIP(host) !== 0 || isLoopback(host) || !(await isHere(host)) || (await isLocalCluster(config)))
-    return { host, port }
+  if (host !== '::' && !(await isOwnName(host, config))) return { host, port }
   return { host: (await canListen('::')) ? '::' : '0.0.0.0', port }
+}
+
+async function isOwnName(host: string, config: Config): Promise<boolean> {
+  // `localhost` is meant for this machine alone.
+  return isIP(host) === 0 && !isLoopback(host) && (await isHere(host)) && !(await isLocalCluster(config))
 }
 
 /** The kernel may have no IPv6. A service may not ask it for its network interfaces. */

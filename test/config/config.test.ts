@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { fstatSync } from 'node:fs'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { parseEnv } from 'node:util'
@@ -19,6 +19,7 @@ import { settings } from '../../src/config/settings.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
 
+const hasIPv6 = JSON.stringify(networkInterfaces()).includes('"::1"')
 const peerSecret = `peer_${'p'.repeat(43)}`
 const newPeerSecret = `peer_${'q'.repeat(43)}`
 const good: Variables = {
@@ -604,7 +605,7 @@ describe('the settings of the command line', () => {
   const cases: readonly (readonly [Variables, string])[] = [
     [{}, 'http://127.0.0.1:4001'],
     [{ API_LISTEN: '0.0.0.0:5000' }, 'http://127.0.0.1:5000'],
-    [{ API_LISTEN: '[::]:5000' }, 'http://[::1]:5000'],
+    [{ API_LISTEN: '[::]:5000' }, `http://${hasIPv6 ? '[::1]' : '127.0.0.1'}:5000`],
     [{ API_LISTEN: 'unix:/run/raft.sock' }, 'unix:/run/raft.sock'],
   ]
   for (const [variables, api] of cases) {
