@@ -10,8 +10,9 @@ RUN raft-sidecar --version
 RUN install -d -o 65532 -g 65532 -m 700 /data
 
 ENV DATA_DIR=/data
-ENV PEER_LISTEN=0.0.0.0:4000
-ENV STATUS_LISTEN=0.0.0.0:4002
+# All addresses of IPv4, and of IPv6 where it exists.
+ENV PEER_LISTEN=[::]:4000
+ENV STATUS_LISTEN=[::]:4002
 # A number, because Kubernetes cannot check runAsNonRoot against a name.
 USER 65532:65532
 VOLUME /data

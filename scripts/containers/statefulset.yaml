@@ -39,7 +39,8 @@ spec:
     metadata:
       labels: { app: raft-sidecar }
     spec:
-      terminationGracePeriodSeconds: 55
+      # 30 s for preStop, and 55 s for the node.
+      terminationGracePeriodSeconds: 85
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -53,7 +54,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: raft-sidecar }
-      # To run your application beside the node, add it as a second container.
+      # application.yaml adds your application as a second container.
       containers:
         - name: raft-sidecar
           image: registry.example.com/raft-sidecar:VERSION
@@ -67,7 +68,7 @@ spec:
             - name: DATA_DIR
               value: /data/node
             - name: API_LISTEN
-              value: 0.0.0.0:4001
+              value: "[::]:4001"
           # PEER_SECRET and API_TOKEN.
           envFrom:
             - secretRef: { name: raft-sidecar }
@@ -75,6 +76,11 @@ spec:
             - { name: peers, containerPort: 4000 }
             - { name: api, containerPort: 4001 }
             - { name: status, containerPort: 4002 }
+          # Kubernetes stops all containers at once. This keeps the node running while your application finishes its
+          # requests. Remove it if the Pod has no application.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "30"] }
           # A rolling update waits until this node has caught up. The probe waits for a week, because a restart does not
           # bring back a majority.
           startupProbe:
