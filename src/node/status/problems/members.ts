@@ -21,6 +21,7 @@ export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
   const found = [
     ...members.flatMap((member) => (isAbsent(member) ? [] : problemsOf(status, member))),
     ...brokenLinks(status),
+    ...sharedNames(members),
   ]
   const withoutVote = new Set(members.flatMap(({ id, role, self }) => (role === 'voter' || self ? [] : [id])))
   const isShared = ({ member }: FoundProblem) => member !== null && withoutVote.has(member)
@@ -75,6 +76,16 @@ function departedListeners(ids: readonly string[]): readonly FoundProblem[] {
   const what = `${some(ids)} ${isOne ? 'was lost, and has' : 'were lost, and have'} left the list of members. The log no longer keeps the commands for ${isOne ? 'its listener' : 'their listeners'}.`
   const next = `If ${ids[0]} is still needed, start it. Otherwise run \`raft-sidecar remove ${ids[0]}\`, or wait: this warning ends after a day.`
   return ids.length === 0 ? [] : [warning('listener-departed', what, next)]
+}
+
+/** A second machine may call only some of the members, so every node repeats what the others report. */
+function sharedNames(members: readonly MemberStatus[]): readonly FoundProblem[] {
+  const reported = members.flatMap(({ report }) => report?.sharedNames ?? [])
+  return [...new Map(reported.map(({ id, address }) => [id, address]))].map(([id, address]) => {
+    const what = `Two machines share the name ${id}. The second, at ${address}, is refused.`
+    const next = 'Stop the node on the second machine, and keep both data directories.'
+    return { ...warning('name-shared', what, next), member: id }
+  })
 }
 
 /** One such member exposes the whole cluster, so every node reports it. */
