@@ -20,7 +20,7 @@ test('the table of the README lists exactly the exemptions', () => {
     .split(/^#+ /m)
     .find((text) => text.startsWith('Exemptions'))
   assert.deepEqual(
-    section?.match(/^\|.*/gm)?.slice(2),
+    section?.replace(/ +/g, ' ').match(/^\|.*/gm)?.slice(2),
     exemptions.map(([name, { what, guarantees }]) => `| ${name} | ${what} | "${guarantees.join(' … ')}" |`),
   )
 })
