@@ -40,7 +40,7 @@ groups:
           summary: '{{ $labels.instance }} reports {{ $labels.name }}. Run `raft-sidecar why` there.'
       # Every node reports the problems of the other members, so this rule alerts once for a member.
       - alert: RaftSidecarMemberProblem
-        expr: max by (job, cluster, name, member) (raft_sidecar_problem{severity="warning",member!="",name!~"calls-failing|member-lost"}) == 1
+        expr: max by (job, cluster, name, member) (raft_sidecar_problem{severity="warning",member!="",name!~"calls-failing|member-lost|certificate-expired"}) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -52,6 +52,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Calls keep failing on {{ $labels.instance }}. Run `raft-sidecar why` to see the last error.'
+      # Open connections still work, but the next restart or break of the network can stop all writes.
+      - alert: RaftSidecarCertificateExpired
+        expr: max by (job, cluster) (raft_sidecar_problem{name="certificate-expired"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'A certificate is not valid, so nodes cannot connect again. Run `raft-sidecar why` before you restart one.'
       - alert: RaftSidecarDown
         expr: up{job="raft-sidecar"} == 0
         for: 5m

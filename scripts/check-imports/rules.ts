@@ -152,7 +152,7 @@ const folders: Readonly<Record<string, Folder>> = {
   dashboard: { values: ['protocol', 'status/equal-problems.ts', 'status/member-state.ts'], types: ['api'] },
   client: { values: ['protocol'], types: ['api', 'base/errors.ts'] },
   bullmq: { values: ['client', 'protocol'], types: ['api'] },
-  machine: { values: ['client', 'protocol', 'store/ordered.ts'], types: [] },
+  machine: { values: ['client', 'protocol', 'store/ordered.ts', 'base/cluster-version.ts'], types: [] },
   testing: { values: ['client', 'protocol', 'machine', 'config/child-environment.ts', 'base/package.ts'], types: [] },
   cli: {
     values: [

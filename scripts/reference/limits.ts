@@ -13,10 +13,9 @@ import { maxResultBytes } from '../../src/delivery/results.ts'
 import { maxJsonDepth } from '../../src/json/json.ts'
 import { maxDepth } from '../../src/machine/flaws.ts'
 import { maxJobBytes } from '../../src/machine/job-text.ts'
-import { outboxLimits } from '../../src/machine/outbox.ts'
-import { maxStateBytes } from '../../src/machine/snapshots/format.ts'
 import { maxMembers } from '../../src/node/members/member-changes.ts'
 import { largestDefaultBytes } from '../../src/node/shared/heap.ts'
+import { machineLimits } from '../../src/protocol/machine-limits.ts'
 import { maxAwaitedMessages } from '../../src/protocol/workflow.ts'
 import { voterLimits } from '../../src/raft/configuration.ts'
 import { maxDeletedKeys, maxKeyBytes } from '../../src/store/command.ts'
@@ -102,13 +101,14 @@ export function limitsPage(): string {
     ]),
     ...section('A state machine', [
       ['The arguments of a call, or the initial state', commandBytes],
-      ['The state in a snapshot', `${maxStateBytes / 1e6} MB, nested up to ${maxDepth} levels`],
+      ['The state in a snapshot', `${machineLimits.stateBytes / 1e6} MB, nested up to ${maxDepth} levels`],
       ['One job from `addJob`', `${size(maxJobBytes)}, and less than \`MAX_COMMAND_BYTES\``],
       [
         'Jobs in the outbox, which wait to enter one queue',
-        `${number(outboxLimits.jobs)} jobs and ${size(outboxLimits.bytes)}. Beyond that, \`addJob\` throws.`,
+        `${number(machineLimits.outboxJobs)} jobs and ${size(machineLimits.outboxBytes)}. Beyond that, \`addJob\` throws.`,
       ],
-      ['Queues that a machine adds jobs to', number(outboxLimits.queues)],
+      ['Entries of one Map or Set', number(machineLimits.entries)],
+      ['Queues that have an outbox at the same time', number(machineLimits.queues)],
     ]),
   )
 }

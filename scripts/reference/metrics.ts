@@ -151,8 +151,9 @@ function byName(a: { readonly name: string }, b: { readonly name: string }): num
 }
 
 function row({ name, type, help, labels }: Metric): readonly string[] {
-  // A single value comes from the sample, and a real node adds each code of an error to the proposals.
-  const listsValues = (values: ReadonlySet<string>) => values.size > 1 && name !== `${prefix}proposals_total`
+  // A single value comes from the sample, and a real node has more outcomes of proposals, and more limits.
+  const listsValues = (values: ReadonlySet<string>) =>
+    values.size > 1 && !/_(proposals_total|limit_used|limit_max)$/.test(name)
   const shown = [...labels].map(
     ([label, values]) => code(label) + (listsValues(values) ? ` (${[...values].join(', ')})` : ''),
   )

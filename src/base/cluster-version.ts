@@ -161,6 +161,8 @@ export const since = {
   erasures: 12,
   /** With regular backups, compacted segments stay for a restore, and the store records which backups exist. */
   pastSegments: 12,
+  /** A state machine with many outboxes frees the empty ones. */
+  freedOutboxes: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -1,6 +1,7 @@
 // Validates `machine.report` in the application's position. The result is bounded, because it goes to every member.
 // Long texts and lists are cut. Unknown fields are dropped, because a later library may add some.
 
+import type { MachineUsage } from '../protocol/machine-limits.ts'
 import {
   type FailedCommand,
   type Failures,
@@ -75,4 +76,7 @@ export const readReport = object<MachineReport>({
   failedTimers: failures,
   unsafeThrows: failures,
   stuckOutboxes: optional(lastOf(reportLimits.stuckOutboxes, stuckOutbox)),
+  usage: optional(
+    object<MachineUsage>({ queues: whole, outboxJobs: whole, outboxBytes: whole, stateBytes: whole, entries: whole }),
+  ),
 })

@@ -15,12 +15,32 @@ export interface Contents {
   state: object
   readonly timers: Timers
   readonly outboxes: Map<string, Outbox>
+  /** The count at which a new outbox starts. It is above every mark of a freed outbox, so no such mark fits again. */
+  firstCount: number
 }
 
 type Head = Pick<Contents, 'version' | 'isAtomic' | 'draws'> & { readonly names: Iterable<string> }
 
 export function newContents({ version, names, isAtomic, draws }: Head, state: object): Contents {
-  return { version, names: new Set(names), isAtomic, draws, state, timers: new Timers(), outboxes: new Map() }
+  return {
+    version,
+    names: new Set(names),
+    isAtomic,
+    draws,
+    state,
+    timers: new Timers(),
+    outboxes: new Map(),
+    firstCount: 0,
+  }
+}
+
+/** No timer waits for an empty outbox, so nothing else refers to it. */
+export function freeEmptyOutboxes(contents: Contents): void {
+  for (const [queue, { jobs, start }] of contents.outboxes) {
+    if (jobs.length > 0) continue
+    contents.outboxes.delete(queue)
+    contents.firstCount = Math.max(contents.firstCount, start.count + 1)
+  }
 }
 
 /** A copy of all that can make an upgrade fail. The timers cannot, so they are left out. */

@@ -4,9 +4,10 @@ import { createHash } from 'node:crypto'
 import { types } from 'node:util'
 import { crc32 } from 'node:zlib'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
+import { machineLimits } from '../protocol/machine-limits.ts'
 import type { Contents } from './contents.ts'
 import { jobTextOf } from './job-text.ts'
-import { Outbox, outboxLimits } from './outbox.ts'
+import { Outbox } from './outbox.ts'
 import type { OverdueTimers } from './overdue-timers.ts'
 import type { Rules } from './rules.ts'
 import type { Timer } from './timers.ts'
@@ -64,12 +65,12 @@ export class Effects {
 
   /** Sets the timers, and adds the jobs. Returns `hash`, continued with all of them. */
   commit(hash: number, observer: JobObserver): number {
-    const { timers, outboxes } = this.#contents
+    const { timers, outboxes, firstCount } = this.#contents
     for (const effect of this.#list) {
       if (effect.kind === 'set') timers.set(effect.timer)
       else if (effect.kind === 'clear') timers.clear(effect.name)
       else {
-        const outbox = outboxes.get(effect.queue) ?? new Outbox()
+        const outbox = outboxes.get(effect.queue) ?? new Outbox({ count: firstCount, hash: 0 })
         outboxes.set(effect.queue, outbox)
         outbox.add(effect.text)
         observer.addedJob(effect.queue)
@@ -126,15 +127,15 @@ export class Effects {
     this.#added ??= new Map()
     const before = this.#added.get(queue) ?? { jobs: outbox?.jobs.length ?? 0, bytes: outbox?.sizeBytes ?? 0 }
     const after = { jobs: before.jobs + 1, bytes: before.bytes + Buffer.byteLength(text) }
-    if (after.jobs > outboxLimits.jobs || after.bytes > outboxLimits.bytes) {
+    if (after.jobs > machineLimits.outboxJobs || after.bytes > machineLimits.outboxBytes) {
       if (outbox !== undefined && outbox.jobs.length > 0) this.fullQueue = queue
       throw new RangeError(
         `Cannot add a job to ${queue}: its outbox is full, with ${before.jobs} jobs and ${before.bytes} bytes. ` +
           '`onError` of the instances says why the queue takes no jobs.',
       )
     }
-    if (outbox === undefined && new Set([...outboxes.keys(), ...this.#added.keys(), queue]).size > outboxLimits.queues)
-      throw new RangeError(`Cannot add a job to ${queue}: a machine has at most ${outboxLimits.queues} queues.`)
+    if (outbox === undefined && new Set([...outboxes.keys(), ...this.#added.keys(), queue]).size > machineLimits.queues)
+      throw new RangeError(`Cannot add a job to ${queue}: a machine has at most ${machineLimits.queues} queues.`)
     this.#added.set(queue, after)
     this.#list.push({ kind: 'job', queue, text })
   }

@@ -11,7 +11,7 @@ import { reportLimits, type StuckOutbox } from '../protocol/machine-report.ts'
 import { Chore, idle } from './chore.ts'
 import { markAfter, settledMark, type TracedMark } from './job-origins.ts'
 import { type LogCommand, messageOf } from './log-commands.ts'
-import { type Mark, Outbox, type OutboxJob } from './outbox.ts'
+import { type Mark, markPrefix, Outbox, type OutboxJob } from './outbox.ts'
 import { type MachineParts, takeOverMs } from './parts.ts'
 
 /** A transaction has 128 changes, and one of them moves the mark. */
@@ -48,7 +48,7 @@ export class JobMover {
   constructor(parts: MachineParts, queue: string) {
     this.#parts = parts
     this.#queue = queue
-    this.#key = `machine/outbox/${queue}`
+    this.#key = markPrefix + queue
     this.#chore = new Chore(() => this.#step(), parts.report)
   }
 
@@ -107,7 +107,13 @@ export class JobMover {
 
   async #round(found: StoredMark | null): Promise<void> {
     let stored = found
-    if (stored === null && !this.#outbox.isMarked) stored = await this.#write(0, this.#outbox.start, [])
+    const { jobs, start, isMarked } = this.#outbox
+    if (jobs.length === 0) return
+    // A lower mark is left from a freed outbox of this queue.
+    if (!isMarked && (stored === null || Object(stored.value).count < start.count)) {
+      stored = await this.#write(stored?.modifiedIndex ?? 0, start, [])
+      if (stored === null) return
+    }
     if (stored !== null && this.#outbox.offsetOf(stored.value) === null) stored = (await this.#settle(stored)) ?? stored
     if (stored === null || this.#outbox.offsetOf(stored.value) === null) return await this.#refuse(stored)
     let mark = stored.value

@@ -31,6 +31,8 @@ export type LogCommand =
   | { readonly machine: 'moving'; readonly queue: string; readonly id: string }
   /** The jobs of this outbox before the mark are in their queue. It needs the id of the newest `moving`. */
   | { readonly machine: 'moved'; readonly queue: string; readonly id: string; readonly mark: Mark }
+  /** It frees the empty outboxes. The library of release 0.7 does not know it. */
+  | { readonly machine: 'free-outboxes' }
 
 export interface LogResult {
   readonly value?: unknown
@@ -69,7 +71,8 @@ export function isLogCommand(value: unknown): value is LogCommand {
     return (
       typeof queue === 'string' && typeof id === 'string' && (machine === 'moving' || Number.isSafeInteger(mark?.count))
     )
-  if (machine !== 'upgrade' && (machine !== 'begin' || typeof state !== 'string')) return machine === 'tick'
+  if (machine !== 'upgrade' && (machine !== 'begin' || typeof state !== 'string'))
+    return machine === 'tick' || machine === 'free-outboxes'
   return isVersion(version) && Array.isArray(names) && names.every((name) => typeof name === 'string')
 }
 

@@ -19,8 +19,8 @@ export interface OutboxJob {
   origin: number | null
 }
 
-/** These decide whether a command throws, so they must stay the same in every release. */
-export const outboxLimits = { jobs: 100_000, bytes: 64 * 1024 * 1024, queues: 1000 } as const
+/** With the name of a queue, this is the key that holds the mark of the jobs that have reached that queue. */
+export const markPrefix = 'machine/outbox/'
 
 export class Outbox {
   /** The id of the newest command `moving`. */

@@ -2,8 +2,9 @@
 // equal results and equal snapshots. `apply` throws only when this release cannot do what the log demands.
 
 import { crc32 } from 'node:zlib'
+import type { MachineUsage } from '../protocol/machine-limits.ts'
 import { type AtomicState, type Attempt, DraftedState } from './atomic-state.ts'
-import { type Contents, newContents } from './contents.ts'
+import { type Contents, freeEmptyOutboxes, newContents } from './contents.ts'
 import { admitState } from './drafts/review.ts'
 import { Effects, type JobObserver } from './effects.ts'
 import {
@@ -16,7 +17,7 @@ import {
 } from './log-commands.ts'
 import { OverdueTimers } from './overdue-timers.ts'
 import type { Rules, Run } from './rules.ts'
-import { readContents, writeContents } from './snapshots/format.ts'
+import { readContents, type StateSize, stateBytesIn, writeContents } from './snapshots/format.ts'
 import { readState } from './snapshots/state-reader.ts'
 import type { Timer } from './timers.ts'
 import { refuseUnknown, upgrade } from './upgrades.ts'
@@ -52,6 +53,7 @@ export class Replica {
   #damage: unknown = null
   /** The hash of the effects of the present command of the log. */
   #effects = 0
+  #size: StateSize = { stateBytes: 0, entries: 0 }
 
   constructor(rules: Rules, observer: Observer, makeAtomic = (state: object): AtomicState => new DraftedState(state)) {
     this.#rules = rules
@@ -68,6 +70,16 @@ export class Replica {
     return this.#contents
   }
 
+  get usage(): MachineUsage {
+    const outboxes = [...(this.#contents?.outboxes.values() ?? [])]
+    return {
+      queues: outboxes.length,
+      outboxJobs: Math.max(0, ...outboxes.map(({ jobs }) => jobs.length)),
+      outboxBytes: Math.max(0, ...outboxes.map(({ sizeBytes }) => sizeBytes)),
+      ...this.#size,
+    }
+  }
+
   /** Returns a LogResult as JSON. `versionInForce` is the application version of the cluster. */
   apply(command: unknown, nowMs: number, versionInForce: number): string {
     const fields = this.#apply(isLogCommand(command) ? command : null, nowMs, versionInForce)
@@ -76,7 +88,9 @@ export class Replica {
 
   /** The snapshot of this moment, in portions. Commands may be applied between them. */
   write(): Generator<string> {
-    return writeContents(this.contents)
+    return writeContents(this.contents, (size) => {
+      this.#size = size
+    })
   }
 
   /** Changes nothing when it throws. */
@@ -85,6 +99,7 @@ export class Replica {
     if (contents !== null) refuseUnknown(this.#rules, { version: contents.version, names: [...contents.names] })
     this.#adopt(contents)
     this.#damage = null
+    this.#size = { stateBytes: contents === null ? 0 : stateBytesIn(snapshot), entries: 0 }
   }
 
   #adopt(contents: Contents | null): void {
@@ -153,6 +168,9 @@ export class Replica {
         this.#runTimers(contents, contents.timers.waitingFor(command.queue), nowMs)
         return ''
       }
+      case 'free-outboxes':
+        freeEmptyOutboxes(contents)
+        return ''
       case 'begin':
       case 'tick':
         return ''

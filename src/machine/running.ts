@@ -17,6 +17,7 @@ import { addressOf, tellDev } from './environment.ts'
 import { FailureLog } from './failures.ts'
 import { JobMover } from './job-mover.ts'
 import { callError, type LogResult, messageOf, notProposed, tick, upgradeOf } from './log-commands.ts'
+import { OutboxSweeper } from './outbox-sweeper.ts'
 import type { MachineParts } from './parts.ts'
 import { type Look, lookAt, Watches } from './reading.ts'
 import { Replica } from './replica.ts'
@@ -37,6 +38,7 @@ export class Running {
   readonly #parts: MachineParts
   readonly #alarm: Alarm
   readonly #movers = new Map<string, JobMover>()
+  readonly #sweeper: OutboxSweeper
   readonly #beginning: Beginning
   readonly #upgrader: Upgrader
   readonly #failures: FailureLog
@@ -89,6 +91,7 @@ export class Running {
       report,
     }
     this.#alarm = new Alarm(this.#parts)
+    this.#sweeper = new OutboxSweeper(this.#parts)
     this.#beginning = new Beginning(this.#parts)
     this.#upgrader = new Upgrader(this.#parts, this.#beginning)
     this.#hooks = createHooks({
@@ -162,7 +165,7 @@ export class Running {
   close(): Promise<void> {
     this.watches.close()
     return this.#calls.close(async () => {
-      for (const chore of [this.#alarm, this.#upgrader, ...this.#movers.values()]) chore.stop()
+      for (const chore of [this.#alarm, this.#upgrader, this.#sweeper, ...this.#movers.values()]) chore.stop()
       await Promise.all([this.#client.close(), this.#hooks.close()])
     })
   }
@@ -177,6 +180,8 @@ export class Running {
     const resultText = this.#replica.apply(command, meta.timestampMs, meta.version)
     this.#position = meta.index
     if (before !== undefined && before !== this.#contents.version) this.#upgradedAt = meta.index
+    if (this.#movers.size > (this.#replica.contents?.outboxes.size ?? 0)) this.#dropMovers()
+    this.#sweeper.wake()
     this.#alarm.applied(meta.timestampMs)
     this.watches.changed()
     return resultText
@@ -203,13 +208,23 @@ export class Running {
       ...(this.#upgradedAt !== null && !this.#replica.isDamaged && { upgradedAt: this.#upgradedAt }),
       ...this.#failures.describe(),
       ...(stuck.length > 0 && { stuckOutboxes: stuck.slice(0, reportLimits.stuckOutboxes) }),
+      usage: this.#replica.usage,
     }
   }
 
   #planWork(): void {
     this.#alarm.plan()
     this.#upgrader.wake()
+    this.#sweeper.wake()
     for (const queue of this.#replica.contents?.outboxes.keys() ?? []) this.#moverOf(queue)?.wake()
+  }
+
+  #dropMovers(): void {
+    for (const [queue, mover] of this.#movers) {
+      if (this.#replica.contents?.outboxes.has(queue)) continue
+      mover.stop()
+      this.#movers.delete(queue)
+    }
   }
 
   #moverOf(queue: string): JobMover | null {

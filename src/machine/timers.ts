@@ -42,7 +42,7 @@ export class Timers implements Iterable<Timer> {
     const timer = this.#byName.get(name)
     if (timer === undefined) return
     this.#byName.delete(name)
-    this.#lineOf(timer).remove(timer)
+    this.#leaveLine(timer)
   }
 
   /**
@@ -71,7 +71,7 @@ export class Timers implements Iterable<Timer> {
 
   postpone({ name }: Timer, queue: string): void {
     const timer = this.#byName.get(name) as Numbered
-    this.#lineOf(timer).remove(timer)
+    this.#leaveLine(timer)
     this.#add({ ...timer, waitsFor: queue })
   }
 
@@ -82,6 +82,12 @@ export class Timers implements Iterable<Timer> {
   #add(timer: Numbered): void {
     this.#byName.set(timer.name, timer)
     this.#lineOf(timer).add(timer)
+  }
+
+  #leaveLine(timer: Numbered): void {
+    const line = this.#lineOf(timer)
+    line.remove(timer)
+    if (timer.waitsFor !== undefined && line.first === undefined) this.#byQueue.delete(timer.waitsFor)
   }
 
   #lineOf({ waitsFor }: Timer): Ordered<Numbered> {

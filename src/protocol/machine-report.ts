@@ -1,6 +1,8 @@
 // What an instance of `defineMachine` tells its node, as `machine.report` in the answer to GET /position. Each field is
 // absent while there is nothing to say, and so is the whole report.
 
+import type { MachineUsage } from './machine-limits.ts'
+
 export const reportLimits = {
   messageLength: 500,
   /** The message of an outbox ends with a command, which must not be cut. */
@@ -30,6 +32,8 @@ export interface MachineReport {
   /** Commands and timers that have thrown without `atomic`, and may have left changes. */
   readonly unsafeThrows?: Failures
   readonly stuckOutboxes?: readonly StuckOutbox[]
+  /** It also shows that the library can free outboxes. */
+  readonly usage?: MachineUsage
 }
 
 export interface FailedCommand {

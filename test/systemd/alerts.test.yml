@@ -238,6 +238,19 @@ tests:
             exp_annotations:
               summary: "Idempotency keys are kept for less than an hour. Run `raft-sidecar why` to see for how long."
 
+  - name: an expired certificate is critical
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="certificate-expired",severity="warning",member="n2"}
+        values: 1x6
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RaftSidecarCertificateExpired
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, severity: critical }
+            exp_annotations:
+              summary: "A certificate is not valid, so nodes cannot connect again. Run `raft-sidecar why` before you restart one."
+
   - name: a limit of the cluster alerts once, and a limit of a node names the node
     interval: 1m
     input_series:

@@ -1,18 +1,13 @@
 // The draft of a Map or a Set. Its face is a Proxy, which `structuredClone` refuses. Of a subclass of Map, it would
 // silently make an empty Map.
 
+import { machineLimits } from '../../protocol/machine-limits.ts'
 import type { Step } from '../flaws.ts'
 import { draftKey } from './copy.ts'
 import { type Checker, methodsOf, objectTarget } from './draft.ts'
 import { KeyedDraft } from './keyed-draft.ts'
 
 type Collection = Map<unknown, unknown> | Set<unknown>
-
-/**
- * V8 refuses a new entry somewhere between 2 ** 23 and 2 ** 24 entries, depending on earlier deletions. In a commit,
- * that would stop the instance.
- */
-const maxSize = 8_000_000
 
 export class CollectionDraft extends KeyedDraft<Collection, unknown> implements ProxyHandler<object> {
   readonly face: object = new Proxy(objectTarget, this)
@@ -61,8 +56,8 @@ export class CollectionDraft extends KeyedDraft<Collection, unknown> implements 
   }
 
   override check(checker: Checker): void {
-    if (this.#size > maxSize && this.additions?.size)
-      checker.fail(`would have more than ${maxSize} entries. Delete old ones, or divide it`)
+    if (this.#size > machineLimits.entries && this.additions?.size)
+      checker.fail(`would have more than ${machineLimits.entries} entries. Delete old ones, or divide it`)
     super.check(checker)
   }
 

@@ -8,28 +8,50 @@
 //
 // Before the first command, the snapshot is only {"machine":1}. Digests hash the same text, so it must not change.
 // An atomic machine has format 2, which the library of release 0.6 refuses. Its timers may end with the queue for which
-// they wait.
+// they wait. A machine that has freed outboxes has format 3, which release 0.7 refuses. Its first line has two more
+// fields.
 
+import { type MachineUsage, machineLimits } from '../../protocol/machine-limits.ts'
 import { type Contents, newContents } from '../contents.ts'
 import { orderedHashOf } from '../hash/ordered-hash.ts'
 import { type Mark, Outbox } from '../outbox.ts'
 import { readStateInPieces } from './piece-reader.ts'
-import { portionLength, writeState } from './state-writer.ts'
+import { portionLength, writeTape } from './state-writer.ts'
+import { Tape } from './tape.ts'
 
 type Row =
   | ['timer', string, number, string, string, string?]
   | ['outbox', string, Mark, boolean, string]
   | ['job', string]
 
-const formats = { plain: 1, atomic: 2 } as const
+const formats = { plain: 1, atomic: 2, freed: 3 } as const
 const stateStart = '["state",'
 const lineEnd = 0x0a
-/** The library of release 0.6 cannot read a longer text. */
-export const maxStateBytes = 500_000_000
 
-/** The text of this moment, in portions. Taking a portion throws when a snapshot cannot hold the state. */
-export function writeContents(contents: Contents | null): Generator<string> {
-  return portionsOf(contents && noteAll(contents, writeState(contents.state, 'Cannot take a snapshot')))
+export type StateSize = Pick<MachineUsage, 'stateBytes' | 'entries'>
+
+/**
+ * The text of this moment, in portions. Taking a portion throws when a snapshot cannot hold the state. `onSize` is
+ * called at the end of the state, or at its limit.
+ */
+export function writeContents(contents: Contents | null, onSize?: (size: StateSize) => void): Generator<string> {
+  return portionsOf(contents && noteAll(contents, measured(new Tape(contents.state), onSize)))
+}
+
+function* measured(tape: Tape, onSize?: (size: StateSize) => void): Generator<string> {
+  let stateBytes = 0
+  for (const portion of writeTape(tape, 'Cannot take a snapshot')) {
+    stateBytes += Buffer.byteLength(portion)
+    if (stateBytes > machineLimits.stateBytes) break
+    yield portion
+  }
+  onSize?.({ stateBytes, entries: tape.mostEntries })
+  if (stateBytes > machineLimits.stateBytes)
+    throw new RangeError('Cannot take a snapshot: the state exceeds 500 MB. Delete old entries with a command.')
+}
+
+export function stateBytesIn(snapshot: Buffer): number {
+  return snapshot.subarray(snapshot.lastIndexOf(lineEnd, -2) + 1 + stateStart.length, -2).length
 }
 
 /** The text that the digest hashes. An atomic state is known to be fit, so a walk takes the place of its text. */
@@ -40,9 +62,10 @@ export function writeForDigest(contents: Contents | null): Generator<string> {
 }
 
 /** A timer or a job never changes, so lists of them are enough. */
-function noteAll({ isAtomic, version, names, draws, timers, outboxes }: Contents, state: Iterable<string>) {
+function noteAll({ isAtomic, version, names, draws, timers, outboxes, firstCount }: Contents, state: Iterable<string>) {
+  const head = { machine: isAtomic ? formats.atomic : formats.plain, version, names: [...names], draws }
   return {
-    head: { machine: isAtomic ? formats.atomic : formats.plain, version, names: [...names], draws },
+    head: firstCount === 0 ? head : { ...head, machine: formats.freed, isAtomic, firstCount },
     timers: [...timers],
     outboxes: [...outboxes].map(([queue, { start, isMarked, movingId, jobs }]) => ({
       row: ['outbox', queue, start, isMarked, movingId] as Row,
@@ -64,13 +87,7 @@ function* portionsOf(notes: Notes | null): Generator<string> {
     text = ''
   }
   yield text + stateStart
-  let sizeBytes = 0
-  for (const portion of notes.state) {
-    sizeBytes += Buffer.byteLength(portion)
-    if (sizeBytes > maxStateBytes)
-      throw new RangeError('Cannot take a snapshot: the state exceeds 500 MB. Delete old entries with a command.')
-    yield portion
-  }
+  yield* notes.state
   yield ']\n'
 }
 
@@ -86,20 +103,21 @@ function* rowsOf({ timers, outboxes }: Notes): Generator<Row> {
 }
 
 export function readContents(bytes: Buffer): Contents | null {
-  if (!/^\{"machine":[12][,}]/.test(bytes.toString('latin1', 0, 20)))
+  if (!/^\{"machine":[123][,}]/.test(bytes.toString('latin1', 0, 20)))
     throw new TypeError(
       'Cannot restore the snapshot: it is not from defineMachine, or from a later release of raft-sidecar. ' +
         'Start the application that wrote it.',
     )
   if (bytes.at(-1) !== lineEnd) throw new TypeError('Cannot restore the snapshot: its last line is incomplete.')
   const rowsAt = bytes.indexOf(lineEnd) + 1
-  const { machine, version, names, draws } = JSON.parse(bytes.toString('utf8', 0, rowsAt))
+  const head = JSON.parse(bytes.toString('utf8', 0, rowsAt))
+  const { version, names, draws, isAtomic = head.machine === formats.atomic, firstCount = 0 } = head
   if (version === undefined) return null
   const lastAt = bytes.lastIndexOf(lineEnd, -2) + 1
   if (bytes.toString('latin1', lastAt, lastAt + stateStart.length) !== stateStart)
     throw new TypeError('Cannot restore the snapshot: it ends before the state.')
   const state = readStateInPieces(bytes.subarray(lastAt + stateStart.length, -2))
-  const contents = newContents({ version, names, draws, isAtomic: machine === formats.atomic }, state)
+  const contents = { ...newContents({ version, names, draws, isAtomic }, state), firstCount }
   let outbox = new Outbox()
   for (const row of rowsIn(bytes.subarray(rowsAt, lastAt))) {
     if (row[0] === 'timer')

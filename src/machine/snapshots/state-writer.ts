@@ -15,10 +15,10 @@ export const portionLength = 32 * 1024
  * it already fails.
  */
 export function writeState(state: object, cannot: string, seen = new Set<object>()): Generator<string> {
-  return portionsOf(new Tape(state), cannot, seen)
+  return writeTape(new Tape(state), cannot, seen)
 }
 
-function* portionsOf(tape: Tape, cannot: string, seen: Set<object>): Generator<string> {
+export function* writeTape(tape: Tape, cannot: string, seen = new Set<object>()): Generator<string> {
   const writer = new Writer(tape, cannot, seen)
   try {
     yield* writer.writeAll()

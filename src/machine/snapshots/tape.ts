@@ -17,6 +17,8 @@ const reelLength = 8192
 const maxUnwatchedNotes = 64
 
 export class Tape {
+  /** The size of the largest Map or Set. */
+  mostEntries = 0
   readonly #reels: unknown[][] = []
   #reel: unknown[] = []
   #length = 0
@@ -55,6 +57,7 @@ export class Tape {
     const keys = isRecordKind(kind) ? this.#keysOf(value, depth) : null
     const size = keys?.length ?? (kind === 'Array' ? (value as unknown[]).length : (value as Set<unknown>).size)
     if (size > maxUnwatchedNotes && !this.#isFirstVisit(value)) return false
+    if (size > this.mostEntries && (kind === 'Map' || kind === 'Set')) this.mostEntries = size
     const start = this.#length
     this.#note(keys ?? size)
     if (keys !== null) {

@@ -6,7 +6,7 @@ import type { NodeStatus, StoreStatus } from '../../../src/node/contract.ts'
 import { type ApiUsage, watchedLimits } from '../../../src/node/status/problems/limits.ts'
 import { storeProblems } from '../../../src/node/status/problems/store.ts'
 import { createMetrics } from '../../../src/telemetry/metrics.ts'
-import { member, nodeStatus, queue, settings, store } from '../../statuses.ts'
+import { instance, member, nodeStatus, queue, report, settings, store } from '../../statuses.ts'
 import { counters } from '../../telemetry/fake-node.ts'
 
 type Sources = readonly [NodeStatus, ApiUsage]
@@ -20,6 +20,10 @@ const ofApi = (kind: keyof ApiUsage, used: number): Sources => [
   nodeStatus(),
   { ...idleApi, [kind]: { ...unused, used } },
 ]
+const ofMachine = (kind: string) => (used: number) => {
+  const usage = { queues: 0, outboxJobs: 0, outboxBytes: 0, stateBytes: 0, entries: 0, [kind]: used }
+  return ofNode({ members: [member('n1', { report: report({ instance: { ...instance, usage } }) })] })
+}
 const problemsOf = ([status, api]: Sources) => storeProblems(status, settings.heapLimitBytes, api)
 
 const cases: Record<string, readonly [max: number, at: (used: number) => Sources]> = {
@@ -31,6 +35,11 @@ const cases: Record<string, readonly [max: number, at: (used: number) => Sources
   'node-sessions': [100, (used) => ofApi('sessions', used)],
   'node-streams': [100, (used) => ofApi('streams', used)],
   'node-connections': [100, (used) => ofApi('connections', used)],
+  'machine-queues': [1000, ofMachine('queues')],
+  'machine-outbox-jobs': [100_000, ofMachine('outboxJobs')],
+  'machine-outbox-bytes': [2 ** 26, ofMachine('outboxBytes')],
+  'machine-state-bytes': [500_000_000, ofMachine('stateBytes')],
+  'machine-entries': [8_000_000, ofMachine('entries')],
 }
 
 for (const name of new Set([...Object.keys(cases), ...watchedLimits.map(({ name }) => name)])) {

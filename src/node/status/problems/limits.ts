@@ -1,6 +1,7 @@
 // The limits that use can reach over time. Each row gives a warning and two series of metrics, from numbers that the
 // node has anyway. The disk, the heap and the size of the store have problems of their own.
 
+import { type MachineUsage, machineLimits } from '../../../protocol/machine-limits.ts'
 import { limits } from '../../../store/commands/limits.ts'
 import type { NodeStatus } from '../../contract.ts'
 import { maxMembers } from '../../members/member-changes.ts'
@@ -26,6 +27,10 @@ interface Limit {
 
 /** systemd/alerts.yml has the same share. */
 const nearShare = 0.9
+
+const drainOutbox =
+  'Make room in the queue of that outbox, or add jobs more slowly. `addJob` throws when the outbox is full.'
+const shrinkState = 'Delete old entries with a command. `raft-sidecar snapshot` then measures the state again.'
 
 export const watchedLimits: readonly Limit[] = [
   {
@@ -85,7 +90,50 @@ export const watchedLimits: readonly Limit[] = [
     remedy: 'Raise its limit of open files (`LimitNOFILE`, or `ulimit -n`), and restart it.',
     read: (_, api) => api?.connections,
   },
+  {
+    name: 'machine-queues',
+    holder: 'The state machine',
+    unit: 'outboxes',
+    remedy:
+      'Add jobs to fewer queues. Empty outboxes are freed only while every node and instance runs release 0.8 or later.',
+    read: ofMachine('queues'),
+  },
+  {
+    name: 'machine-outbox-jobs',
+    holder: 'The state machine',
+    unit: 'jobs in one outbox',
+    remedy: drainOutbox,
+    read: ofMachine('outboxJobs'),
+  },
+  {
+    name: 'machine-outbox-bytes',
+    holder: 'The state machine',
+    unit: 'bytes in one outbox',
+    remedy: drainOutbox,
+    read: ofMachine('outboxBytes'),
+  },
+  {
+    name: 'machine-state-bytes',
+    holder: 'The state machine',
+    unit: 'bytes in its snapshot',
+    remedy: shrinkState,
+    read: ofMachine('stateBytes'),
+  },
+  {
+    name: 'machine-entries',
+    holder: 'The state machine',
+    unit: 'entries in one Map or Set',
+    remedy: shrinkState,
+    read: ofMachine('entries'),
+  },
 ]
+
+function ofMachine(kind: keyof MachineUsage): Limit['read'] {
+  return ({ members }) => {
+    const usage = members.find(({ self }) => self)?.report?.instance?.usage
+    return usage && { used: usage[kind], max: machineLimits[kind] }
+  }
+}
 
 /** These fail no check of /readyz, because the remedies need a node that serves. */
 export function limitProblems(status: NodeStatus, api?: ApiUsage): readonly FoundProblem[] {
