@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { project } from '../../scripts/build/compile.ts'
-import { describeExcuses } from './driver/excuses.ts'
-import { excusedOutcomes, omittedFaults } from './exemptions.ts'
+import { project } from '../scripts/build/compile.ts'
+import { describeExcuses } from './sim/driver/excuses.ts'
+import { excusedOutcomes, omittedFaults } from './sim/exemptions.ts'
 
 const read = (path: string) => readFileSync(join(project, path), 'utf8')
 const exemptions = Object.entries({ ...excusedOutcomes, ...omittedFaults })
