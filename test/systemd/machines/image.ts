@@ -15,6 +15,8 @@ const tools = {
   'systemd-nspawn': 'systemd-container',
   ip: 'iproute2',
   haproxy: 'haproxy',
+  faketime: 'faketime',
+  openssl: 'openssl',
   'ssh-keygen': 'openssh-client',
 }
 

@@ -12,6 +12,7 @@ import type { Member } from '../../../src/client/client.ts'
 import { beginningAfter } from '../../../src/founding/beginning.ts'
 import type { ApplicationState } from '../../cluster/application/main.ts'
 import { checkApplicationWrites, checkClosed, checkOpen, tokenOf } from './access.ts'
+import { letExpire, untilReported } from './certificates.ts'
 import { Clients } from './clients.ts'
 import { checkCompose, checkStatefulSet } from './containers.ts'
 import { checkDeployments, programOf } from './deployments.ts'
@@ -148,14 +149,15 @@ class Scenario {
         all.some((title) => title.includes(word)),
         `No step has "${word}" in its title. Choose from:\n${all.join('\n')}`,
       )
+    const chosen = all.filter((title) => isChosen(title, words))
     // The steps before Install have clusters of their own.
-    const needsInstall = all.slice(all.indexOf('Install')).some((title) => isChosen(title, words))
+    if (chosen.some((title) => all.indexOf(title) > all.indexOf('Install'))) chosen.push('Install')
+    if (chosen.some((title) => title.startsWith('Renew '))) chosen.push('Use certificates')
     await this.#startHaproxy()
     for (const machine of [...this.#machines, new Machine(this.#site, 6)])
       void this.#protection.follow(machine, this.#end.signal)
     for (const [title, step] of Object.entries(steps))
-      if (title === 'Install' ? needsInstall : isChosen(title, words))
-        await this.#report(title, () => step(...(this.#runbooks.get(title) ?? [])))
+      if (chosen.includes(title)) await this.#report(title, () => step(...(this.#runbooks.get(title) ?? [])))
   }
 
   async #report(title: string, step: () => Promise<void>): Promise<void> {
@@ -369,6 +371,17 @@ class Scenario {
     )
   }
 
+  /** Every node runs with a new certificate afterwards. */
+  async #renew(commands: string): Promise<void> {
+    const [issue = ''] = this.#runbooks.get('Use certificates') ?? []
+    await this.#operator.paste(issue)
+    await this.#operator.paste(commands)
+    await this.#settled()
+    for (const machine of this.#members)
+      await machine.sh(`cmp /root/${machine.name}.crt /run/credentials/raft-sidecar@orders.service/TLS_CERT`)
+    await untilReported(this.#members, null)
+  }
+
   async #leader(): Promise<Machine> {
     const [n1] = this.#members as [Machine]
     const { id } = JSON.parse(await n1.sh('raft-sidecar leader --instance orders --json')) as { readonly id: string }
@@ -515,6 +528,7 @@ class Scenario {
       },
       'Add machines that come and go': (add = '', removeLost = '') => this.#comeAndGo(add, removeLost),
       'Use certificates': async (authority = '', commands = '') => {
+        this.#operator.adapt(String(commands.split('\n')[0]))
         await this.#operator.paste(authority)
         await this.#operator.paste(commands)
         await this.#settled()
@@ -528,6 +542,12 @@ class Scenario {
         await this.#report('Only certificates are accepted', () => this.#settled())
         await checkEarlierDropIn(n2, n1, this.#protection)
         await this.#settled()
+      },
+      'Renew certificates': (commands = '') => this.#renew(commands),
+      'Renew expired certificates': async (commands = '') => {
+        const [renew = ''] = this.#runbooks.get('Renew certificates') ?? []
+        await letExpire(this.#operator, this.#members, renew)
+        await this.#renew(commands)
       },
       Remove: async (commands = '') => {
         await this.#clients.stop()
