@@ -163,7 +163,7 @@ describe('an owner whose process cannot be seen', { concurrency: true }, () => {
   })
 })
 
-/** Mounts `$0` at `$1` with attributes that never expire, until standard input ends. No other process sees the mount. */
+/** Mounts `$0` at `$1` with attributes that never expire, until standard input ends. */
 const mountCaching = 'bindfs -o attr_timeout=3600,entry_timeout=3600 "$0" "$1" && echo && cat'
 
 /** The directory as a client of NFS sees it. Null: this machine cannot mount it, and the test is skipped. */
