@@ -64,7 +64,8 @@ export function loopOf(member: Member): Loop {
 }
 
 export function stop(scene: Scene, ...members: Member[]): void {
-  for (const member of members) member.stop()
+  // As after a signal, the promises of the stop continue before the next turn of the node.
+  for (const member of members) scene.world.soon(scene.world.nature, () => member.stop())
   scene.until('the nodes have stopped', () => members.every(({ isRunning }) => !isRunning))
 }
 
