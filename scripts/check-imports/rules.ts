@@ -72,6 +72,7 @@ const folders: Readonly<Record<string, Folder>> = {
   status: { values: ['node/shared/problem.ts', 'store/commands/job-changes.ts'], types: ['raft'] },
   node: {
     values: [
+      'protocol/machine-limits.ts',
       'protocol/workflow.ts',
       'raft',
       'status/member-state.ts',
@@ -112,9 +113,12 @@ const folders: Readonly<Record<string, Folder>> = {
   },
   delivery: {
     values: ['protocol/machine-report.ts', 'base/errors.ts', 'json', 'base/sleeper.ts', 'storage/log/record.ts'],
-    types: ['raft', 'store', 'node/ports.ts', 'node/shared/application-views.ts'],
+    types: ['raft', 'store', 'protocol', 'node/ports.ts', 'node/shared/application-views.ts'],
   },
-  telemetry: { values: ['base/errors.ts', 'base/without-ids.ts'], types: ['raft', 'node', 'store/audit/audit.ts'] },
+  telemetry: {
+    values: ['base/errors.ts', 'base/without-ids.ts', 'node/status/problems/limits.ts'],
+    types: ['raft', 'node', 'status', 'store/audit/audit.ts'],
+  },
   config: { values: ['base/errors.ts'], types: ['raft'] },
   api: {
     values: [
@@ -147,7 +151,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'node/status/queue-diagnosis.ts',
       'base/package.ts',
     ],
-    types: ['node/contract.ts', 'raft/configuration.ts', 'store'],
+    types: ['node/contract.ts', 'node/status/problems/limits.ts', 'raft/configuration.ts', 'store'],
   },
   dashboard: { values: ['protocol', 'status/equal-problems.ts', 'status/member-state.ts'], types: ['api'] },
   client: { values: ['protocol'], types: ['api', 'base/errors.ts'] },

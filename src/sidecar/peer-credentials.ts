@@ -13,7 +13,7 @@ import {
   type SecretSource,
 } from '../config/config.ts'
 import { type Certificate, type Credentials, isCertificateOf, type Secrets } from '../peers/handshake/security.ts'
-import { isInvalid } from '../status/certificate.ts'
+import { failsHandshakes } from '../status/member-state.ts'
 import type { Logger } from '../telemetry/logger.ts'
 import { CertificateDates } from './certificate-dates.ts'
 
@@ -109,8 +109,8 @@ export class CredentialFiles {
   /** Throws rather than replace valid certificates with invalid ones, such as those of an issuer with a fast clock. */
   #replace(credentials: Credentials, use: (credentials: Credentials) => void): void {
     const dates = CertificateDates.of(credentials)
-    const invalid = dates?.due(Date.now()).find(isInvalid)
-    if (invalid !== undefined && !this.#dates?.due(Date.now()).some(isInvalid)) {
+    const invalid = dates?.due(Date.now()).find(failsHandshakes)
+    if (invalid !== undefined && !this.#dates?.due(Date.now()).some(failsHandshakes)) {
       const { kind, state, time } = invalid
       throw new Error(`the new ${kind} certificate is not valid ${state === 'expired' ? 'after' : 'before'} ${time}`)
     }

@@ -9,8 +9,3 @@ export const DueCertificate = Type.Object({
   time: Type.String({ description: 'When it expires, or for `not-yet-valid` when it becomes valid' }),
 })
 export type DueCertificate = View<typeof DueCertificate>
-
-/** Whether handshakes fail because of this certificate. Open connections are not checked again. */
-export function isInvalid({ state }: DueCertificate): boolean {
-  return state !== 'expiring'
-}

@@ -3,6 +3,7 @@
 
 import type { Static } from 'typebox'
 import type { ProblemName } from '../node/shared/problem.ts'
+import type { DueCertificate } from './certificate.ts'
 import type { Status as StatusSchema } from './node.ts'
 
 type Status = Static<typeof StatusSchema>
@@ -80,4 +81,9 @@ function hasProblem(id: string, wanted: ProblemName, { id: own, problems }: Stat
   return problems.some(
     ({ name, member, others }) => name === wanted && ((member ?? own) === id || others?.includes(id)),
   )
+}
+
+/** Whether handshakes fail because of this certificate. Open connections are not checked again. */
+export function failsHandshakes({ state }: DueCertificate): boolean {
+  return state !== 'expiring'
 }

@@ -2,8 +2,7 @@
 // status alone, so that it also works with the node of an earlier release, before an upgrade.
 
 import type { Client, Member, Status } from '../../client/client.ts'
-import { isInvalid } from '../../status/certificate.ts'
-import { impairmentOf } from '../../status/member-state.ts'
+import { failsHandshakes, impairmentOf } from '../../status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
 
@@ -85,7 +84,9 @@ function judgeVotes(status: Status): Verdict {
 
 /** An earlier release does not report its certificates. They were probably issued together with the others. */
 function mayHaveExpired({ report }: Member, { members }: Status): boolean {
-  return (report?.dueCertificates ?? members.flatMap((each) => each.report?.dueCertificates ?? [])).some(isInvalid)
+  return (report?.dueCertificates ?? members.flatMap((each) => each.report?.dueCertificates ?? [])).some(
+    failsHandshakes,
+  )
 }
 
 /** Says why this voter may not acknowledge writes. Null when it is known to be well. */

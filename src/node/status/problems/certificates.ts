@@ -1,7 +1,8 @@
 // Certificates of the members that are not valid, or soon expire. Open connections outlast a certificate, so nothing
 // else shows an expiry until a node restarts.
 
-import { type DueCertificate, isInvalid } from '../../../status/certificate.ts'
+import type { DueCertificate } from '../../../status/certificate.ts'
+import { failsHandshakes } from '../../../status/member-state.ts'
 import type { NodeStatus } from '../../contract.ts'
 import { type FoundProblem, warning } from '../../shared/problem.ts'
 import { oneOfEachKind } from './members.ts'
@@ -19,7 +20,7 @@ export function certificateProblems({ members, leader }: NodeStatus): readonly F
     (report?.dueCertificates ?? []).toReversed().map((due) => ({ ...problemOf(id, due), member: id })),
   )
   const isCutOff =
-    leader === null && members.some(({ self, report }) => self && report?.dueCertificates?.some(isInvalid))
+    leader === null && members.some(({ self, report }) => self && report?.dueCertificates?.some(failsHandshakes))
   return oneOfEachKind(found).map((problem) =>
     isCutOff && problem.name === 'certificate-expired' ? { ...problem, severity: 'critical' } : problem,
   )
