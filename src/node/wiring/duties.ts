@@ -18,7 +18,12 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.diskWatch,
     new PastWatch(core),
     // The algorithm may end the role of a leader, so it comes before the duties of that role.
-    { runsOn: 'every node', dueMs: () => raft.tickDueMs, tick: (nowMs) => tickRaft(core, parts, nowMs) },
+    {
+      runsOn: 'every node',
+      // It learns of a full disk only in its tick.
+      dueMs: (nowMs) => (options.storage.isFull ? nowMs : raft.tickDueMs),
+      tick: (nowMs) => tickRaft(core, parts, nowMs),
+    },
     parts.eraser,
     parts.snapshotTaker,
     { runsOn: 'leader', tick: (nowMs) => parts.lags.observe(raft.commitIndex, nowMs) },
