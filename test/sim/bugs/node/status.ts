@@ -43,4 +43,8 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
     directed:
       'test/whole-node/status/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
   },
+  {
+    ...bug('old report replaces a newer one', 'node/members/member-reports.ts', 'known.via !== via', 'false'),
+    directed: 'test/whole-node/standby/relayed-reports.test.ts: an old report from a slow relay',
+  },
 ]
