@@ -86,9 +86,29 @@ export const excusedOutcomes = {
     guarantees: ['A node exits when its disk fails, and may need free space to start.'],
   },
   'no majority': {
-    files: ['nemesis.ts', 'clusters/history.ts'],
+    files: ['progress.ts', 'nemesis.ts', 'clusters/history.ts'],
     what: 'Only an intact and connected majority must make progress.',
     guarantees: ['Reads and writes continue while a majority of the voting nodes can reach each other.'],
+  },
+  'leader out of reach': {
+    files: ['progress.ts', 'simulation.ts'],
+    what: 'A voter of such a majority need not answer while a fault lies between it and the leader.',
+    guarantees: ['A node serves writes and linearizable reads only while it reaches the leader.'],
+  },
+  'returning voter': {
+    files: ['progress.ts'],
+    what: 'A voter does not count for that majority while it catches up, or waits after a boot.',
+    guarantees: [
+      'A voter that is behind must catch up before it counts.',
+      'After a power cut, the election waits for one voter more than a majority, or for those 30 seconds.',
+    ],
+  },
+  'regular tick': {
+    files: ['deadlines.ts'],
+    what: "The leader's own proposals may wait for a regular tick. So may work after a disk fills or a clock moves.",
+    guarantees: [
+      "The leader's housekeeping, and a node's reaction to a full disk or a changed clock, may wait for a heartbeat.",
+    ],
   },
   'lost by a restore': {
     files: ['clusters/operator.ts'],

@@ -27,6 +27,8 @@ const dayMs = 24 * 60 * minuteMs
 const lastSecondMs = 2 ** 32 * 1000
 
 export class Nemesis {
+  /** Healthy members that `heal` has left out, because a node that only the bridge reaches may lead. */
+  behindBridge: readonly Member[] = []
   readonly #world: World
   readonly #profile: Profile
   readonly #network: Network
@@ -168,7 +170,7 @@ export class Nemesis {
     // Sending members away was the last fault. A change of the voters that began before it was noticed may need them.
     this.#world.run(this.#world.nowMs + unnoticedMs, () => false)
     const core = this.#withQuorums(first, able) ?? []
-    if (core.length === 0) this.#world.reached('majority lost its data')
+    if (core.length === 0 && this.#world.excuse('no majority')) this.#world.reached('majority lost its data')
     for (const member of core) if (!first.includes(member)) this.#bringBack(member, core)
     if (bridge === null || core.length === 0) return core
     const away = running.filter((member) => !core.includes(member)).map(({ id }) => id)
@@ -177,6 +179,7 @@ export class Nemesis {
     const mayLead = this.#invariants.possibleConfigurations
       .map(voterIds)
       .some((ids) => quorum(ids.length) <= 2 && ids.includes(bridge.id) && away.some((id) => ids.includes(id)))
+    if (mayLead) this.behindBridge = core.filter((member) => member !== bridge)
     return mayLead ? [bridge] : core
   }
 

@@ -19,6 +19,7 @@ import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
 import { drawProfile, type Profile, tickMs } from './profile.ts'
+import { Progress, probeStore } from './progress.ts'
 import { Site } from './site.ts'
 import { runTrapped } from './world/run-trapped.ts'
 import { type Violation, World } from './world/world.ts'
@@ -102,6 +103,7 @@ class Simulation {
     const { safetyMs } = this.#profile
     this.#nemesis.start()
     this.#clients.start()
+    new Progress(this.#site).watch()
     this.#coordination?.start(this.#profile)
     this.#fleet?.start()
     this.#releases?.start()
@@ -139,6 +141,7 @@ class Simulation {
     this.#deviation?.complete(core, this.#boundMs * this.#world.pace)
     const isGaining = watchGaining(this.#site, ({ role }) => role !== 'voter')
     this.#coordination?.complete(core, isGaining)
+    this.#probeBehindBridge(core)
     let unproved = core.length
     for (const member of core) {
       const others = core.filter((other) => other !== member)
@@ -164,6 +167,19 @@ class Simulation {
     this.#runUntil(isWell, 'applications get their state back', core)
     this.#checkStates(core)
     this.#deviation?.checkEnd(core)
+  }
+
+  /** The healthy members behind a bridge must read and write too, unless a node beyond the bridge really leads. */
+  #probeBehindBridge(core: readonly Member[]): void {
+    const { behindBridge } = this.#nemesis
+    const healthy = [...core, ...behindBridge]
+    const isExcused = () => {
+      const { leader } = this.#site
+      return leader !== undefined && !healthy.includes(leader) && this.#world.excuse('leader out of reach')
+    }
+    let unproved = behindBridge.length
+    for (const member of behindBridge) void probeStore(this.#site, member, isExcused).then(() => unproved--)
+    this.#runUntil(() => unproved === 0, 'a connected majority makes progress', healthy)
   }
 
   /**

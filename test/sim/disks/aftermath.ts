@@ -66,6 +66,7 @@ const withoutReference = [
 /** These wait for nodes that may be on the side without a majority. */
 const progress = [
   'progress without faults',
+  'a connected majority makes progress',
   'logs are compacted',
   'applications get their state back',
   'changes of the members are completed',

@@ -5,6 +5,7 @@ import type { AppliedCommand, NewCommand } from '../../../src/node/contract.ts'
 import type { RaftNode } from '../../../src/node/node.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
+import { Progress } from '../progress.ts'
 import type { Site } from '../site.ts'
 import { isFlawed } from '../world/application.ts'
 import type { StatusChecker } from './checker.ts'
@@ -16,15 +17,18 @@ export class Users {
   readonly #site: Site
   readonly #checker: StatusChecker
   readonly #workers: Workers
+  readonly #progress: Progress
   #count = 0
 
   constructor(site: Site, checker: StatusChecker, workers: Workers) {
     this.#site = site
     this.#checker = checker
     this.#workers = workers
+    this.#progress = new Progress(site)
   }
 
   start(): void {
+    this.#progress.watch()
     for (const member of this.#site.members) {
       this.#repeat(member, 'commands', (node) => this.#command(member, node))
       this.#repeat(member, 'new jobs', (node) => this.#addJob(node))
@@ -36,7 +40,11 @@ export class Users {
   #repeat(member: Member, kind: string, call: (node: RaftNode) => Promise<unknown>): void {
     const { world } = this.#site
     const random = world.random(`${kind} at ${member.id}`)
-    const answered = (hasFailed: boolean) => this.#checker.answered(member, kind, hasFailed)
+    const answered = (hasFailed: boolean) => {
+      this.#checker.answered(member, kind, hasFailed)
+      // The other calls also need the application.
+      if (kind === 'new jobs' || kind === 'reads') this.#progress.answered(member, kind, hasFailed)
+    }
     const next = () => {
       const { node, owner } = member
       if (node === null || owner?.isPaused) answered(true)

@@ -215,6 +215,13 @@ export class Network {
     this.#lane(from, to).bytesPerMs = Math.min(bytesPerMs, this.#options.bytesPerMs)
   }
 
+  /** Whether no fault drops or delays messages in this direction. Delayed messages also hold up the later ones. */
+  isClear(from: NodeId, to: NodeId): boolean {
+    const { isBlocked, clogMs, bytesPerMs, lastAtMs } = this.#lane(from, to)
+    if (this.lossChance > 0 || this.delayChance > 0 || isBlocked || this.blackHoles.has(from)) return false
+    return clogMs === 0 && bytesPerMs === this.#options.bytesPerMs && lastAtMs < this.#world.nowMs + handshakeTimeoutMs
+  }
+
   reset(a: NodeId, b: NodeId): void {
     const key = pairOf(a, b)
     const connection = this.#connections.get(key)

@@ -2,8 +2,42 @@
 
 import { bug, type PlantedBug, withSessions } from '../bug.ts'
 
+function inScene(title: string, ...planted: PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, directed: `test/sim/progress.test.ts: ${title}` }))
+}
+
 export const nodeLoopBugs: readonly PlantedBug[] = [
+  // Progress during a fault
+  ...inScene(
+    'a majority replaces a leader',
+    bug(
+      'deaf leader stays for long',
+      'raft/leader.ts',
+      'silenceMs > electionTimeoutMaxMs',
+      'silenceMs > 9 * electionTimeoutMaxMs',
+    ),
+  ),
+  ...inScene(
+    'a majority takes writes',
+    bug('leader with a full disk stays', 'raft/storage.ts', 'if (roomier !== null)', 'if (false)'),
+  ),
   // Deadlines
+  ...inScene(
+    'the ticks of a quiet cluster',
+    bug('regular tick comes late', 'node/wiring/ticks.ts', 'nowMs + 1.5 * (', 'nowMs + 3 * ('),
+    bug(
+      'tick comes after its deadline',
+      'node/wiring/ticks.ts',
+      ': dueMs + 1',
+      ": dueMs + (this.#core.raft.role.name === 'leader' ? 140 : 1)",
+    ),
+    bug(
+      'algorithm names no deadline',
+      'node/wiring/duties.ts',
+      'dueMs: (nowMs) => (options.storage.isFull ? nowMs : raft.tickDueMs),',
+      '',
+    ),
+  ),
   ...withSessions([
     bug(
       'deadline of the store named too late',
