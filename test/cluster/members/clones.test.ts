@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { createClient } from '../../../src/client/client.ts'
+import { command } from '../kit/command.ts'
 
 /** An original has one heartbeat to answer, which must suffice on a busy machine. */
 const timing = {
@@ -17,7 +18,7 @@ const timing = {
 }
 
 test('clones of two members stop no member, even when the third one restarts, and the status names them', async (t) => {
-  const cluster = await ClusterProcesses.start({ size: 5, founders: 3, env: () => timing })
+  const cluster = await ClusterProcesses.start({ size: 6, founders: 3, env: () => timing })
   t.after(() => cluster.close())
   const leader = await cluster.leader()
   const [follower = '', third = ''] = ['n1', 'n2', 'n3'].filter((id) => id !== leader.id)
@@ -50,4 +51,20 @@ test('clones of two members stop no member, even when the third one restarts, an
   const client = createClient({ url: cluster.get(third).apiUrl })
   await client.kv.set('a', 1, { timeoutMs: 60_000 }).finally(() => client.close())
   assert.deepEqual(cluster.surprises, [])
+
+  await t.test('a forced replacement takes the name from both the original and its clone', async () => {
+    const [original, clone] = [cluster.get(follower), cluster.get(`n${4 + cloned.indexOf(follower)}`)]
+    const replacement = cluster.get('n6')
+    replacement.env = { ...replacement.env, NODE_ID: follower }
+    cluster.start(replacement.id)
+    // The leader refuses until the new node listens, and until the restarted voter has caught up.
+    await until('the replacement to be added', async () => {
+      const { exitCode } = await command(cluster.get(third), 'add', '--force', '--timeout=60s', replacement.peerAddress)
+      return exitCode === 0
+    })
+    await until('the original and its clone to stop', () => original.child === null && clone.child === null)
+    const removed = [original, clone].map(({ id }) => `the sidecar ${id} ended with exit code 77`)
+    assert.deepEqual(cluster.surprises.toSorted(), removed)
+    assert.equal((await command(replacement, 'get', 'a', '--timeout=60s')).out, '1\n')
+  })
 })
