@@ -18,14 +18,15 @@ it('comparing equal results writes nothing to the log', async (t) => {
   const { recovered, entriesAfter } = await openSurvivor(nodeDisk, cluster.processes.get('n1').dataDir)
   assert.ok(recovered.lastIndex >= last.index)
   // A new cluster records its limits and its members, and a busy machine may delay that beyond the first commands.
-  const ofTheStart = ['version', 'limit', 'limit-bytes', 'roster']
+  // After a long pause, an election or the stop also records the time with a `sweep`.
+  const unrelated = ['version', 'limit', 'limit-bytes', 'roster', 'sweep']
   const written: string[] = []
   for await (const { kind, payload } of entriesAfter(0)) {
     if (kind !== 'noop' && kind !== 'configuration')
       written.push(kind === 'store' ? String(parseStoreCommand(payload)?.op) : kind)
   }
   assert.deepEqual(
-    written.filter((what) => !ofTheStart.includes(what)),
+    written.filter((what) => !unrelated.includes(what)),
     Array(8).fill('json'),
   )
 })
