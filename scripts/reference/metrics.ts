@@ -75,7 +75,7 @@ export async function metricsPage(): Promise<string> {
     `The label \`name\` of \`${prefix}problem\` has one of these values, of which the worst come first. Run \`raft-sidecar why\` to see what a current problem means, and what to do.`,
     problemNames.map(code).join(', '),
     `The label \`reason\` of \`${prefix}queue_stuck\` says why the jobs wait. The same command explains the reason.`,
-    `The label \`limit\` of \`${prefix}limit_used\` names a [limit](limits.md): ${watchedLimits.map(({ name }) => code(name)).join(', ')}.`,
+    `The label \`limit\` of \`${prefix}limit_used\` names a [limit](limits.md): ${watchedLimits.map(({ name }) => code(name)).join(', ')}. The series for meta show the largest unfinished job, once one has reached a tenth of a limit.`,
     '## Process',
     'These are the standard metrics of a Node.js process, with the labels that prom-client gives them.',
     table(

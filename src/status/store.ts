@@ -114,6 +114,12 @@ const Backups = Type.Object({
   ),
 })
 
+const MetaUsage = Type.Object({
+  queue: Type.String(),
+  id: Type.Optional(Type.String({ description: 'Absent on STATUS_LISTEN' })),
+  used: Type.Integer(),
+})
+
 const Comparison = Type.Object(
   {
     equalIndex: orNull(
@@ -164,6 +170,12 @@ export const StoreStatus = Type.Object(
       ),
     ),
     evictedAttempts: added(Type.Integer({ description: 'Attempts that have given their slot to a lead' })),
+    largestMeta: Type.Optional(
+      Type.Object(
+        { entries: MetaUsage, bytes: MetaUsage },
+        { description: 'The largest of the unfinished jobs whose meta has reached a tenth of one of its limits' },
+      ),
+    ),
     shortKeyWindowMs: added(
       orNull(
         Type.Integer(),

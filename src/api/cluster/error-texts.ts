@@ -1,7 +1,8 @@
 // What an application answers, and what a machine's commands throw, may quote secrets or the data of users. So
 // STATUS_LISTEN leaves out both. On the API's own port, /readyz leaves out what commands throw.
+// The id of a job may name a user, so it is left out too.
 
-import type { MemberStatus, NodeStatus } from '../../node/contract.ts'
+import type { MemberStatus, NodeStatus, StoreStatus } from '../../node/contract.ts'
 import type { Failures } from '../../protocol/machine-report.ts'
 
 const message = '`raft-sidecar why` shows the error.'
@@ -29,9 +30,17 @@ export function jsonWithoutQuotes(answer: unknown): string {
 
 export function withoutErrorTexts(status: NodeStatus): NodeStatus {
   const members = status.members.map(memberWithoutTexts)
-  if (status.machine === undefined) return { ...status, members }
+  const store = withoutJobIds(status.store)
+  if (status.machine === undefined) return { ...status, members, store }
   const { failedCommands: _, ...machine } = status.machine
-  return { ...status, members, machine }
+  return { ...status, members, store, machine }
+}
+
+function withoutJobIds(store: StoreStatus): StoreStatus {
+  if (store.largestMeta === undefined) return store
+  const { entries, bytes } = store.largestMeta
+  const hide = ({ queue, used }: typeof bytes) => ({ queue, used })
+  return { ...store, largestMeta: { entries: hide(entries), bytes: hide(bytes) } }
 }
 
 function memberWithoutTexts(member: MemberStatus): MemberStatus {

@@ -31,6 +31,7 @@ import type { MemberReports } from '../members/member-reports.ts'
 import type { Rivals } from '../members/rivals.ts'
 import type { MemberReportMessage, ReportedMember } from '../peer-messages.ts'
 import type { Peer } from '../ports.ts'
+import { describeLargestMeta } from '../services/jobs/meta-status.ts'
 import { describeQueues } from '../services/jobs/queue-status.ts'
 import { describeRoom } from '../services/jobs/room-status.ts'
 import type { ScheduleWatch } from '../services/schedules/schedule-watch.ts'
@@ -204,6 +205,7 @@ export class Status implements Duty {
       bytes: store.bytesOf,
       isBeyondReserve: store.version >= since.reserve && store.isBeyondReserve,
       ...describeRoom(queues.room, unixMs),
+      ...describeLargestMeta(queues.all()),
       shortKeyWindowMs: shortKeyWindowMs(store, unixMs),
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
       sessions: sessions.size,

@@ -7,9 +7,10 @@ import type { Size } from '../size.ts'
 import { Begun } from './begun.ts'
 import { expiryMsOf, hasOwnExpiry, isExempt } from './expiry.ts'
 import { Groups, type Turn } from './groups.ts'
-import { countJob, isPausing, isSuspect, type Job } from './job.ts'
+import { countJob, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
 import { JobIndex } from './job-index.ts'
 import { KeptData } from './kept-data.ts'
+import { isLarge, type Meta } from './meta.ts'
 import { byPriority, placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
@@ -41,6 +42,8 @@ export class JobTable {
     (a, b) => ownEndMs(a, 'keepMs') - ownEndMs(b, 'keepMs') || a.sequence - b.sequence,
   )
   readonly failures = new Ordered<Job, JobPlace>(byTime)
+  /** The meta of each unfinished job for which it `isLarge`, by the id of the job. Only the status reads it. */
+  readonly largeMeta = new Map<string, Meta>()
   readonly keptData: KeptData
   readonly begun: Begun
   readonly groups: Groups
@@ -124,6 +127,7 @@ export class JobTable {
       this.begun.count(old, -1)
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
+      if (old.details.meta !== null && isLarge(old.details.meta)) this.largeMeta.delete(old.id)
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
     this.#byId.replace(old, next)
@@ -135,6 +139,8 @@ export class JobTable {
       this.begun.count(next, 1)
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
+      const { meta } = next.details
+      if (meta !== null && isLarge(meta) && !hasEnded(next)) this.largeMeta.set(next.id, meta)
     }
     const nextGroup = next === null ? group : next.group
     if (group !== null) this.groups.replace(group, old, nextGroup === group ? next : null)

@@ -82,6 +82,11 @@ export function isTooLarge(meta: Meta | null): boolean {
   return meta !== null && (meta.bytes > limits.metaBytes || meta.entries.size > limits.metaEntries)
 }
 
+/** From a tenth of a limit on. Such a meta takes about 1 MB or more, so a store holds few of them. */
+export function isLarge({ bytes, entries }: Meta): boolean {
+  return bytes >= limits.metaBytes / 10 || entries.size >= limits.metaEntries / 10
+}
+
 function bytesOf(name: string, json: string | null): number {
   return json === null ? 0 : entryOverheadBytes + memoryOf(name) + memoryOf(json)
 }

@@ -24,6 +24,8 @@ const ofMachine = (kind: string) => (used: number) => {
   const usage = { queues: 0, outboxJobs: 0, outboxBytes: 0, stateBytes: 0, entries: 0, [kind]: used }
   return ofNode({ members: [member('n1', { report: report({ instance: { ...instance, usage } }) })] })
 }
+const ofJob = (entries: number, bytes: number) =>
+  ofStore({ largestMeta: { entries: { queue: 'q', used: entries }, bytes: { queue: 'q', used: bytes } } })
 const problemsOf = ([status, api]: Sources) => storeProblems(status, settings.heapLimitBytes, api)
 
 const cases: Record<string, readonly [max: number, at: (used: number) => Sources]> = {
@@ -32,6 +34,8 @@ const cases: Record<string, readonly [max: number, at: (used: number) => Sources
   sessions: [20_000, (sessions) => ofStore({ sessions })],
   locks: [200_000, (used) => ofStore({ locks: { held: used - 5, awaited: 5 } })],
   members: [200, (used) => ofNode({ members: [...names(used).map((id) => member(id)), member('x', { lostAtMs: 1 })] })],
+  'job-meta-entries': [100_000, (used) => ofJob(used, 1)],
+  'job-meta-bytes': [2 ** 24, (used) => ofJob(1, used)],
   'node-sessions': [100, (used) => ofApi('sessions', used)],
   'node-streams': [100, (used) => ofApi('streams', used)],
   'node-connections': [100, (used) => ofApi('connections', used)],

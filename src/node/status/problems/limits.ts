@@ -21,8 +21,8 @@ interface Limit {
   readonly holder: string
   readonly unit: string
   readonly remedy: string
-  /** Undefined when the limit does not apply, or its usage is unknown. */
-  readonly read: (status: NodeStatus, api?: ApiUsage) => Usage | undefined
+  /** Undefined when the limit does not apply, or its usage is unknown. It may name the holder more exactly. */
+  readonly read: (status: NodeStatus, api?: ApiUsage) => (Usage & { readonly holder?: string }) | undefined
 }
 
 /** systemd/alerts.yml has the same share. */
@@ -30,6 +30,7 @@ const nearShare = 0.9
 
 const drainOutbox =
   'Make room in the queue of that outbox, or add jobs more slowly. `addJob` throws when the outbox is full.'
+const endJob = 'Let its handler add a follow-up job and return. A job fails when its next step does not fit.'
 const shrinkState = 'Delete old entries with a command. `raft-sidecar snapshot` then measures the state again.'
 
 export const watchedLimits: readonly Limit[] = [
@@ -68,6 +69,20 @@ export const watchedLimits: readonly Limit[] = [
     unit: 'members',
     remedy: 'Let further machines use the API of a member, instead of a node of their own.',
     read: ({ members }) => ({ used: members.filter(({ lostAtMs }) => lostAtMs === null).length, max: maxMembers }),
+  },
+  {
+    name: 'job-meta-entries',
+    holder: 'A job',
+    unit: 'entries in its meta',
+    remedy: endJob,
+    read: ofJob('entries', limits.metaEntries),
+  },
+  {
+    name: 'job-meta-bytes',
+    holder: 'A job',
+    unit: 'bytes in its meta',
+    remedy: endJob,
+    read: ofJob('bytes', limits.metaBytes),
   },
   {
     name: 'node-sessions',
@@ -127,6 +142,15 @@ export const watchedLimits: readonly Limit[] = [
     read: ofMachine('entries'),
   },
 ]
+
+function ofJob(kind: 'entries' | 'bytes', max: number): Limit['read'] {
+  return ({ store }) => {
+    if (store.largestMeta === undefined) return undefined
+    const { queue, id, used } = store.largestMeta[kind]
+    const job = id === undefined ? 'A job' : `The job ${JSON.stringify(id)}`
+    return { used, max, holder: `${job} of the queue ${queue}` }
+  }
+}
 
 function ofMachine(kind: keyof MachineUsage): Limit['read'] {
   return ({ members }) => {
