@@ -62,6 +62,12 @@ describe('ordinary traffic', { concurrency: true, timeout: 300_000 }, () => {
   for (const name of proxyNames) {
     const options = { skip: whyNoProxy(name) }
 
+    it('tells the application the address of the user', async (t) => {
+      const { url } = await start(t, name, ({ headers }, response) => response.end(headers['x-forwarded-for']))
+      const answer = await fetch(`${url}/page`, { headers: { 'x-forwarded-for': 'claimed' } })
+      assert.equal(await answer.text(), 'claimed, 127.0.0.1')
+    })
+
     it(`${name} waits for a busy application to read a body of any size`, options, async (t) => {
       const { open } = await start(t, name, countAfter(busyMs))
       const uploads = [{}, { 'transfer-encoding': 'chunked' }].flatMap((headers) =>
