@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdir, readdir, rename, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
@@ -96,6 +96,15 @@ describe(`a cluster over ten years, with ${languages.map(({ name }) => name).joi
     await jumpTo(771)
     await allShow('certificate-', /^The certificate of n1 expires on .* n2 and n3\.$/)
     await stopIsJudged('majority-remains')
+  })
+
+  it('keeps its authority and its keys when a renewal lacks the key of the authority', async () => {
+    const files = () => Promise.all(['ca.crt', 'n1.crt', 'n1.key'].map((name) => readFile(pathOf(name), 'utf8')))
+    const earlier = await files()
+    await rename(pathOf('ca.key'), pathOf('safe'))
+    await issueCertificates()
+    await rename(pathOf('safe'), pathOf('ca.key'))
+    assert.deepEqual(await files(), earlier)
   })
 
   it('refuses a stop after the expiry, and lets a restarted node in only after the renewal', async () => {
