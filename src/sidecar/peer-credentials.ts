@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
-import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
+import { exitCodes, FatalError, hasCode, messageOf } from '../base/errors.ts'
 import {
   type CertificateSource,
   type PeerCredentialSource,
@@ -133,7 +133,8 @@ function check<T>(name: string, path: string, parse: () => T): T {
   try {
     return parse()
   } catch (error) {
-    throw unusable(name, path, messageOf(error))
+    const isOtherKey = hasCode(error, 'ERR_OSSL_X509_KEY_VALUES_MISMATCH')
+    throw unusable(name, path, isOtherKey ? 'it is not the key of the first certificate in TLS_CERT' : messageOf(error))
   }
 }
 

@@ -76,7 +76,7 @@ describe('a certificate', () => {
     const { lines, renewed, renew } = watched(source, certificateOfA)
     await writeFile(pathOf('key'), certificateOfB.key)
     await renew()
-    assert.match(lines.join(), /TLS_KEY=.* cannot be used/)
+    assert.match(lines.join(), /TLS_KEY=.* cannot be used: it is not the key of the first certificate in TLS_CERT/)
     await writeFile(pathOf('key'), certificateOfA.key)
     await renew()
     assert.deepEqual([lines.length, renewed], [1, []])

@@ -310,7 +310,7 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
   'session-ended': 'the session has ended, or never existed: open a new one',
   'too-many-sessions': `the cluster has ${limits.sessions} sessions: use one session for each process`,
   'too-many-locks': `${limits.claims} locks are held or awaited: release some`,
-  'too-many-queues': `the cluster has ${limits.queues} queues: use groups within one queue`,
+  'too-many-queues': `the cluster has ${limits.queues} queues, which is its limit: delete unused queues, or use groups within one queue`,
   'too-many-schedules': `the cluster has ${limits.schedules} schedules: delete some, or add jobs with \`at\``,
   'lock-held': 'the lock is held',
   'key-not-found': 'the key to extend does not exist: it may have expired, so set it again',

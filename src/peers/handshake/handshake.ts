@@ -200,7 +200,7 @@ export function refuseName(id: NodeId): Refusal {
 export function refuseNamesake(id: NodeId): Refusal {
   return {
     code: nameShared,
-    sentence: `two machines share the name ${nodeName(id)}, and the cluster keeps the first: stop the node on the second, and keep both data directories`,
+    sentence: `two machines share the name ${nodeName(id)}, and the cluster keeps the first: stop the node that is refused, and keep both data directories`,
   }
 }
 

@@ -145,7 +145,7 @@ async function refuseIfAlive(directory: string, number: number): Promise<void> {
   if (owner === null) return
   throw new FatalError(
     exitCodes.temporaryFailure,
-    `Cannot use the data directory ${directory}: process ${owner.pid} holds it. Stop that process, or choose another directory.`,
+    `Cannot use the data directory ${directory}: process ${owner.pid} holds it. Stop that process, or choose another directory. If this is only a copy of its directory, leave that process running, and do not start the copy.`,
   )
 }
 

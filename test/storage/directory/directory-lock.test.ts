@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmod, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises'
+import { chmod, cp, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import test, { describe } from 'node:test'
 import { compiledPath } from '../../../scripts/build/compile.ts'
@@ -53,6 +53,14 @@ test('a directory is created, and its lock has one holder until it is released',
     await unlock()
     assert.equal((await readdir(directory)).length, 1)
   }
+})
+
+test('a copy of a directory in use is refused, with the advice to keep the original running', async (t) => {
+  const parent = await temporaryDirectory(t)
+  const unlock = await lockDirectory(`${parent}/original`, untouched)
+  await cp(`${parent}/original`, `${parent}/copy`, { recursive: true })
+  await assert.rejects(lockDirectory(`${parent}/copy`, untouched), /a copy .* leave that process running/)
+  await unlock()
 })
 
 test('a live process keeps its lock, even while it is paused and the lock looks stale', async (t) => {

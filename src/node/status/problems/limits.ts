@@ -39,7 +39,7 @@ export const watchedLimits: readonly Limit[] = [
     holder: 'The cluster',
     unit: 'queues',
     remedy:
-      'Empty queues count too. Find unused ones with `raft-sidecar queues`. `raft-sidecar delete-queue` deletes one with its jobs.',
+      'Empty queues count too. Find unused ones with `raft-sidecar queues`, and stop their workers and schedules. `raft-sidecar delete-queue` deletes one with its jobs and kept ids.',
     read: ({ store }) => ({ used: store.queues.length, max: limits.queues }),
   },
   {
