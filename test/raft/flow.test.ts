@@ -127,20 +127,22 @@ function toldOfCommit(node: TestNode): (readonly [NodeId, number])[] {
   return node.takeSentOf('AppendEntries').map(({ to, leaderCommit }) => [to, leaderCommit] as const)
 }
 
-/** A leader of five voters. No entries are in flight, and every follower knows the commit index. */
+const patient = (index: number, from: NodeId) => ({ ...accepted(1, index, from), isPatient: true }) as const
+
+/** A leader of four patient followers. No entries are in flight, and every follower knows the commit index. */
 function settledFive(): TestNode {
   const node = leader({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'] })
-  for (const id of ['n2', 'n3', 'n4', 'n5']) node.receive(accepted(1, 1, id))
+  for (const id of ['n2', 'n3', 'n4', 'n5']) node.receive(patient(1, id))
   node.tick()
   node.takeSent()
   return node
 }
 
-test('followers without entries in flight learn of a commit once, when it is announced', () => {
+test('patient followers without entries in flight learn of a commit once, when it is announced', () => {
   const node = settledFive()
   node.propose(1)
   node.takeSent()
-  node.receive(accepted(1, 2, 'n2'), accepted(1, 2, 'n3'))
+  node.receive(patient(2, 'n2'), patient(2, 'n3'))
   assert.equal(node.raft.commitIndex, 2)
   assert.deepEqual(toldOfCommit(node), [])
   node.tick()
@@ -149,40 +151,41 @@ test('followers without entries in flight learn of a commit once, when it is ann
     ['n2', 2],
     ['n3', 2],
   ])
-  node.receive(accepted(1, 2, 'n4'))
+  node.receive(patient(2, 'n4'))
   node.tick()
   assert.deepEqual(toldOfCommit(node), [['n4', 2]])
   node.tick()
   assert.deepEqual(toldOfCommit(node), [])
 })
 
-test('only the follower that forwarded a proposal learns of its commit immediately', () => {
+test('only the patient follower that forwarded a proposal learns of its commit immediately', () => {
   const node = settledFive()
   node.step({ type: 'propose', proposals: [proposal(1)], unixMs: 0, forwardedBy: 'n3' })
   node.takeSent()
-  node.receive(accepted(1, 2, 'n2'), accepted(1, 2, 'n3'))
+  node.receive(patient(2, 'n2'), patient(2, 'n3'))
   assert.deepEqual(toldOfCommit(node), [['n3', 2]])
-  node.receive(accepted(1, 2, 'n3'))
+  node.receive(patient(2, 'n3'))
   assert.deepEqual(toldOfCommit(node), [])
 })
 
-test('a follower learns of a commit immediately when the node asks for that', () => {
+test('a patient follower learns of a commit immediately when the node asks for that', () => {
   const node = settledFive()
   node.step({ type: 'propose', proposals: [proposal(1)], unixMs: 0 })
   node.takeSent()
-  node.receive(accepted(1, 2, 'n2'), accepted(1, 2, 'n3'))
+  node.receive(patient(2, 'n2'), patient(2, 'n3'))
   node.step({ type: 'announceCommit', to: 'n3' })
   assert.deepEqual(toldOfCommit(node), [['n3', 2]])
 })
 
-test('a follower that forwarded a proposal but has not saved it yet learns of its commit after its answer', () => {
+test('a follower that is not patient learns of a commit immediately, also before it has saved the entry', () => {
   const node = settledFive()
-  node.step({ type: 'propose', proposals: [proposal(1)], unixMs: 0, forwardedBy: 'n5' })
+  node.receive(accepted(1, 1, 'n5'))
+  node.propose(1)
   node.takeSent()
-  node.receive(accepted(1, 2, 'n2'), accepted(1, 2, 'n3'))
-  assert.deepEqual(toldOfCommit(node), [])
-  node.receive(accepted(1, 2, 'n5'))
+  node.receive(patient(2, 'n2'), patient(2, 'n3'))
   assert.deepEqual(toldOfCommit(node), [['n5', 2]])
+  node.receive(accepted(1, 2, 'n5'))
+  assert.deepEqual(toldOfCommit(node), [])
 })
 
 describe('entries that have left memory', () => {

@@ -47,28 +47,7 @@ test('delivery reads committed entries from memory, and older ones from storage'
   )
 })
 
-test('a leader announces a commit to idle followers after a short delay', async () => {
-  const kit = await leader()
-  watch(kit.node.propose(command(), timeoutMs))
-  await kit.settle()
-  await kit.answer('n2', 'n3')
-  kit.forget()
-  await kit.settle()
-  assert.deepEqual(kit.sent('AppendEntries'), [])
-  await kit.advance(momentMs)
-  assert.deepEqual(
-    kit.sent('AppendEntries').map(({ to, leaderCommit, entries }) => [to, leaderCommit, entries.length]),
-    [
-      ['n2', 2, 0],
-      ['n3', 2, 0],
-    ],
-  )
-  kit.forget()
-  await kit.advance(momentMs)
-  assert.deepEqual(kit.sent('AppendEntries'), [], 'once')
-})
-
-test('a leader announces a commit immediately only to the follower that forwarded the command', async () => {
+test('a leader announces a commit immediately and once to each follower that is not patient', async () => {
   const kit = await leader()
   await kit.receive(forwarded([1], { from: 'n2' }))
   await kit.answer('n2')
@@ -78,8 +57,12 @@ test('a leader announces a commit immediately only to the follower that forwarde
       ['n2', 1, 1],
       ['n3', 1, 1],
       ['n2', 2, 0],
+      ['n3', 2, 0],
     ],
   )
+  kit.forget()
+  await kit.advance(momentMs)
+  assert.deepEqual(kit.sent('AppendEntries'), [])
 })
 
 test('new entries carry the commit index, so the leader sends no separate announcement', async () => {
@@ -100,8 +83,8 @@ test('new entries carry the commit index, so the leader sends no separate announ
 })
 
 for (const until of ['the end of the save', 'the next tick']) {
-  test(`a follower saves new entries first, and applies committed ones at ${until}`, async () => {
-    const kit = await follower({ log: [1, 1] }, 1)
+  test(`an unused follower saves new entries first, and applies committed ones at ${until}`, async () => {
+    const kit = await follower({ log: [1, 1], hasApplication: false }, 1)
     kit.storage.holdsSaves = true
     await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries: logOf([1], 3), leaderCommit: 2 }))
     assert.deepEqual([kit.node.commitIndex, kit.node.store.appliedIndex], [2, 0])
@@ -109,3 +92,10 @@ for (const until of ['the end of the save', 'the next tick']) {
     assert.equal(kit.node.store.appliedIndex, 2)
   })
 }
+
+test('a follower with an application applies committed entries while it saves new ones', async () => {
+  const kit = await follower({ log: [1, 1] }, 1)
+  kit.storage.holdsSaves = true
+  await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries: logOf([1], 3), leaderCommit: 2 }))
+  assert.equal(kit.node.store.appliedIndex, 2)
+})

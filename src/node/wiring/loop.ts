@@ -95,12 +95,16 @@ export class Loop implements Turns {
    * entries of a whole tick together takes less time, and delays fewer acknowledgements.
    */
   get #isStoreDue(): boolean {
-    const { proposals, reads, sessions, fetcher, storeApplier } = this.parts
-    if (this.core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
-    if (this.core.receiver !== null) return true
-    if (proposals.size > 0 || storeApplier.hasManyPostponed) return true
+    if (this.ticks.isDue || this.parts.storeApplier.hasManyPostponed) return true
     const nowMs = this.#options.clock.monotonicMs()
-    return this.ticks.isDue || !this.ticks.isNear(nowMs) || reads.isUsed(nowMs) || sessions.needsNotices
+    return !this.ticks.isNear(nowMs) || this.#isStoreUsed(nowMs)
+  }
+
+  /** Whether a client or the application would notice that the store applies an entry late. */
+  #isStoreUsed(nowMs: number): boolean {
+    const { proposals, reads, sessions, fetcher } = this.parts
+    if (this.core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
+    return this.core.receiver !== null || proposals.size > 0 || reads.isUsed(nowMs) || sessions.needsNotices
   }
 
   /** Whether nothing here waits for the writes of other nodes. The leader itself knows what a session waits for. */
@@ -154,7 +158,7 @@ export class Loop implements Turns {
       // The next commit waits for the messages and saves of this turn, and they begin only after it. So the store
       // waits for a later turn. If no client waits here, the end of the save or a tick brings that turn.
       if (work.saves.length === 0) storeApplier.applyPostponed()
-      else if (raft.role.name === 'leader' || this.parts.proposals.size > 0) this.core.schedule()
+      else if (this.#isStoreUsed(nowMs)) this.core.schedule()
     }
     for (const { readId, index } of work.reads) reads.answered(readId, index)
   }

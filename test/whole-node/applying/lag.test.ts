@@ -74,7 +74,7 @@ test('a store that has every known commit lacks nothing, however long ago the la
 })
 
 test('a follower that saves the next entry before it applies the last commit is caught up', async () => {
-  const kit = await follower()
+  const kit = await follower({ hasApplication: false })
   await kit.receive(appendEntries({ term: 1, entries: logOf([1]) }))
   kit.storage.holdsSaves = true
   await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 1 }, entries: logOf([1], 2), leaderCommit: 1 }))

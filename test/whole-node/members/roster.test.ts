@@ -7,6 +7,7 @@ import type { MemberReport } from '../../../src/node/contract.ts'
 import {
   command,
   forwarded,
+  matched,
   type KitSetup,
   leader,
   memberReport,
@@ -61,7 +62,8 @@ test('the source of a member learns at once that a command of that member is com
   const kit = await leading(['n4'])
   await pass(kit, 500, ['n2', 'n3'], { n4: { source: 'n3' } })
   await kit.receive(forwarded([1], { from: 'n4' }))
-  await kit.answer('n2', 'n3')
+  const answer = matched({ from: 'n2', term: 1, matchIndex: kit.lastIndex })
+  await kit.receive(...['n2', 'n3'].map((from) => ({ ...answer, from, isPatient: true }) as const))
   const told = kit.sent('AppendEntries').filter(({ leaderCommit }) => leaderCommit === kit.lastIndex)
   assert.deepEqual(
     told.map(({ to }) => to),
