@@ -1,12 +1,15 @@
 // Linearizable reads without a log entry (ReadIndex, §6.4 of Ongaro's thesis). The leader notes its commit index. It
 // answers when a quorum has confirmed that it still leads, in a round that began after the request.
+//
+// The request of a follower is such a confirmation: it shows that the follower was still in this term after the read
+// began. If that follower and the leader are a majority, the read needs no round.
 
 import { majorityReached } from './configuration.ts'
 import type { NodeId } from './entry.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts'
 import { sendHeartbeats } from './replication.ts'
 import type { Leader, PendingRead } from './role.ts'
-import { answerRead, leaderOf, type RaftState, voters } from './state.ts'
+import { answerRead, isMajorityWith, leaderOf, type RaftState, voters } from './state.ts'
 
 export function handleReadIndex(s: RaftState, readId: number): void {
   if (s.role.name === 'leader') {
@@ -34,8 +37,12 @@ function askQuorum(s: RaftState, role: Leader, readId: number, from: NodeId): vo
     role.reads.push({ readId, from, ready: null })
     return
   }
-  startRound(s, role)
-  role.reads.push({ readId, from, ready: { index: s.commitIndex, round: role.round } })
+  const index = s.commitIndex
+  const partner = isMajorityWith(s, from) ? role.progress.get(from) : undefined
+  if (partner === undefined) startRound(s, role)
+  // Without a round, a patient follower would learn of the commit only at the next heartbeat.
+  else partner.awaitsCommitOf = Math.max(partner.awaitsCommitOf, index)
+  role.reads.push({ readId, from, ready: { index, round: partner === undefined ? role.round : 0 } })
   confirmRounds(s, role)
 }
 

@@ -85,8 +85,8 @@ export interface PendingRead {
   readonly readId: number
   readonly from: NodeId
   /**
-   * The index to read at, and the round that must be confirmed first. Null until the leader has committed an entry of
-   * its own term.
+   * The index to read at, and the round that must be confirmed first, or 0 for none. Null until the leader has
+   * committed an entry of its own term.
    */
   ready: { readonly index: number; readonly round: number } | null
 }
