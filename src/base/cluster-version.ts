@@ -163,6 +163,8 @@ export const since = {
   pastSegments: 12,
   /** A state machine with many outboxes frees the empty ones. */
   freedOutboxes: 12,
+  /** The leader tells how much of its log is durable, and a follower commits what is durable on both. */
+  earlyCommit: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -11,8 +11,8 @@
 // - One vote more than a majority shares two nodes with it. This elects a leader after all machines have booted.
 // - All votes include all of it. This lets one or two voters elect a leader. A sole voter has no other copy.
 //
-// A node is confirmed when it again holds all that a leader has committed. It is also confirmed after `bootWaitMs`,
-// because a voter that stays away must not stop a healthy majority indefinitely.
+// A node is confirmed when it again holds all that a leader has committed or told (early-commit.ts). It is also
+// confirmed after `bootWaitMs`, because a voter that stays away must not stop a healthy majority indefinitely.
 
 import { quorum } from './configuration.ts'
 import type { Vote } from './role.ts'

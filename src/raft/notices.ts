@@ -1,9 +1,11 @@
-// A notice is an empty AppendEntries that tells a follower of a commit. Without it, the follower would learn of the
-// commit only with the next entries or the next heartbeat.
+// A notice is an empty AppendEntries that tells a follower of a commit, or lets it commit early (early-commit.ts).
+// Without it, the follower would wait for the next entries or the next heartbeat.
 
+import { maxCommitIndex } from './early-commit.ts'
+import type { Progress } from './progress.ts'
 import { needsSnapshot, sendEntries } from './replication.ts'
 import type { Leader } from './role.ts'
-import type { RaftState } from './state.ts'
+import { isMajorityWith, type RaftState } from './state.ts'
 
 /**
  * Sends the notices that are due, also while entries are in flight. A patient follower waits only for `awaitsCommitOf`.
@@ -15,6 +17,21 @@ export function announceCommit(s: RaftState, role: Leader, followers: 'all' | 'w
     const wantsAll = !progress.isPatient || (followers === 'all' && progress.idle)
     // A follower can commit only the entries that it was sent.
     const wantedIndex = Math.min(wantsAll ? s.log.lastIndex : progress.awaitsCommitOf, progress.nextIndex - 1)
-    if (progress.sentCommitIndex < Math.min(wantedIndex, s.commitIndex)) sendEntries(s, role, to, progress, [])
+    if (progress.sentCommitIndex >= Math.min(wantedIndex, maxCommitIndex(s, role))) continue
+    const hasNews =
+      role.toldIndex > 0 && isMajorityWith(s, to)
+        ? lacksEither(progress, Math.min(wantedIndex, s.commitIndex), Math.min(wantedIndex, role.toldIndex))
+        : progress.sentCommitIndex < s.commitIndex
+    if (hasNews) sendEntries(s, role, to, progress, 'notice')
   }
+}
+
+/**
+ * A follower that was told of an entry commits it as soon as it has saved it. So it needs the leader's commit index
+ * only if its disk is slower than that of the other follower.
+ */
+function lacksEither(progress: Progress, commitIndex: number, toldIndex: number): boolean {
+  const { sentCommitIndex, sentToldIndex, matchIndex } = progress
+  const committedThere = Math.max(sentCommitIndex, Math.min(sentToldIndex, matchIndex))
+  return committedThere < commitIndex || Math.max(sentCommitIndex, sentToldIndex) < toldIndex
 }

@@ -1,14 +1,16 @@
-// Linearizable reads without a log entry (ReadIndex, §6.4 of Ongaro's thesis). The leader notes its commit index. It
-// answers when a quorum has confirmed that it still leads, in a round that began after the request.
+// Linearizable reads without a log entry (ReadIndex, §6.4 of Ongaro's thesis). The leader notes the highest index that
+// may be committed. It answers when a quorum has confirmed that it still leads, in a round that began after the
+// request.
 //
 // The request of a follower is such a confirmation: it shows that the follower was still in this term after the read
 // began. If that follower and the leader are a majority, the read needs no round.
 
 import { majorityReached } from './configuration.ts'
+import { maxCommitIndex } from './early-commit.ts'
 import type { NodeId } from './entry.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts'
 import { sendHeartbeats } from './replication.ts'
-import type { Leader, PendingRead } from './role.ts'
+import { type Leader, type PendingRead, progressToward } from './role.ts'
 import { answerRead, isMajorityWith, leaderOf, type RaftState, voters } from './state.ts'
 
 export function handleReadIndex(s: RaftState, readId: number): void {
@@ -31,18 +33,23 @@ export function handleReadIndexResponse(s: RaftState, message: ReadIndexResponse
   s.outbox.reads.push({ readId: message.readId, index: message.index })
 }
 
+/** While commits are stuck, a member repeats its question at each heartbeat. The newest one serves all its reads. */
+const maxPendingReads = 1000
+
 function askQuorum(s: RaftState, role: Leader, readId: number, from: NodeId): void {
+  if (role.reads.length >= maxPendingReads) role.reads.shift()
   // Before the no-op of this term is committed, the commit index may lag behind what an earlier leader acknowledged.
   if (s.commitIndex < role.noopIndex) {
     role.reads.push({ readId, from, ready: null })
     return
   }
-  const index = s.commitIndex
-  const partner = isMajorityWith(s, from) ? role.progress.get(from) : undefined
-  if (partner === undefined) startRound(s, role)
-  // Without a round, a patient follower would learn of the commit only at the next heartbeat.
-  else partner.awaitsCommitOf = Math.max(partner.awaitsCommitOf, index)
-  role.reads.push({ readId, from, ready: { index, round: partner === undefined ? role.round : 0 } })
+  const index = maxCommitIndex(s, role)
+  const needsRound = !isMajorityWith(s, from)
+  if (needsRound) startRound(s, role)
+  // Otherwise a patient follower might learn of that commit only at the next heartbeat.
+  const progress = progressToward(role, from)
+  if (progress !== undefined) progress.awaitsCommitOf = Math.max(progress.awaitsCommitOf, index)
+  role.reads.push({ readId, from, ready: { index, round: needsRound ? role.round : 0 } })
   confirmRounds(s, role)
 }
 
@@ -64,15 +71,15 @@ export function startRound(s: RaftState, role: Leader): void {
   sendHeartbeats(s, role)
 }
 
-/** The commit index has moved, so reads that waited for the first commit of the term can start. */
-export function releaseEarlyReads(s: RaftState, role: Leader): void {
-  if (s.commitIndex < role.noopIndex || !role.reads.some((read) => read.ready === null)) return
-  startRound(s, role)
+/** Call it when the commit index has moved. Reads wait for the first commit of the term, and for what was told. */
+export function continueReads(s: RaftState, role: Leader): void {
+  if (s.commitIndex < role.noopIndex || role.reads.length === 0) return
+  if (role.reads.some((read) => read.ready === null)) startRound(s, role)
   for (const read of role.reads) read.ready ??= { index: s.commitIndex, round: role.round }
   confirmRounds(s, role)
 }
 
-/** Answers the reads of every round that a quorum has answered. */
+/** Answers the reads of every round that a quorum has answered, once their index is committed. */
 export function confirmRounds(s: RaftState, role: Leader): void {
   const answered = voters(s).map((id) =>
     id === s.options.id ? role.round : (role.progress.get(id)?.answeredRound ?? 0),
@@ -83,7 +90,7 @@ export function confirmRounds(s: RaftState, role: Leader): void {
   if (role.reads.length === 0) return
   const waiting: PendingRead[] = []
   for (const read of role.reads) {
-    if (read.ready === null || read.ready.round > confirmed) waiting.push(read)
+    if (read.ready === null || read.ready.round > confirmed || read.ready.index > s.commitIndex) waiting.push(read)
     else answerRead(s, read, read.ready.index)
   }
   role.reads = waiting

@@ -19,6 +19,8 @@ export interface Follower {
   refusedPreVotes: Map<NodeId, RequestPreVote>
   /** The node for which this node has deferred its own election since it last heard the leader. */
   deferredFor: NodeId | null
+  /** The leader has told that its log is durable through this index (early-commit.ts). */
+  toldIndex: number
 }
 
 /** `unconfirmed`: granted by a node whose disk may have gone back (confirmation.ts). */
@@ -71,6 +73,8 @@ export interface Leader {
   /** Entries of this term that are not committed yet, oldest first. They are counted to limit the uncommitted tail. */
   uncommitted: { readonly lastIndex: number; readonly bytes: number }[]
   uncommittedBytes: number
+  /** Followers may know that this log is durable through this index (early-commit.ts). It only rises. */
+  toldIndex: number
 }
 
 /**

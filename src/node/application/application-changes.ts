@@ -12,7 +12,7 @@ import { type DigestVerdict, judgeInstances, type ReportedInstance } from './fin
 import { type Instances, readyVersion } from './instances.ts'
 import { hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
-type Uses = Pick<Core, 'configurations' | 'knownIds' | 'options' | 'store' | 'voters'>
+type Uses = Pick<Core, 'configurations' | 'knownIds' | 'options' | 'raft' | 'store' | 'voters'>
 
 export class ApplicationChanges {
   readonly #core: Uses
@@ -53,11 +53,12 @@ export class ApplicationChanges {
     clusterTimeMs: number,
     nowMs: number,
   ): ApplicationCommand | null {
-    const { store, knownIds, voters } = this.#core
+    const { store, raft, knownIds, voters } = this.#core
     const { instances: before, revision } = store.application
     const verdicts = this.#verdicts(members, nowMs)
     const instances = judgeInstances(before, {
-      index: store.appliedIndex,
+      // A follower's instance may have applied entries that this leader has not committed yet.
+      index: raft.maxCommitIndex,
       clusterTimeMs,
       members,
       knownIds,

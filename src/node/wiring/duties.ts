@@ -1,6 +1,7 @@
 // All background work of a node, in the order in which a tick runs it. To add a duty, write a class that implements
 // shared/duty.ts, and add a line here.
 
+import { since } from '../../base/cluster-version.ts'
 import { PastWatch } from '../disk/past-watch.ts'
 import { LeftSessions } from '../services/sessions/left-sessions.ts'
 import { Sweeper } from '../services/sweeper.ts'
@@ -52,7 +53,11 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
   ]
 }
 
-function tickRaft({ raft, options }: Core, { snapshotTaker, relay, listeners, eraser }: Parts, nowMs: number): void {
+function tickRaft(
+  { raft, store, options }: Core,
+  { snapshotTaker, relay, listeners, eraser }: Parts,
+  nowMs: number,
+): void {
   const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs), listeners.retain())
   raft.step(nowMs, {
     type: 'tick',
@@ -60,5 +65,6 @@ function tickRaft({ raft, options }: Core, { snapshotTaker, relay, listeners, er
     neededFrom,
     fetchedFrom: relay.fetchedFrom,
     erasureIndex: eraser.dueIndex,
+    mayCommitEarly: store.version >= since.earlyCommit,
   })
 }

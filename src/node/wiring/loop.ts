@@ -107,10 +107,10 @@ export class Loop implements Turns {
     return this.core.receiver !== null || proposals.size > 0 || reads.isUsed(nowMs) || sessions.needsNotices
   }
 
-  /** Whether nothing here waits for the writes of other nodes. The leader itself knows what a session waits for. */
+  /** Whether nothing here waits for the writes of other nodes. Any of them may give a session a job or a lock. */
   #isPatient(nowMs: number): boolean {
-    const { proposals, reads, relay, jobs } = this.parts
-    if (this.core.receiver !== null || relay.hasMembers) return false
+    const { proposals, reads, relay, jobs, sessions } = this.parts
+    if (this.core.receiver !== null || relay.hasMembers || sessions.needsNotices) return false
     if (!this.core.voters.includes(this.#options.id)) return false
     return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)
   }

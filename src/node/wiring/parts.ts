@@ -109,7 +109,7 @@ export function createParts(core: Core) {
   const repairs = new Repairs(core, { instances, routing, reads, snapshots, snapshotTaker, contacts, readers })
   const inquiries = new Inquiries(core, { instances, ownResults, repairs, contacts })
   const storeApplier = new StoreApplier(core, { readers, services, digests: storeDigests, ownResults })
-  const skipping = new Skipping(core, routing, snapshotTaker, contacts)
+  const skipping = new Skipping(core, { routing, reads, snapshotTaker, contacts })
   const application = new ApplicationChanges(core, instances)
   const leaderChanges = new LeaderChanges(core, { routing, digests: storeDigests, application, listeners, roster })
   const usefulLeader = new UsefulLeader(core, reports, new ApplicationWatch(core, lags, symptoms))

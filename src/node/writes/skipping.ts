@@ -11,6 +11,7 @@ import type { AppliedCommand, CommandState, SkipMode, SkippedCommand } from '../
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { CommandStateRequest, CommandStateResponse } from '../peer-messages.ts'
+import type { Reads } from '../reads/reads.ts'
 import type { Core } from '../shared/core.ts'
 import type { Routing } from './routing.ts'
 
@@ -19,26 +20,38 @@ type Uses = Pick<Core, 'members' | 'options' | 'raft' | 'readLog' | 'receiver' |
 /** How many times a member is asked, if the decision does not depend on its answer. */
 const briefRounds = 4
 
+interface Neighbours {
+  readonly routing: Routing
+  readonly reads: Reads
+  readonly snapshotTaker: SnapshotTaker
+  readonly contacts: Contacts
+}
+
 export class Skipping {
   readonly #core: Uses
   readonly #routing: Routing
+  readonly #reads: Reads
   readonly #snapshotTaker: SnapshotTaker
   readonly #contacts: Contacts
   /** Answers of the members to open requests, by the index of the entry that holds the command. */
   readonly #asked = new Map<number, Map<NodeId, CommandState>>()
 
-  constructor(core: Uses, routing: Routing, snapshotTaker: SnapshotTaker, contacts: Contacts) {
+  constructor(core: Uses, { routing, reads, snapshotTaker, contacts }: Neighbours) {
     this.#core = core
     this.#routing = routing
+    this.#reads = reads
     this.#snapshotTaker = snapshotTaker
     this.#contacts = contacts
   }
 
   /** See Node.skip. */
   async skip(index: number, mode: SkipMode, timeoutMs: number): Promise<SkippedCommand> {
-    const { clock, delivery } = this.#core.options
+    const { store, options } = this.#core
+    const { clock, delivery } = options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
+    // Another node may know of the commit before this one, even if this one leads.
+    if (index > store.appliedIndex) await this.#reads.barrier('store', leftMs(), 'read-index')
     await this.#mustBeSkippable(index)
     if (mode === 'strict') this.#mustBeNext(index)
     const hold = await this.#propose({ op: 'hold', index }, leftMs())

@@ -98,6 +98,10 @@ export class Fields {
     return this.#taken < this.#length
   }
 
+  get isBooleanNext(): boolean {
+    return this.#bytes[this.#at] === 0xc2 || this.#bytes[this.#at] === 0xc3
+  }
+
   end(): void {
     if (this.#taken !== this.#length)
       throw new ProtocolError(`a header of type ${this.type} has ${this.#length} fields instead of ${this.#taken}`)
