@@ -36,8 +36,8 @@ interface Lane {
   isScheduled: boolean
 }
 
-/** More and smaller requests are slower. */
-const maxRequests = 2
+/** With fewer, a call often waits for the round trip of another. More and smaller requests cost CPU time. */
+const maxRequests = 8
 /** A request that takes longer gives up its place, so that one call that hangs does not delay the others. */
 const slowMs = 50
 /** Limits for one request. */
