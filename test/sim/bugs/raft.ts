@@ -313,12 +313,7 @@ export const raftBugs: readonly PlantedBug[] = [
   },
   // Reads
   {
-    ...bug(
-      'read answered without a round',
-      'raft/reads.ts',
-      'role.reads.push({ readId, from, ready: { index: s.commitIndex, round: role.round } })',
-      'role.reads.push({ readId, from, ready: { index: s.commitIndex, round: 0 } })',
-    ),
+    ...bug('read answered without a round', 'raft/reads.ts', 'round: needsRound ? role.round : 0', 'round: 0'),
     directed:
       'test/raft/reads.test.ts: a leader answers a read when a quorum has answered a round that began after the read',
   },

@@ -97,10 +97,15 @@ export class CommittedLog {
     }
     const { currentTerm } = record.issuedHardState
     const isNews = commitIndex >= this.#committed.length
+    const last = record.issued[commitIndex] ?? 0
+    const isEarly = isNews && record.leads !== currentTerm && (this.#truth.leaders.get(last) ?? id) !== id
+    if (isEarly) this.#truth.world.reached('follower committed early')
+    // A follower may have received the next configuration later in the same turn.
+    const countedThrough = isEarly ? commitIndex : record.lastIndex
     for (let index = record.commitIndex + 1; index <= commitIndex; index++) {
       const term = record.issued[index] ?? 0
       const known = this.#committed[index]
-      if (known === undefined) this.#commit(record, index, term)
+      if (known === undefined) this.#commit(record, { index, term }, countedThrough)
       else if (known?.entry.term !== term) {
         this.#truth.world.violated(
           'state machine safety',
@@ -109,7 +114,6 @@ export class CommittedLog {
       }
       if (this.#truth.world.violation !== null) return
     }
-    const last = record.issued[commitIndex]
     if (isNews && record.leads === currentTerm && last !== currentTerm) {
       this.#truth.world.violated(
         'older terms never commit by counting',
@@ -132,7 +136,7 @@ export class CommittedLog {
     if (!isCommitted()) world.soon(world.nature, () => isCommitted() || violated('which is not committed'))
   }
 
-  #commit(record: NodeRecord, index: number, term: number): void {
+  #commit(record: NodeRecord, { index, term }: EntryId, countedThrough: number): void {
     const entry = this.#truth.registry.get({ term, index })
     if (entry === undefined) {
       this.#truth.world.violated(
@@ -141,7 +145,7 @@ export class CommittedLog {
       )
       return
     }
-    this.#checkHolders(record, entry)
+    this.#checkHolders(record, entry, countedThrough)
     for (const other of this.#truth.records.values()) {
       if (other.leads > record.issuedHardState.currentTerm && other.issued[index] !== term) {
         this.#truth.world.violated(
@@ -181,11 +185,11 @@ export class CommittedLog {
     this.#onCommit()
   }
 
-  /** The node that commits an entry counts the voters of its latest configuration. */
-  #checkHolders(record: NodeRecord, { term, index }: EntryId): void {
+  /** The node that commits an entry counts the voters of its last configuration through `countedThrough`. */
+  #checkHolders(record: NodeRecord, { term, index }: EntryId, countedThrough: number): void {
     const { world, records, configurations } = this.#truth
     const name = `${record.id} commits entry ${index} of term ${term}`
-    const voters = voterIds(configurations.of(record.issued))
+    const voters = voterIds(configurations.of(record.issued, countedThrough))
     const holders = voters.filter((id) => {
       const { promised, durable } = this.#truth.record(id)
       return durable[index] === term || promised?.[index] === term

@@ -14,12 +14,14 @@ import type { AppProfile } from '../profile.ts'
 import type { World } from '../world/world.ts'
 import { type Committed, CommittedLog, commandKey } from './committed-log.ts'
 import { Delivery } from './delivery.ts'
+import { EarlyCommits } from './early-commits.ts'
 import { Instances } from './instances.ts'
 import { Keys } from './keys.ts'
 import { LeadershipEvents } from './leadership.ts'
 import { Memories } from './memories.ts'
 import type { NodeRecord } from './node-record.ts'
 import { Promises } from './promises.ts'
+import { ReadQuorums } from './read-quorums.ts'
 import { meaningOf, type ReferenceItems } from './reference-items.ts'
 import { type KeyedEntry, ReferenceStore } from './reference-store.ts'
 import { Saves } from './saves.ts'
@@ -55,6 +57,8 @@ export class Invariants {
   readonly #store: ReferenceStore
   readonly #log: CommittedLog
   readonly #promises: Promises
+  readonly #earlyCommits: EarlyCommits
+  readonly #readQuorums: ReadQuorums
   readonly #saves: Saves
   readonly #stores: Stores
   readonly #snapshots: Snapshots
@@ -80,6 +84,8 @@ export class Invariants {
       onCommit()
     })
     this.#promises = new Promises(this.#truth, this.#log)
+    this.#earlyCommits = new EarlyCommits(this.#truth, this.#log, this.model)
+    this.#readQuorums = new ReadQuorums(this.#truth)
     this.#saves = new Saves(this.#truth)
     this.#stores = new Stores(this.#truth, this.#log)
     this.#snapshots = new Snapshots(this.#truth, this.#log, this.#stores, application?.offersSnapshots === false)
@@ -160,6 +166,8 @@ export class Invariants {
 
   sent(message: PeerMessage): void {
     this.#promises.sent(message)
+    if (message.type === 'AppendEntries') this.#earlyCommits.sent(message)
+    this.#readQuorums.sent(message)
     this.instances.sent(message)
   }
 
@@ -194,9 +202,15 @@ export class Invariants {
     this.#log.savesCommit(id, state)
   }
 
+  /** See EarlyCommits. */
+  confirmed(id: NodeId, term: number): void {
+    this.#earlyCommits.confirmed(id, term)
+  }
+
   /** `isAnother`: the disk was emptied, or set back to an older copy. */
   restarted(id: NodeId, recovered: Recovered, isAnother: boolean): void {
     this.#saves.restarted(id, recovered, isAnother)
+    this.#earlyCommits.restarted(id)
     this.#delivery.restarted(id)
     this.#memories.restarted(id)
     this.#leadership.restarted(id)

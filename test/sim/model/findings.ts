@@ -5,6 +5,7 @@ import type { Excuse } from '../exemptions.ts'
 
 export const sessionSituations = [
   'version raised from 5',
+  'follower committed early',
   'transaction applied',
   'condition failed',
   'stale fencing token refused',
