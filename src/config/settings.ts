@@ -142,7 +142,7 @@ export const settings = Type.Object({
   MAX_STORE_BYTES: Type.Optional(Type.String({ pattern: size, description: sizeDescription })),
   APPLY_BATCH_COMMANDS: count(1, 100_000, 1000),
   APPLY_BATCH_BYTES: sizeBytes('1MiB'),
-  MAX_INFLIGHT_APPENDS: count(1, 256, 8),
+  MAX_INFLIGHT_APPENDS: count(1, 256, 2),
   APP_TIMEOUT_MS: milliseconds(10, 3_600_000, 30_000),
   LOG_LEVEL: choice(['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'], 'info'),
 })

@@ -161,8 +161,8 @@ export function dropExpiredProgress(s: RaftState, role: Leader): void {
 }
 
 function track(s: RaftState, role: Leader, id: NodeId): Progress {
-  const { maxInFlightMessages, maxMessageBytes } = s.options
-  const window = { maxMessages: maxInFlightMessages, maxBytes: maxInFlightMessages * maxMessageBytes }
+  const { maxInFlightMessages, maxMessageBytes, maxInFlightBytes = maxInFlightMessages * maxMessageBytes } = s.options
+  const window = { maxMessages: maxInFlightMessages, maxBytes: maxInFlightBytes }
   const progress = role.progress.get(id) ?? new Progress(s.log.lastIndex, s.nowMs, window)
   role.progress.set(id, progress)
   return progress

@@ -236,7 +236,9 @@ async function assemble(
         promisedMs: storage.promisedMs,
         // A minute by default.
         replaceAfterMs: 30 * config.electionTimeoutMaxMs,
-        maxInFlightMessages: config.maxInflightAppends,
+        // Small batches should not wait for each other. More bytes would delay heartbeats and reads on a slow link.
+        maxInFlightMessages: 4 * config.maxInflightAppends,
+        maxInFlightBytes: config.maxInflightAppends * bounds.maxMessageBytes,
       },
       snapshots: { threshold: config.snapshotThreshold, bytesPerSecond: config.snapshotSendBytesPerSecond },
       limits: config,

@@ -58,6 +58,12 @@ test('the window is limited in bytes as well as in messages', () => {
   assert.deepEqual(indexes(sentTo(node, 'n2')), [[3]])
 })
 
+test('a window of many messages holds only as many full ones as maxInFlightBytes allows', () => {
+  const node = streaming({ options: { maxInFlightMessages: 8, maxMessageBytes: 50, maxInFlightBytes: 100 } })
+  node.propose(42, 42, 42)
+  assert.deepEqual(indexes(sentTo(node, 'n2')), [[2], [3]])
+})
+
 test('a leader splits entries into messages of at most maxMessageBytes, or of one larger entry', () => {
   const node = streaming({ options: { maxMessageBytes: 40 } })
   node.propose(12, 12, 12, 60, 12)
