@@ -195,9 +195,14 @@ export class ClusterProcesses {
    * that they hold.
    */
   async caughtUp(id: string): Promise<number> {
+    let asked: { readonly term: number; readonly lastIndex: number } | undefined
     const goal = await until('a leader that says what is committed', async () => {
       const leader = await this.leader()
-      return (await this.status(leader.id))?.commitIndex ?? null
+      const status = await this.status(leader.id)
+      if (status === null) return null
+      // A follower may have committed entries before the leader. So wait for all that the leader held at first.
+      asked = asked?.term === status.term ? asked : status
+      return status.commitIndex >= asked.lastIndex ? status.commitIndex : null
     })
     return await until(`${id} to apply index ${goal}`, async () => {
       const status = await this.status(id)

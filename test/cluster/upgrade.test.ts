@@ -89,13 +89,13 @@ async function assertUpgradePending({ apiUrl }: SidecarProcess): Promise<void> {
 /** Starts the node again, with this release or the given one, when it needs a snapshot of the leader. */
 async function restart(cluster: ClusterProcesses, sidecar: SidecarProcess, program = sidecarProgram): Promise<void> {
   await cluster.kill(sidecar.id, 'SIGTERM')
-  const committed = (await cluster.status((await cluster.leader()).id))?.commitIndex ?? 0
+  const lastIndex = (await cluster.status((await cluster.leader()).id))?.lastIndex ?? 0
   await until('the leader to compact its log', async () => {
     const { id, apiUrl } = await cluster.leader()
     // A large snapshot waits until the log has grown by its size.
     const filler = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: `"${'x'.repeat(3000)}"` }
     await Promise.all(Array.from({ length: 10 }, async () => (await fetch(`${apiUrl}/v1/kv/filler`, filler)).text()))
-    return ((await cluster.status(id))?.firstIndex ?? 0) > committed + 1 ? true : null
+    return ((await cluster.status(id))?.firstIndex ?? 0) > lastIndex + 1 ? true : null
   })
   sidecar.log = []
   cluster.start(sidecar.id, program)
