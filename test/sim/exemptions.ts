@@ -62,7 +62,7 @@ export const excusedOutcomes = {
     what: 'Nothing is checked after a fork by a copy from before the upgrade. No copy includes memory.',
     guarantees: [
       "Both promises exclude snapshots that include the machine's memory",
-      'and a disk that goes back to a time before every node ran release 0.7.',
+      'and a disk that goes back to a time before every node ran release 0.8.',
     ],
   },
   'copy of a sole voter': {

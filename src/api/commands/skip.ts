@@ -64,6 +64,7 @@ export function addSkip(route: AddRoute, context: ApiContext): void {
         'not-a-member',
         'leadership-lost',
         'commit-timeout',
+        'read-timeout',
         'storage-full',
       ],
     },

@@ -37,7 +37,7 @@ export interface DigestVerdict {
 }
 
 export interface Facts {
-  /** The last entry that the store has applied, and the cluster time now. */
+  /** The last entry that any instance may have applied, and the cluster time now. */
   readonly index: number
   readonly clusterTimeMs: number
   readonly members: readonly ReportedInstance[]
