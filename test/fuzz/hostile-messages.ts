@@ -115,7 +115,10 @@ export class HostileMessages {
       case 'AppendEntries': {
         const prev = this.#entryId(view)
         const entries = this.#entries(prev, envelope.term)
-        return { type, ...envelope, prev, entries, leaderCommit: this.#index(view), round: random.integer(100) }
+        const isNotice = entries.length === 0 && random.chance(0.5)
+        const early = random.chance(0.5) ? { toldIndex: this.#index(view), isNotice } : {}
+        const leaderCommit = this.#index(view)
+        return { type, ...envelope, prev, entries, leaderCommit, round: random.integer(100), ...early }
       }
       case 'AppendEntriesResponse': {
         const common = { type, ...envelope, round: this.#near(view.round), leaseMs: random.integer(5000) }

@@ -8,6 +8,7 @@ import type { MemberReport } from '../../src/node/contract.ts'
 import { type NodeOptions, RaftNode } from '../../src/node/node.ts'
 import type { MemberReportMessage, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { NodeEvent, Standing } from '../../src/node/ports.ts'
+import { usedForMs } from '../../src/node/reads/reads.ts'
 import type { Discovery } from '../../src/node/shared/core.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
 import { type Entry, type EntryId, type EntryTimes, isCommand, type NodeId } from '../../src/raft/entry.ts'
@@ -280,6 +281,17 @@ export async function follower(
   await kit.receive(appendEntries({ term, prev: { term: setup.log?.at(-1) ?? base.term, index: lastIndex } }))
   if (setup.hasApplication !== false) await kit.catchUp()
   kit.forget()
+  return kit
+}
+
+/** A follower of n2 in term 1, without an application. The read with which it has started is long past. */
+export async function unusedFollower(setup: KitSetup = {}): Promise<NodeKit> {
+  const kit = await follower({ ...setup, hasApplication: false }, 1)
+  for (let waitedMs = 0; waitedMs <= usedForMs; waitedMs += testTimings.heartbeatIntervalMs) {
+    await kit.advance(testTimings.heartbeatIntervalMs)
+    await kit.receive(appendEntries({ term: 1 }))
+  }
+  await kit.catchUp()
   return kit
 }
 

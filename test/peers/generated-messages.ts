@@ -26,8 +26,9 @@ const appendEntries = fc
     term: fc.nat(2 ** 40),
     payloads: fc.array(payload, { maxLength: 5 }),
     round: natural,
+    early: fc.option(fc.record({ toldIndex: natural, isNotice: fc.boolean() })),
   })
-  .map(({ index, term, payloads, round }): AppendEntries => {
+  .map(({ index, term, payloads, round, early }): AppendEntries => {
     const entries = payloads.map((bytes, i) => entry({ term, index: index + 1 + i, kind: 'bytes', payload: bytes }))
     return {
       type: 'AppendEntries',
@@ -35,9 +36,10 @@ const appendEntries = fc
       to: 'b',
       term,
       prev: { term, index },
-      entries,
+      entries: early?.isNotice ? [] : entries,
       leaderCommit: index,
       round,
+      ...early,
     }
   })
 
@@ -255,7 +257,12 @@ export const messages: Readonly<Record<PeerMessage['type'], fc.Arbitrary<PeerMes
   }),
   CommittedEntries: fc
     .tuple(appendEntries, fc.record({ sendsSnapshot: fc.boolean(), leader: fc.option(name) }))
-    .map(([{ round: fetchId, ...common }, own]) => ({ ...common, ...own, type: 'CommittedEntries', fetchId })),
+    .map(([{ round: fetchId, toldIndex: _, isNotice: __, ...common }, own]) => ({
+      ...common,
+      ...own,
+      type: 'CommittedEntries',
+      fetchId,
+    })),
   MembersRequest: fc.record({
     type: of('MembersRequest'),
     ...envelope,

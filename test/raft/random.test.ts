@@ -33,4 +33,5 @@ test('clusters keep every invariant under random faults, and recover when the fa
   assert(total((summary) => summary.installs) > seeds / 4, 'Too few snapshots were installed')
   assert(total((summary) => summary.changes) > seeds, 'Too few changes of members were committed')
   assert(total((summary) => summary.leases) > seeds * 50, 'Too few leases were held')
+  assert(total((summary) => summary.earlyCommits) > seeds / 2, 'Too little was committed early')
 })

@@ -109,9 +109,10 @@ test('two reads with the same readId get two answers', () => {
 })
 
 test('one answer from a follower completes local reads and reads of other followers together', () => {
-  const node = settledLeader()
+  const node = settledLeader(['n1', 'n2', 'n3', 'n4'])
   node.receive({ type: 'ReadIndexRequest', from: 'n3', to: 'n1', term: 1, readId: 9 })
   const round = ask(node, 1)
+  node.receive(accepted(1, 1, 'n4', round))
   node.receive(accepted(1, 1, 'n2', round))
   assert.deepEqual(node.reads, [{ readId: 1, index: 1 }])
   assert.deepEqual(
@@ -162,7 +163,7 @@ describe('a deposed leader does not answer reads', () => {
   })
 
   test('a deposed leader refuses the reads that followers sent to it', () => {
-    const node = settledLeader()
+    const node = settledLeader(['n1', 'n2', 'n3', 'n4'])
     node.receive({ type: 'ReadIndexRequest', from: 'n2', to: 'n1', term: 1, readId: 5 })
     node.tick(testTimings.electionTimeoutMaxMs + 1)
     assert.deepEqual(

@@ -2,7 +2,17 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, follower, forwarded, leader, matched, momentMs, tickMs, timeoutMs } from '../node/node-kit.ts'
+import {
+  command,
+  follower,
+  forwarded,
+  leader,
+  matched,
+  momentMs,
+  tickMs,
+  timeoutMs,
+  unusedFollower,
+} from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { appendEntries, logOf } from '../raft/kit/entries.ts'
 
@@ -82,16 +92,14 @@ test('new entries carry the commit index, so the leader sends no separate announ
   assert.equal(sent().length, 1)
 })
 
-for (const until of ['the end of the save', 'the next tick']) {
-  test(`an unused follower saves new entries first, and applies committed ones at ${until}`, async () => {
-    const kit = await follower({ log: [1, 1], hasApplication: false }, 1)
-    kit.storage.holdsSaves = true
-    await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries: logOf([1], 3), leaderCommit: 2 }))
-    assert.deepEqual([kit.node.commitIndex, kit.node.store.appliedIndex], [2, 0])
-    await (until === 'the next tick' ? kit.advance(tickMs) : kit.completeSave())
-    assert.equal(kit.node.store.appliedIndex, 2)
-  })
-}
+test('an unused follower saves new entries first, and applies committed ones at the next tick', async () => {
+  const kit = await unusedFollower({ log: [1, 1] })
+  kit.storage.holdsSaves = true
+  await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 2 }, entries: logOf([1], 3), leaderCommit: 2 }))
+  assert.deepEqual([kit.node.commitIndex, kit.node.store.appliedIndex], [2, 0])
+  await kit.advance(tickMs)
+  assert.equal(kit.node.store.appliedIndex, 2)
+})
 
 test('a follower with an application applies committed entries while it saves new ones', async () => {
   const kit = await follower({ log: [1, 1] }, 1)

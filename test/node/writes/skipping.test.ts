@@ -94,9 +94,12 @@ class Bench {
         readLog: async (index) => this.log.slice(index - 1, index),
         members: ids.map((each) => ({ id: each })),
       }),
-      some({ propose }),
-      some({ finished: async () => {} }),
-      some({ reach: () => {} }),
+      {
+        routing: some({ propose }),
+        reads: some({ barrier: async () => store.appliedIndex }),
+        snapshotTaker: some({ finished: async () => {} }),
+        contacts: some({ reach: () => {} }),
+      },
     )
     return { store, delivery, storage, skipping, isReachable: true, lags: false }
   }

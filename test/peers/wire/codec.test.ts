@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
+import { since } from '../../../src/base/cluster-version.ts'
 import type { ForwardedProposal, PeerMessage } from '../../../src/node/peer-messages.ts'
-import { decodeMessage, encodeMessage, maxChunkBytes, splitMessage } from '../../../src/peers/wire/codec.ts'
+import { decodeMessage, encodeMessage, forVersion, maxChunkBytes, splitMessage } from '../../../src/peers/wire/codec.ts'
 import { maxProposalsPerFrame, maxRepeatsPerFrame } from '../../../src/peers/wire/forwarding-codec.ts'
 import { FrameParser, frame, frameBytes, ProtocolError } from '../../../src/peers/wire/frames.ts'
 import { maxUint48, packHeader, unpackHeader } from '../../../src/peers/wire/header.ts'
@@ -48,6 +49,18 @@ describe('codec', () => {
     ]
     const { body } = encodeMessage(appendEntries({ term: 2, prev: { term: 2, index: 3 }, entries }))
     assert.ok(body.every((part, i) => part === entries[i]?.record))
+  })
+
+  test('a peer of an earlier release gets an AppendEntries without the fields of early commit', () => {
+    const message = appendEntries({ ...ends, term: 2 })
+    const notice = { ...message, toldIndex: 7, isNotice: true }
+    assert.deepEqual(encodeMessage(forVersion(notice, since.earlyCommit - 1)), encodeMessage(message))
+    assert.deepEqual(roundTrip(forVersion(notice, since.earlyCommit)), notice)
+  })
+
+  test('the codec refuses a notice with entries, because they would not be acknowledged', () => {
+    const notice = appendEntries({ term: 1, entries: [entry({ term: 1, index: 1 })], toldIndex: 1, isNotice: true })
+    assert.throws(() => roundTrip(notice), /a notice has entries/)
   })
 
   test('the codec sends the bytes of a chunk without copying them', () => {

@@ -36,6 +36,8 @@ export class Invariants implements Watcher {
   leases = 0
   /** Number of committed configurations. */
   changes = 0
+  /** Number of entries that a follower committed before the leader. */
+  earlyCommits = 0
   readonly #nodes: ReadonlyMap<NodeId, TestNode>
   readonly #leaders = new Map<number, NodeId>()
   /** Term of every committed entry; index 0 is unused. */
@@ -239,6 +241,7 @@ export class Invariants implements Watcher {
       }
       assert.equal(index, this.#committed.length, `${node.id} commits ${term}/${index}, past what was committed`)
       this.#committed.push(term)
+      if (now.role === 'follower') this.earlyCommits++
       if (node.raft.log.configurationAt(index).index === index) this.changes++
     }
     if (this.committedIndex > before) this.#checkSurvival()

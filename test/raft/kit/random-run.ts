@@ -24,6 +24,7 @@ export interface RunSummary {
   readonly leases: number
   /** Number of configurations that were committed. */
   readonly changes: number
+  readonly earlyCommits: number
 }
 
 type Action = (random: Random, cluster: Cluster) => void
@@ -40,6 +41,7 @@ export function randomRun(seed: number, steps: number): RunSummary {
     voters: random.pick([3, 3, 3, 5, 5, 1, 2]),
     learners: random.chance(0.2) ? 1 : 0,
     seed: seed + 1_000_003,
+    mayCommitEarly: seed % 5 !== 0,
     ...leases,
     // In some runs entries leave memory immediately, so that followers that lag are served from disk, or the window is
     // tiny.
@@ -76,7 +78,7 @@ export function randomRun(seed: number, steps: number): RunSummary {
   const full = !changesMembers && cluster.voters.length > 1 && random.chance(0.3) ? random.pick(cluster.voters) : null
   heal(cluster, full)
   const highestTerm = Math.max(...[...cluster.nodes.values()].map((node) => node.raft.currentTerm))
-  const { committedIndex, truncations, compactions, installs, leases: held, changes } = cluster.invariants
+  const { committedIndex, truncations, compactions, installs, leases: held, changes, earlyCommits } = cluster.invariants
   return {
     committed: committedIndex,
     highestTerm,
@@ -85,6 +87,7 @@ export function randomRun(seed: number, steps: number): RunSummary {
     installs,
     leases: held,
     changes,
+    earlyCommits,
     ...counts,
   }
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Lags } from '../../../src/node/shared/lag.ts'
 import { findProblems } from '../../../src/node/status/diagnosis.ts'
-import { follower, leader, testTimings } from '../../node/node-kit.ts'
+import { follower, leader, testTimings, unusedFollower } from '../../node/node-kit.ts'
 import { appendEntries, logOf } from '../../raft/kit/entries.ts'
 import { settings } from '../../statuses.ts'
 
@@ -74,7 +74,7 @@ test('a store that has every known commit lacks nothing, however long ago the la
 })
 
 test('a follower that saves the next entry before it applies the last commit is caught up', async () => {
-  const kit = await follower({ hasApplication: false })
+  const kit = await unusedFollower()
   await kit.receive(appendEntries({ term: 1, entries: logOf([1]) }))
   kit.storage.holdsSaves = true
   await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 1 }, entries: logOf([1], 2), leaderCommit: 1 }))

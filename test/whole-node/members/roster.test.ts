@@ -7,9 +7,9 @@ import type { MemberReport } from '../../../src/node/contract.ts'
 import {
   command,
   forwarded,
-  matched,
   type KitSetup,
   leader,
+  matched,
   memberReport,
   type NodeKit,
   timeoutMs,
