@@ -1,14 +1,15 @@
 // Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
 // not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
 // that fails with the bug, because a seed catches it only until the code changes.
-// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances and disks have
-// their own lists.
+// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances, disks and
+// hops have their own lists.
 
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
 import { diskBugs } from './disks.ts'
 import { erasureBugs } from './erasure.ts'
 import { foundingBugs } from './founding.ts'
+import { hopBugs } from './hops.ts'
 import { instanceBugs } from './instances.ts'
 import { jobBugs } from './jobs.ts'
 import { listenerBugs } from './listeners.ts'
@@ -53,4 +54,5 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...instanceBugs,
   ...diskBugs,
   ...erasureBugs,
+  ...hopBugs,
 ]
