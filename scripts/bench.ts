@@ -10,6 +10,7 @@ import { measureBacklog, measureDrain } from './bench/backlog.ts'
 import { type Callers, measureQuickCalls, measureSlowCalls } from './bench/callers.ts'
 import { measureClients } from './bench/clients.ts'
 import { pin } from './bench/cores.ts'
+import { prepareDelays } from './bench/delays.ts'
 import type { Contender } from './bench/deployment.ts'
 import { measureFailOver } from './bench/fail-over.ts'
 import { workflowsOn } from './bench/five-steps.ts'
@@ -17,12 +18,12 @@ import { measureFleet, measureIdle, measureJoin } from './bench/fleet.ts'
 import { measureRestore, measureStart, measureWithBackups } from './bench/history.ts'
 import { measureChildren, measureEmptyNode, measureTurns } from './bench/job-features.ts'
 import { countersOn, measureEntries } from './bench/machine.ts'
-import { count, listOf, oneOf, positive, readOptions, refuse } from './bench/options.ts'
-import { installedRabbitMq } from './bench/rabbitmq.ts'
+import { count, listOf, oneOf, positive, positiveOrZero, readOptions, refuse } from './bench/options.ts'
+import { installedRabbitMq, rabbitMqInZones } from './bench/rabbitmq.ts'
 import { measureRecovery } from './bench/recovery.ts'
 import { installedRedis } from './bench/redis.ts'
 import { differences, distributions, summarize, table } from './bench/report.ts'
-import { installedRestate } from './bench/restate.ts'
+import { installedRestate, restateInZones } from './bench/restate.ts'
 import { type Measurement, withoutDisturbedRounds } from './bench/rounds.ts'
 import { measureRouting, routingCases } from './bench/routing.ts'
 import { onRedis, onSidecars, type Service } from './bench/service.ts'
@@ -40,6 +41,7 @@ import { loads, measureThroughput } from './bench/throughput.ts'
 import { measureCommands, measureLoading, measureTransfers } from './bench/wallets.ts'
 import { measureDelivered, measureDisk, measureListeners, measurePauses } from './bench/webhooks.ts'
 import { measureLongWorkflow, measureWaiting } from './bench/workflows.ts'
+import { etcdInZones, measureZones, sidecarsInZones, zoneCases } from './bench/zones.ts'
 import { project } from './build/compile.ts'
 import { buildPreviousRelease, previousClusterVersion } from './harness/previous-release.ts'
 import { whyNoProxy } from './harness/proxies.ts'
@@ -63,19 +65,29 @@ const partsWithCases = [
   'fleet',
   'history',
   'routing',
+  'zones',
 ]
 const hasCases = partsWithCases.includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
   refuse(
-    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history or routing',
+    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history, routing or zones',
   )
 if (part === 'routing' && whyNoProxy('haproxy')) refuse('--part routing without HAProxy: run "apt-get install haproxy"')
 const rounds = count(
   'rounds',
   options.rounds ?? (part === 'fail-over' ? '50' : part === 'jobs' ? '7' : hasCases ? '6' : '12'),
 )
-const seconds = positive('seconds', options.seconds ?? (hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'))
-const turns = { rounds, forMs: seconds * 1000, warmUpMs: positive('warm-up', options['warm-up']) * 1000 }
+const usualSeconds = part === 'zones' ? '0.7' : hasCases && part !== 'jobs' && part !== 'headline' ? '2' : '1'
+const seconds = positive('seconds', options.seconds ?? usualSeconds)
+const warmUpSeconds = positive('warm-up', options['warm-up'] ?? (part === 'zones' ? '1.5' : '3'))
+const turns = { rounds, forMs: seconds * 1000, warmUpMs: warmUpSeconds * 1000 }
+const delays = {
+  hopMs: positiveOrZero('hop-ms', options['hop-ms'] ?? '0.75'),
+  syncMs: positiveOrZero('sync-ms', options['sync-ms'] ?? '2'),
+}
+const hasDelays = part === 'zones' || (options['hop-ms'] ?? options['sync-ms']) !== undefined
+const whyNoDelays = hasDelays ? prepareDelays() : null
+if (whyNoDelays !== null) refuse(`delays between the nodes: ${whyNoDelays}`)
 const usualClients = part === 'application' || part === 'webhooks' ? '256' : hasCases ? '64' : '1,64,256'
 const clients = (options.clients ?? usualClients).split(',').map((text) => count('clients', text))
 const size = options.size === undefined ? null : count('size', options.size)
@@ -128,7 +140,22 @@ ${wakeUpsColumn}`,
   },
   clients: {
     columns: 'done/s: from the first add to the last stored result. µs: CPU time of one process per job.',
-    measure: () => measureClients(ours, slots(), turns),
+    measure: () => measureClients(hasDelays ? { ...ours, delays } : ours, slots(), turns),
+  },
+  zones: {
+    columns: `all nodes: the mean of the three nodes' callers, with those of the leader.
+Restate's leader calls its handlers without a hop.`,
+    measure() {
+      const titles = chosenCases(Object.keys(zoneCases) as (keyof typeof zoneCases)[])
+      const servers = resolve(options.servers)
+      const compared = [
+        ...[ours, ...others].flatMap((system) => sidecarsInZones({ ...system, cores, delays })),
+        ...etcd().map((system) => etcdInZones({ ...system, delays })),
+        ...(without.includes('rabbitmq') ? [] : rabbitMqInZones(servers, cores, delays)),
+        ...(without.includes('restate') ? [] : restateInZones(servers, cores, delays)),
+      ]
+      return measureZones(compared, titles, { ...turns, ...delays })
+    },
   },
   machine: {
     columns: `µs: CPU time per command, of the named processes. block: the longest block of the event loop.
@@ -218,6 +245,8 @@ ended: when the last error arrived. The users send about 50 requests per second,
 const { columns, measure } = parts[oneOf('part', part, Object.keys(parts))] as Part
 // The exit handlers of the clusters end their processes, and a second signal must not interrupt that.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
+// Each cluster and each server has such a handler.
+process.setMaxListeners(0)
 
 const against = part === 'headline' && options.against.length === 0 ? [previousClusterVersion()] : options.against
 const others: System[] = []
@@ -243,6 +272,7 @@ const ratio = results.some(({ system }) => system === 'typescript')
   : 'the first line ÷ the line above it'
 if (part === 'fail-over' || part === 'routing') console.log(`${distributions(measurements, names)}\n\n${columns}`)
 else console.log(`${table(results)}\n\nMedians ± noise. ratio: ${ratio}.\n${columns}`)
+if (hasDelays) console.log(`Through a follower, with ${delays.hopMs} ms a hop and ${delays.syncMs} ms a sync.`)
 for (const { case: name, ratios } of summarize(measurements, [ours.name, adapter.name], true)) {
   const share = ratios['jobs/s']?.median.toFixed(2)
   if (share !== undefined) console.log(`${name}: BullMQ on sidecars does ${share} × the jobs of our own client.`)
@@ -310,10 +340,13 @@ async function measureCases<Name extends string>(
   measure: (name: Name) => Promise<Measurement[]>,
   byDefault = known,
 ): Promise<Measurement[]> {
-  const chosen = options.case?.split(',').map((name) => oneOf('case', name.trim(), known))
   const measurements: Measurement[] = []
-  for (const name of chosen ?? byDefault) measurements.push(...(await measure(name)))
+  for (const name of chosenCases(known, byDefault)) measurements.push(...(await measure(name)))
   return measurements
+}
+
+function chosenCases<Name extends string>(known: readonly Name[], byDefault = known): readonly Name[] {
+  return options.case?.split(',').map((name) => oneOf('case', name.trim(), known)) ?? byDefault
 }
 
 /** Pins this process, and with it the programs that it starts. Returns the cores of the nodes. */

@@ -35,7 +35,7 @@ export function measureClients(
   return inScope(async (own) => {
     const clients = [...installedClients()].filter(([name]) => only?.includes(name) ?? true)
     const cluster = own(await Cluster.start(system))
-    const { apiPort } = await cluster.leader()
+    const { apiPort } = await (system.delays === undefined ? cluster.leader() : cluster.follower())
     const backlog = own(builtClient(project, apiPort)).queue(unworked)
     const subjects: Subject[] = []
     for (const [name, start] of clients) {

@@ -3,7 +3,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '../harness/ports.ts'
@@ -11,6 +10,7 @@ import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
 import { until } from '../harness/until.ts'
 import { accepts } from './connection.ts'
 import { onCores, pin } from './cores.ts'
+import { dataRoot, delayed, peerHost } from './delays.ts'
 import { type Kind, type Node, perRequest, profilerEnv, type Request, type System } from './systems.ts'
 
 export class Cluster {
@@ -26,11 +26,12 @@ export class Cluster {
   private constructor(system: System, ports: readonly number[], env: Readonly<Record<string, string>>) {
     this.system = system
     this.#env = env
-    this.#directory = mkdtempSync(join(tmpdir(), 'raft-sidecar-bench-'))
+    this.#directory = mkdtempSync(join(dataRoot(system.delays), 'raft-sidecar-bench-'))
     const node = (number: number): Node => ({
       name: `n${number}`,
       directory: join(this.#directory, `n${number}`),
       apiPort: ports[number * 2 - 2] ?? 0,
+      peerHost: peerHost(system.delays),
       peerPort: ports[number * 2 - 1] ?? 0,
     })
     this.nodes = [node(1), node(2), node(3)]
@@ -57,7 +58,8 @@ export class Cluster {
     const logPath = join(this.#directory, `${node.name}.log`)
     const log = openSync(logPath, 'a')
     this.#pinnedFor = null
-    const child = spawn(...onCores(this.system.cores?.[this.nodes.indexOf(node)], [program, ...args]), {
+    const command = delayed(this.system.delays, node.peerPort, [program, ...args])
+    const child = spawn(...onCores(this.system.cores?.[this.nodes.indexOf(node)], command), {
       env: { PATH: process.env.PATH, ...env, ...this.#env, ...settings, ...profilerEnv(this.system) },
       stdio: ['ignore', log, log],
     })

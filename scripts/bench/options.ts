@@ -11,7 +11,7 @@ const usage = `npm run bench -- [OPTIONS]
   --without A,B,…   leaves out some of floor, etcd, bullmq-adapter, bullmq, bullmq-replicas, rabbitmq and restate
                     floor is a tiny Node.js program that only writes each request to three disks
   --part PART       throughput (default), headline, jobs, clients, machine, webhooks, store, fleet, routing,
-                    history, fail-over, log or snapshots
+                    zones, history, fail-over, log or snapshots
   --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
@@ -67,6 +67,14 @@ Cases of --part webhooks, with an instance on every node:
   delivered           one proposal at a time with wait=delivered, beside APP_URL here and in --against
   disk                1,000,000 commands, in a third as many rounds: disk with listeners, beside no application
   pauses              500 ms for each automatic snapshot: the most instances that pause at once
+Cases of --part zones, which times calls through a follower, with delays between the nodes, in about three minutes.
+It takes --case, --servers, --seconds (default 0.7) and --warm-up (default 1.5):
+  proposal            a command, until its result; beside a put of etcd and a virtual object of Restate
+  webhook             a command, until it reaches the application of the other follower; beside a watch of etcd
+  write, read         kv.set, and a linearizable kv.get; beside etcd
+  start               a job, until it starts at the other follower; beside RabbitMQ and Restate
+  result              the same, until the caller has its result; beside Restate
+  write-12, add-12    kv.set, and adding a job, with four callers on each node
 Cases of --part store:
   expiry              1,000,000 expiring keys, of which none is due
   locks               10,000 idle locks, ten in each session
@@ -84,6 +92,9 @@ Cases of --part routing, which counts failed requests through HAProxy, and takes
   dead                the leader's application dies
   transferred         the same, right after a transfer has made its node the leader
   replay              60 seconds of replay, after the leader's application has restarted
+Only for --part zones and clients; with either option, the clients get both delays and use a follower:
+  --hop-ms N        time of a message from one node to another, default 0.75
+  --sync-ms N       time of each fsync, default 2
 Only for --part log and snapshots:
   --writes N        default 500,000 commands of 128 bytes, or 100,000 keys of 1 KiB`
 
@@ -105,7 +116,9 @@ const declared = {
   size: { type: 'string' },
   packages: { type: 'string' },
   servers: { type: 'string', default: join(homedir(), '.cache/raft-sidecar-bench') },
-  'warm-up': { type: 'string', default: '3' },
+  'warm-up': { type: 'string' },
+  'hop-ms': { type: 'string' },
+  'sync-ms': { type: 'string' },
   writes: { type: 'string' },
 } as const
 
@@ -123,6 +136,8 @@ const optionsOfLoad = [
   'servers',
   'with-options',
 ]
+const optionsOfDelays = ['hop-ms', 'sync-ms']
+const unusedByZones = ['load', 'clients', 'profile', 'size', 'packages', 'with-options']
 const unusedByRouting = ['pin', ...optionsOfLoad.filter((name) => name !== 'case' && name !== 'size')]
 
 export function readOptions(args: string[]) {
@@ -131,11 +146,7 @@ export function readOptions(args: string[]) {
     console.log(usage)
     process.exit()
   }
-  const unused = partsWithoutLoad.includes(options.part)
-    ? optionsOfLoad
-    : options.part === 'routing'
-      ? unusedByRouting
-      : []
+  const unused = unusedBy(options.part)
   for (const token of tokens) {
     if (token.kind === 'option' && unused.includes(token.name))
       refuse(`--${token.name}: it has no effect on --part ${options.part}`)
@@ -148,6 +159,13 @@ export function readOptions(args: string[]) {
   if (options.json !== undefined && !canWrite(resolve(options.json)))
     refuse(`--json ${options.json}: it is not a file in a directory that you can write to`)
   return options
+}
+
+function unusedBy(part: string): readonly string[] {
+  if (part === 'zones') return unusedByZones
+  if (part === 'clients') return []
+  if (part === 'routing') return [...optionsOfDelays, ...unusedByRouting]
+  return partsWithoutLoad.includes(part) ? [...optionsOfDelays, ...optionsOfLoad] : optionsOfDelays
 }
 
 function parse(args: string[]) {
@@ -179,6 +197,10 @@ export function oneOf<Name extends string>(option: string, given: string, known:
 export function positive(option: string, text: string): number {
   const number = Number(text)
   return number > 0 && Number.isFinite(number) ? number : refuse(`--${option} ${text}: it is not a positive number`)
+}
+
+export function positiveOrZero(option: string, text: string): number {
+  return text === '0' ? 0 : positive(option, text)
 }
 
 export function count(option: string, text: string): number {

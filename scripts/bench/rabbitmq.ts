@@ -7,31 +7,24 @@ import { join } from 'node:path'
 import { freePorts } from '../harness/ports.ts'
 import { until } from '../harness/until.ts'
 import { connects } from './connection.ts'
+import { type Delays, peerHost } from './delays.ts'
 import type { Contender } from './deployment.ts'
 import type { Own } from './scope.ts'
 import { Server } from './server.ts'
 import { Service, startInstances } from './service.ts'
 import type { System } from './systems.ts'
+import { startZoneInstances, type ZonesContender } from './zones.ts'
 
 const nodeNames = ['n1@localhost', 'n2@localhost', 'n3@localhost']
 const serverScript = 'lib/rabbitmq/sbin/rabbitmq-server'
 /** Messages that a consumer may hold. RabbitMQ recommends 100 to 300 for throughput. */
 const prefetch = 100
 
-/** Says how to install what is missing in `directory`. */
 export function installedRabbitMq(directory: string, cores: System['cores']): Contender<Service>[] {
-  const prefix = join(directory, 'rabbitmq')
-  const commands: string[] = []
-  if (!existsSync(join(prefix, serverScript)))
-    commands.push(`micromamba create -y -p ${prefix} -c conda-forge rabbitmq-server`)
-  if (!existsSync(join(directory, 'node_modules/amqplib'))) commands.push(`npm install --prefix ${directory} amqplib`)
-  if (commands.length > 0) {
-    console.log(`RabbitMQ is left out because it is not installed: run "${commands.join(' && ')}"`)
-    return []
-  }
+  if (!isInstalled(directory)) return []
   const library = 'rabbitmq' as const
   const start = async (own: Own) => {
-    const nodes = await startNodes(own, prefix, cores)
+    const nodes = await startNodes(own, directory, { cores })
     const setups = nodes.map(({ port }) => ({ library, directory, port, slots: prefetch, hasOptions: false }))
     const instances = await startInstances(own, setups)
     await until('a copy of the queue on each node of RabbitMQ', () => nodes.every(hasQueue))
@@ -41,12 +34,41 @@ export function installedRabbitMq(directory: string, cores: System['cores']): Co
   return [{ name: library, start }]
 }
 
-async function startNodes(own: Own, prefix: string, cores: System['cores']) {
+export function rabbitMqInZones(directory: string, cores: System['cores'], delays: Delays): ZonesContender[] {
+  if (!isInstalled(directory)) return []
+  const kind = 'rabbitmq' as const
+  const start = async (own: Own) => {
+    const nodes = await startNodes(own, directory, { cores, delays })
+    const setups = nodes.map(({ port }) => ({ kind, directory, port }))
+    const instances = await startZoneInstances(own, setups)
+    await until('a copy of a queue on each node of RabbitMQ', () => nodes.every(hasQueue))
+    // A queue is led by the node through which it was declared.
+    return { instances, leader: async () => 0 }
+  }
+  return [{ name: kind, operations: ['start', 'add'], start }]
+}
+
+/** Says how to install what is missing in `directory`. */
+function isInstalled(directory: string): boolean {
+  const prefix = join(directory, 'rabbitmq')
+  const commands: string[] = []
+  if (!existsSync(join(prefix, serverScript)))
+    commands.push(`micromamba create -y -p ${prefix} -c conda-forge rabbitmq-server`)
+  if (!existsSync(join(directory, 'node_modules/amqplib'))) commands.push(`npm install --prefix ${directory} amqplib`)
+  if (commands.length > 0) {
+    console.log(`RabbitMQ is left out because it is not installed: run "${commands.join(' && ')}"`)
+    return false
+  }
+  return true
+}
+
+async function startNodes(own: Own, directory: string, { cores, delays }: Pick<System, 'cores' | 'delays'>) {
+  const prefix = join(directory, 'rabbitmq')
   const mapperPort = await startPortMapper(own, prefix)
   const cookie = randomUUID()
   const nodes = []
   for (const [at, name] of nodeNames.entries()) {
-    const [port = 0, peerPort] = await freePorts(2)
+    const [port = 0, peerPort = 0] = await freePorts(2)
     const settings = [
       `listeners.tcp.default = 127.0.0.1:${port}`,
       'cluster_formation.peer_discovery_backend = classic_config',
@@ -55,10 +77,12 @@ async function startNodes(own: Own, prefix: string, cores: System['cores']) {
     const server = new Server('RabbitMQ', {
       command: [join(prefix, serverScript)],
       cores: cores?.[at],
+      delays,
+      peerPort,
       files: { 'rabbitmq.conf': `${settings.join('\n')}\n`, plugins: '[].\n', '.erlang.cookie': cookie },
       env: (home) => ({
         PATH: `${join(prefix, 'bin')}:${process.env.PATH}`,
-        ERL_AFLAGS: '-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}',
+        ERL_AFLAGS: `-start_epmd false -kernel inet_dist_use_interface {${peerHost(delays).replaceAll('.', ',')}}`,
         // The library for syslog opens a socket during the start, although it is not used.
         RABBITMQ_SERVER_START_ARGS: '-syslog protocol {rfc3164,udp,[{ip,{127,0,0,1}}]}',
         ERL_EPMD_PORT: String(mapperPort),
@@ -77,7 +101,10 @@ async function startNodes(own: Own, prefix: string, cores: System['cores']) {
     })
     nodes.push({ name, port, server: own(server) })
   }
-  for (const { server } of nodes) await server.untilReady((output) => output.includes('startup complete'))
+  // On a busy machine or with long hops, the whole start takes more than one time-out.
+  for (const stage of ['Logging:', 'Starting broker', 'boot step recovery', 'startup complete']) {
+    for (const { server } of nodes) await server.untilReady((output) => output.includes(stage))
+  }
   return nodes
 }
 

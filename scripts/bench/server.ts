@@ -2,14 +2,17 @@
 
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { until } from '../harness/until.ts'
 import { onCores } from './cores.ts'
+import { type Delays, dataRoot, delayed } from './delays.ts'
 
 interface Launch {
   readonly command: readonly string[]
   readonly cores?: string | undefined
+  readonly delays?: Delays | undefined
+  /** The port whose connections get the delays. */
+  readonly peerPort?: number
   /** The server inherits only PATH, so that no setting of the user leads it to a real cluster. */
   readonly env?: (directory: string) => Readonly<Record<string, string>>
   /** Texts by file name, which are written into the directory first. */
@@ -18,18 +21,19 @@ interface Launch {
 
 export class Server {
   /** The working directory and the home of the process. */
-  readonly directory = mkdtempSync(join(tmpdir(), 'raft-sidecar-bench-'))
+  readonly directory: string
   readonly #name: string
   readonly #child
   readonly #close = () => this.close()
   #output = ''
   #hasStopped = false
 
-  constructor(name: string, { command, cores, env, files = {} }: Launch) {
-    const { directory } = this
+  constructor(name: string, { command, cores, delays, peerPort = 0, env, files = {} }: Launch) {
+    const directory = mkdtempSync(join(dataRoot(delays), 'raft-sidecar-bench-'))
+    this.directory = directory
     for (const [file, text] of Object.entries(files)) writeFileSync(join(directory, file), text, { mode: 0o600 })
     this.#name = name
-    this.#child = spawn(...onCores(cores, command), {
+    this.#child = spawn(...onCores(cores, delayed(delays, peerPort, command)), {
       cwd: directory,
       env: { PATH: process.env.PATH, HOME: directory, ...env?.(directory) },
     })

@@ -5,11 +5,14 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { compiledPath } from '../build/compile.ts'
 import { accepts, ask, http } from './connection.ts'
+import type { Delays } from './delays.ts'
 
 export interface Node {
   readonly name: string
   readonly directory: string
   readonly apiPort: number
+  /** The address on which the node listens for its peers. */
+  readonly peerHost: string
   readonly peerPort: number
 }
 
@@ -30,6 +33,8 @@ export interface System {
   readonly checkout?: string
   /** Cores of the leader and of each follower. By default, the nodes are not pinned. */
   readonly cores?: readonly string[] | undefined
+  /** By default, the nodes have plain loopback and the real disk. */
+  readonly delays?: Delays | undefined
   /** Directory for CPU profiles. By default, none are taken. */
   readonly profiles?: string | undefined
   /** How to start one of the nodes. */
@@ -57,6 +62,7 @@ export function sidecar(name: string, directory: string): System {
         MEMBERS: nodes.map(({ name, peerPort }) => `${name}=127.0.0.1:${peerPort}`).join(','),
         DATA_DIR: node.directory,
         API_LISTEN: `127.0.0.1:${node.apiPort}`,
+        PEER_LISTEN: `${node.peerHost}:${node.peerPort}`,
         LOG_LEVEL: 'warn',
       },
     }),
@@ -122,7 +128,7 @@ export function installedEtcd(): System | null {
           ETCD_DATA_DIR: node.directory,
           ETCD_LISTEN_CLIENT_URLS: api,
           ETCD_ADVERTISE_CLIENT_URLS: api,
-          ETCD_LISTEN_PEER_URLS: peer,
+          ETCD_LISTEN_PEER_URLS: `http://${node.peerHost}:${node.peerPort}`,
           ETCD_INITIAL_ADVERTISE_PEER_URLS: peer,
           ETCD_INITIAL_CLUSTER: nodes.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(','),
           ETCD_LOGGER: 'zap',

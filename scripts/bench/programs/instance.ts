@@ -131,7 +131,7 @@ const queue: Queue =
   library === 'raft-sidecar'
     ? ownQueue()
     : library === 'rabbitmq'
-      ? await rabbitQueue<Data>(directory, port, slots)
+      ? await rabbitQueue<Data>(directory, port, { name: 'bench', prefetch: slots })
       : bullQueue()
 let started = { numbers: [] as number[], waitsMs: [] as number[] }
 await queue.work(async ({ data }) => {

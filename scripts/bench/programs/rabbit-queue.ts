@@ -1,4 +1,4 @@
-// The queue of instance.ts on RabbitMQ: a quorum queue with confirmed publishes and manual acknowledgements.
+// A queue of jobs on RabbitMQ: a quorum queue with confirmed publishes and manual acknowledgements.
 
 import { until } from '../../harness/until.ts'
 import { requireFrom } from './serve.ts'
@@ -23,9 +23,11 @@ interface AmqpLib {
   ): Promise<Record<'createChannel' | 'createConfirmChannel', () => Promise<Channel>>>
 }
 
-const name = 'bench'
-
-export async function rabbitQueue<Data>(directory: string, port: number, prefetch: number) {
+export async function rabbitQueue<Data>(
+  directory: string,
+  port: number,
+  { name, prefetch }: { name: string; prefetch: number },
+) {
   const { connect } = requireFrom<AmqpLib>(directory, 'amqplib')
   const open = () => connect(`amqp://127.0.0.1:${port}`, { noDelay: true })
   // RabbitMQ slows down the whole connection of a quick publisher, so the consumer has its own.
@@ -38,14 +40,17 @@ export async function rabbitQueue<Data>(directory: string, port: number, prefetc
         const content = Buffer.from(JSON.stringify(data))
         publisher.sendToQueue(name, content, { persistent: true }, (error) => (error ? reject(error) : resolve(null)))
       }),
-    async work(handle: (job: { data: Data }) => Promise<void>) {
+    async work(handle: (job: { data: Data }) => Promise<void>, consumers = 3) {
       await consumer.prefetch(prefetch)
       await consumer.consume(name, async (message) => {
         await handle({ data: JSON.parse(message.content.toString()) })
         consumer.ack(message)
       })
       // Nodes that have failed to form a cluster would each have their own queue, without any replication.
-      await until('three consumers of one queue', async () => (await consumer.checkQueue(name)).consumerCount === 3)
+      await until(
+        'all consumers of one queue',
+        async () => (await consumer.checkQueue(name)).consumerCount === consumers,
+      )
     },
     // This leaves out the messages that were sent to a consumer. AMQP does not say when an acknowledgement is stored.
     unfinished: async () => (await publisher.checkQueue(name)).messageCount,
