@@ -73,6 +73,8 @@ export interface Leader {
   /** Entries of this term that are not committed yet, oldest first. They are counted to limit the uncommitted tail. */
   uncommitted: { readonly lastIndex: number; readonly bytes: number }[]
   uncommittedBytes: number
+  /** The newest item of `uncommitted` has not been sent yet, so further proposals join it. */
+  isBatchOpen: boolean
   /** Followers may know that this log is durable through this index (early-commit.ts). It only rises. */
   toldIndex: number
 }

@@ -237,7 +237,7 @@ async function assemble(
         // A minute by default.
         replaceAfterMs: 30 * config.electionTimeoutMaxMs,
         // Small batches should not wait for each other. More bytes would delay heartbeats and reads on a slow link.
-        maxInFlightMessages: 4 * config.maxInflightAppends,
+        maxInFlightMessages: 16 * config.maxInflightAppends,
         maxInFlightBytes: config.maxInflightAppends * bounds.maxMessageBytes,
       },
       snapshots: { threshold: config.snapshotThreshold, bytesPerSecond: config.snapshotSendBytesPerSecond },

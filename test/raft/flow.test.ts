@@ -301,3 +301,13 @@ describe('a new connection', () => {
     assert.deepEqual(repeated, [], `${repeated.length} entries that the follower has were sent again`)
   })
 })
+
+test('the proposals of one turn share a message and a place in the window, whichever nodes have forwarded them', () => {
+  const node = streaming({ options: { maxInFlightMessages: 1 } })
+  for (const forwardedBy of ['n2', 'n3'])
+    node.step({ type: 'propose', proposals: [proposal(1)], unixMs: 0, forwardedBy }, false)
+  node.drain()
+  assert.deepEqual(indexes(sentTo(node, 'n2')), [[2, 3]])
+  const { role } = node.raft
+  assert.equal(role.name === 'leader' && role.uncommitted.length, 1)
+})
