@@ -165,6 +165,8 @@ export const since = {
   freedOutboxes: 12,
   /** The leader tells how much of its log is durable, and a follower commits what is durable on both. */
   earlyCommit: 12,
+  /** A follower that relays the log can be patient, because the leader tells it of each commit within a tick. */
+  patientSources: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -2,6 +2,7 @@
 // passes all inputs to the algorithm (`raft/`), and then does the resulting work once. So requests that arrive together
 // share one append, one save and one message.
 
+import { since } from '../../base/cluster-version.ts'
 import { withNames } from '../../raft/configuration.ts'
 import type { Work } from '../../raft/work.ts'
 import { Core, type NodeOptions, type Turns } from '../shared/core.ts'
@@ -110,7 +111,9 @@ export class Loop implements Turns {
   /** Whether nothing here waits for the writes of other nodes. Any of them may give a session a job or a lock. */
   #isPatient(nowMs: number): boolean {
     const { proposals, reads, relay, jobs, sessions } = this.parts
-    if (this.core.receiver !== null || relay.hasMembers || sessions.needsNotices) return false
+    if (this.core.receiver !== null || sessions.needsNotices) return false
+    // Members fetch the log in batches, so the leader's next tick is soon enough. Release 0.7 plans no such tick.
+    if (relay.hasMembers && this.core.store.version < since.patientSources) return false
     if (!this.core.voters.includes(this.#options.id)) return false
     return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)
   }
