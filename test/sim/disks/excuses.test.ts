@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batches, damage } from '../world/rot.ts'
+import type { World } from '../world/world.ts'
 import { play } from './kit.ts'
+
+/** The start of every cluster has the exemption `regular tick`, which is not about disks. */
+const excusesOf = ({ excuses }: World) => [...excuses].filter((name) => name !== 'regular tick')
 
 test('the first promise applies beside an emptied disk that the others refuse', () =>
   play(3, (steps, [, emptied]) => {
@@ -12,7 +16,7 @@ test('the first promise applies beside an emptied disk that the others refuse', 
     steps.start(emptied)
     steps.write('later')
     assert.equal(steps.scene.disks.limit, null)
-    assert.deepEqual([...steps.scene.world.excuses], ['damaged disk'])
+    assert.deepEqual(excusesOf(steps.scene.world), ['damaged disk'])
   }))
 
 test('the first promise applies again after the vote of a copy, also to the next disk that goes back', () =>
@@ -26,7 +30,7 @@ test('the first promise applies again after the vote of a copy, also to the next
     steps.boot(witness, steps.copyAndWrite(witness))
     steps.start(...members)
     steps.assertSafe(members)
-    assert.deepEqual([...world.excuses], ['no boot'])
+    assert.deepEqual(excusesOf(world), ['no boot'])
   }))
 
 test('two copies that vote in one election may fork the history', () =>
@@ -36,7 +40,7 @@ test('two copies that vote in one election may fork the history', () =>
     steps.boot(other, copy)
     steps.start(lagging)
     steps.write('later')
-    assert.deepEqual([...steps.scene.world.excuses], ['second disk', 'fork'])
+    assert.deepEqual(excusesOf(steps.scene.world), ['second disk', 'fork'])
   }))
 
 for (const [end, keptBytes] of [

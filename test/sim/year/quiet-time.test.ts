@@ -34,14 +34,26 @@ const events: readonly (readonly [name: string, members: number, event: Event])[
       }
     },
   ],
-  ['a stop of all nodes for a day', 3, stopForADay],
+  [
+    'a stop of one node after the other for a day',
+    3,
+    (scene, leader, followers) => {
+      for (const member of [...followers, leader]) {
+        stop(scene, member)
+        scene.run(100)
+      }
+      scene.world.suspendedMs += dayMs
+      start(scene, ...followers)
+    },
+  ],
+  ['a stop of all nodes at once for a day, if the next majority includes the leader', 3, stopForADay],
   ['a stop of the only node for a day', 1, stopForADay],
 ]
 
-function stopForADay(scene: Scene): void {
+function stopForADay(scene: Scene, leader: Member, followers: Member[]): void {
   stop(scene, ...scene.members)
   scene.world.suspendedMs += dayMs
-  start(scene, ...scene.members)
+  start(scene, leader, ...followers.slice(1))
 }
 
 for (const [name, members, event] of events) {
