@@ -15,8 +15,8 @@ from typing import Any, TypeAlias
 from .._errors import SidecarError, changed
 from .._tasks import spawn
 
-_MAX_REQUESTS = 2
-"""More and smaller requests are slower."""
+_MAX_REQUESTS = 8
+"""With fewer, a thread often waits for the round trip of another."""
 _SLOW = 0.05
 """A request that takes longer gives up its place, so that one call that hangs does not delay the others."""
 _MAX_CALLS = 1000
