@@ -27,6 +27,8 @@ interface Log {
   known: Place
   /** The branches that the node has held, by term. A start finds only the terms. */
   readonly held: Map<number, Branch>
+  /** The last branch that this process has begun as a leader. */
+  led?: Branch
 }
 
 export class Branches {
@@ -101,7 +103,7 @@ export class Branches {
     for (const entry of entries) {
       const { index, term } = entry
       const previous = at(log.end, index - 1)
-      log.end = { branch: this.#branchOf(entry, previous), index }
+      log.end = { branch: this.#branchOf(entry, previous, log), index }
       log.held.set(term, log.end.branch)
       if (!holds(log.end, previous))
         this.#world.violated('histories never mix', `${id} appends ${index}/t${term} to the log of another history`)
@@ -120,14 +122,19 @@ export class Branches {
     for (const branch of this.#all) this.#checkLeader(branch, log.known, currentTerm)
   }
 
-  #branchOf(entry: Entry, previous: Place): Branch {
-    const { kind, term, index, record } = entry
+  #branchOf(entry: Entry, previous: Place, log: Log): Branch {
+    const { kind, term, index, origin, record } = entry
     const key = `${term} ${index} ${crc32(record)}`
+    const held = previous.branch.entries.get(index)
+    if (held !== undefined && Buffer.compare(held.record, record) === 0) return previous.branch
+    // Two leaders of one term can make the same entry, if no request has proposed it.
+    const isOwn = origin === 0 && log.led === previous.branch && log.led.term === term
+    const known = isOwn ? undefined : this.#origins.get(key)
+    if (known !== undefined) return known
     const isFirst = kind === 'noop' && term > previous.branch.term
-    const branch =
-      this.#origins.get(key) ??
-      (isFirst ? this.#elected({ term, after: previous, entries: new Map() }) : previous.branch)
-    if (!this.#origins.has(key)) branch.entries.set(index, entry)
+    const branch = isFirst ? this.#elected({ term, after: previous, entries: new Map() }) : previous.branch
+    if (isFirst) log.led = branch
+    branch.entries.set(index, entry)
     this.#origins.set(key, branch)
     return branch
   }
