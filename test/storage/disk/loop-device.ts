@@ -2,7 +2,7 @@
 // simulate a power failure. It needs root and a few tools. Tests are skipped with the reason where these are missing.
 
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, open, readFile, rm, rmdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
@@ -135,6 +135,9 @@ export class LoopDisk {
         await delay(20)
       })
     }
+    // A mount namespace that another test has made meanwhile holds a copy of the mount, until its directory is removed.
+    await rmdir(this.path)
+    await mkdir(this.path)
     for (let attempt = 1; (await run('losetup', ['--associated', this.#image])).stdout.trim() !== ''; attempt++) {
       if (attempt === 100) throw new Error(`${this.#image} is still attached to a loop device`)
       await delay(20)
