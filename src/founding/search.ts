@@ -57,6 +57,12 @@ const pauseMs = 1000
  */
 const listenMs = 1000
 const maxVisitors = 8
+/**
+ * A question hurries the node that gets it, so two nodes that cannot agree would ask each other without a pause. After
+ * this many rounds, no question ends the first part of a pause.
+ */
+const maxQuickRounds = 50
+const minPauseMs = 100
 
 export class Search {
   readonly #options: SearchOptions
@@ -98,7 +104,7 @@ export class Search {
     const listened = isUnreachable ? null : new Promise<void>((resolve) => this.#options.after(listenMs, resolve))
     /** The founding members in the last round that allowed this node to found the cluster. */
     let counted: Readonly<Record<string, string>> | null = null
-    while (true) {
+    for (let round = 1; ; round++) {
       this.#isHurried = false
       const places = await this.#places()
       const decision = await this.#round(places)
@@ -123,6 +129,7 @@ export class Search {
         return membership
       }
       const restMs = pauseMs * (0.5 + this.#options.random() / 2)
+      if (round > maxQuickRounds) await new Promise<void>((resolve) => this.#options.after(minPauseMs, resolve))
       // A leader that refuses this node has asked it first. That question must not end the pause.
       if (decision.kind === 'join') await new Promise<void>((resolve) => this.#options.after(restMs, resolve))
       else if (!this.#isHurried) await this.#sleeper.sleep(restMs)

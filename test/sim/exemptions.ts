@@ -90,6 +90,11 @@ export const excusedOutcomes = {
     what: 'Only an intact and connected majority must make progress.',
     guarantees: ['Reads and writes continue while a majority of the voting nodes can reach each other.'],
   },
+  'two founders': {
+    files: ['clusters/history.ts'],
+    what: 'Two machines with the name of the founder may keep each other from founding a cluster.',
+    guarantees: ['A new cluster may not start while two machines have the same `NODE_ID`.'],
+  },
   'leader out of reach': {
     files: ['progress.ts', 'simulation.ts'],
     what: 'A voter of such a majority need not answer while a fault lies between it and the leader.',

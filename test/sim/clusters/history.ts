@@ -81,7 +81,8 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
       truth.clusters.some((each) => each.acceptedMs > settledMs && votersOf(each, running()) >= wanted())
     world.run(settledMs, () => false)
     world.run(settledMs + livenessBoundMs, hasContinued)
-    if (!hasContinued() && wanted() === 0) world.excuse('no majority')
+    if (truth.clusters.length === 0 && profile.faults.has('split-founding')) world.excuse('two founders')
+    else if (!hasContinued() && wanted() === 0) world.excuse('no majority')
     else if (!hasContinued()) {
       const states = machines.map((machine) => machine.describe())
       world.violated('progress without faults', `after ${settlingMs + livenessBoundMs} ms: ${states.join('; ')}`)

@@ -132,3 +132,29 @@ test('two machines are no majority when the longer of their logs has five voters
   assert.equal(votersOf(cluster, [machine('n1', 2, 3), machine('n2', 4, 5)]), 0)
   assert.equal(votersOf(cluster, [machine('n1', 2, 5), machine('n2', 4, 3)]), 3)
 })
+
+// Seed 824164079: the four machines asked each other as fast as the network allowed.
+test('two founders that block each other wait calmly, and one founds the cluster when the other is stopped', () =>
+  inMacrotask(() => {
+    const site = new Site()
+    const [founder, second, third] = site.create([1, 2, 3]) as [Machine, Machine, Machine]
+    const twin = new Machine({ ...site, hasApplications: false }, 4, founder.nodeId)
+    twin.means = [twin, second, third]
+    const { wires } = site
+    const introduce = wires.introduce.bind(wires)
+    let questions = 0
+    wires.introduce = (place, address, introduction) => {
+      questions++
+      const late = place.machine === founder.name ? third : place.machine === twin.name ? second : null
+      const isLost = site.world.nowMs < 1000 && address === late?.address
+      return isLost ? Promise.reject(new Error('no answer')) : introduce(place, address, introduction)
+    }
+    site.restart([founder, second, third, twin])
+    site.world.run(5000, () => false)
+    questions = 0
+    site.world.run(6000, () => false)
+    assert.equal(site.truth.clusters.length, 0)
+    assert.ok(questions <= 150, `${questions} questions in a second`)
+    twin.crash()
+    site.runUntil('the cluster is founded', () => [founder, second, third].some(leads))
+  }))
