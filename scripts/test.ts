@@ -105,6 +105,7 @@ const longest = [
   'test/cli/',
   'test/api/',
   'test/sim/simulator',
+  'test/sim/status/truth',
   'test/store/',
   'test/storage/',
   'test/peers/',

@@ -69,7 +69,7 @@ test('histories with sessions reach every situation that their checks are about'
   const small = seedsFrom(400, 300, sessionSeedStep).filter(
     (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
   )
-  const seeds = [5240, 5380, 1220, 528, 1020, 2420, 6760, 6580, 5120, ...small]
+  const seeds = [5120, 532, 5380, 616, 6760, 6580, 1220, 2420, 528, 1020, 736, ...small]
   const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
   assertKept(reports)
   assert.deepEqual(missing(reports), [])
