@@ -70,8 +70,10 @@ describe('a member with a bug in its store', () => {
 
   it('is found equal until the bug strikes', async () => {
     await allFoundEqualAfter(await addJob('mails'))
-    equalIndex = (await client.status()).store?.comparison?.equalIndex ?? 0
-    assert.match(await textAt('n1', '/metrics'), new RegExp(`^raft_sidecar_stores_equal_index ${equalIndex}$`, 'm'))
+    await until('the metric to agree with the status', async () => {
+      equalIndex = (await client.status()).store?.comparison?.equalIndex ?? 0
+      return (await textAt('n1', '/metrics')).includes(`\nraft_sidecar_stores_equal_index ${equalIndex}\n`) || null
+    })
   })
 
   it('is named by every node in the status, the journal and the metrics, and all stay ready', async () => {
@@ -80,7 +82,8 @@ describe('a member with a bug in its store', () => {
       const status = await statusWhen(id, 'that n3 differs', (each) => differenceOf(each)?.member === 'n3')
       const { severity, what = '' } = differenceOf(status) ?? {}
       const [, from, through] = /^The store of n3 began to differ .* between entries (\d+) and (\d+)\./.exec(what) ?? []
-      assert.ok(Number(from) === equalIndex && equalIndex < index && index < Number(through), `${index}: ${what}`)
+      // An entry of the leader itself may have caused one more comparison before the job.
+      assert.ok(equalIndex <= Number(from) && Number(from) < index && index < Number(through), `${index}: ${what}`)
       assert.deepEqual([severity, status.acceptsWrites], ['critical', true])
       await until(`the journal of ${id}`, () => cluster.get(id).log.join('').includes(what) || null)
       const series = 'raft_sidecar_problem{name="stores-differ",severity="critical",member="n3"} 1'
