@@ -39,7 +39,7 @@ async function start(t: TestContext, size: number, settings: (url: string, id: s
   })
   const cluster = await ClusterProcesses.start({ size, env })
   t.after(() => Promise.all([cluster.close(), server.stop()]))
-  await cluster.leader()
+  await cluster.serve()
   async function call(request: string, body?: string, key?: string) {
     const [method, path] = request.split(' ')
     const type = path.includes('batch') ? 'application/x-ndjson' : 'application/json'

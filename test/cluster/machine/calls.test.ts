@@ -157,12 +157,12 @@ describe('start', () => {
     const [port = 0] = await freePorts(1)
     const lonely = await bare.deploy('n1', notebook, { port })
     await bare.reported(/Set its APP_URL/)
-    const { lastIndex } = await bare.client().status(patiently)
+    const earlier = await bare.commands()
     for (const call of [() => lonely.note('lost'), () => lonely.read(() => null), () => lonely.note('lost')]) {
       const { code, outcome, message } = await failureOf(call())
       assert.deepEqual([code, outcome], ['no-delivery', 'not_applied'])
       assert.match(message, /Set its APP_URL/)
     }
-    assert.equal((await bare.client().status(patiently)).lastIndex, lastIndex)
+    assert.deepEqual(await bare.commands(), earlier)
   })
 })

@@ -9,6 +9,8 @@ import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../scri
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { openSurvivor } from '../../../src/storage/directory/survivor.ts'
+import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
 import { command } from '../kit/command.ts'
 import { missingOn, Workload } from '../kit/workload.ts'
 
@@ -67,8 +69,10 @@ test('a cut log is refused by the start and by log verify, and recover names wha
   const node = await cluster.leader()
   for (let key = 0; key < 100; key++)
     await (await fetch(`${node.apiUrl}/v1/kv/${key}`, { method: 'PUT', body: '1' })).text()
-  const missing = new RegExp(`entries\\s\\d+\\sto\\s${(await cluster.status('n1'))?.lastIndex}`)
   await cluster.kill('n1', 'SIGTERM')
+  // The leader may append entries of its own until it stops.
+  const { recovered } = await openSurvivor(nodeDisk, node.dataDir)
+  const missing = new RegExp(`entries\\s\\d+\\sto\\s${recovered.lastIndex}`)
   await truncate(join(node.dataDir, '0000000001.segment'), 4096)
   for (const args of [['run'], ['log', 'verify', node.dataDir]]) {
     const { exitCode, out, error } = await command(node, ...args)
