@@ -90,10 +90,15 @@ export const excusedOutcomes = {
     what: 'Only an intact and connected majority must make progress.',
     guarantees: ['Reads and writes continue while a majority of the voting nodes can reach each other.'],
   },
+  'absent founder': {
+    files: ['clusters/history.ts'],
+    what: 'No cluster need be founded while one of its first machines stays down.',
+    guarantees: ['A new cluster needs every node in `MEMBERS`.'],
+  },
   'two founders': {
     files: ['clusters/history.ts'],
     what: 'Two machines with the name of the founder may keep each other from founding a cluster.',
-    guarantees: ['A new cluster may not start while two machines have the same `NODE_ID`.'],
+    guarantees: ['It may not start while two machines have the same `NODE_ID`.'],
   },
   'leader out of reach': {
     files: ['progress.ts', 'simulation.ts'],

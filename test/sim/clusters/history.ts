@@ -81,7 +81,9 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
       truth.clusters.some((each) => each.acceptedMs > settledMs && votersOf(each, running()) >= wanted())
     world.run(settledMs, () => false)
     world.run(settledMs + livenessBoundMs, hasContinued)
-    if (truth.clusters.length === 0 && profile.faults.has('split-founding')) world.excuse('two founders')
+    const isUnfounded = truth.clusters.length === 0
+    if (isUnfounded && machines.some(({ isRunning }) => !isRunning)) world.excuse('absent founder')
+    else if (isUnfounded && profile.faults.has('split-founding')) world.excuse('two founders')
     else if (!hasContinued() && wanted() === 0) world.excuse('no majority')
     else if (!hasContinued()) {
       const states = machines.map((machine) => machine.describe())
