@@ -8,7 +8,8 @@ async function setClocks(scene: Scene, machines: readonly Machine[], setting: st
   scene.tell(`the clock of ${names(machines)} ${what}`)
   for (const machine of machines) machine.setClock(setting)
   await scene.last()
-  for (const machine of machines) machine.setClock('+0')
+  // libfaketime keeps a rate until it reads another one.
+  for (const machine of machines) machine.setClock(setting.includes('x') ? '+0 x1' : '+0')
 }
 
 function jump(scene: Scene, machines: readonly Machine[], choices: readonly number[]): Promise<void> {
