@@ -77,3 +77,12 @@ test('a listener that returns to 0 on a shortened log is told that it may have m
     assert.equal(route.calls.at(-1), 'missed 0: 4 5 6')
   }
 })
+
+// Seed 516353064: a nearly full disk compacted the log, and the operator heard that there was nothing to deliver.
+test('a redelivery fails when its commands leave the log while the new position is saved', async () => {
+  const { disk, start, compact } = setUp(6)
+  const listener = await start()
+  Object.defineProperty(disk, 'isFull', { get: () => void compact(6, 6) })
+  const reason = 'The listener misses the commands after 2 through 6, which have left the log'
+  assert.deepEqual(await listener.redeliver(2, 5000), { outcome: 'failing', reason })
+})

@@ -236,6 +236,7 @@ export class ListenerDelivery implements Listener {
     this.#place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
     const sentence = `The listener misses the commands after ${position} through ${start.position}, which have left the log`
     logger.warn({ event: 'listener-missed' }, sentence)
+    this.#redelivery.report({ outcome: 'failing', reason: sentence })
   }
 
   async #read(source: ListenerSource): Promise<void> {
