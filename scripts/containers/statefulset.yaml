@@ -77,7 +77,8 @@ spec:
             - { name: api, containerPort: 4001 }
             - { name: status, containerPort: 4002 }
           # Kubernetes stops all containers at once. This keeps the node running while your application finishes its
-          # requests. Remove it if the Pod has no application.
+          # requests. Remove it if the Pod has no application. If your application needs longer, raise this time and
+          # the grace period above by the same amount.
           lifecycle:
             preStop:
               exec: { command: [sleep, "30"] }

@@ -1,6 +1,7 @@
 // Voters know the time since the last entry only in memory (raft/quiet-time.ts). So the leader writes it to the log
 // when that memory may be lost: after an election, when a voter goes or returns, and before its own stop. Otherwise a
 // rolling restart would prolong every kept id and rate. Entries at regular times would keep an idle cluster writing.
+// So the time since the last write can still be lost when most voters stop or crash at the same moment.
 
 import { since } from '../../base/cluster-version.ts'
 import type { Input } from '../../raft/work.ts'
