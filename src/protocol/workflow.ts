@@ -21,6 +21,8 @@ export const prefixes = {
   childList: 'kids#',
   /** The children of a step have ended, and their outcomes are fixed. */
   childrenEnd: 'kids!',
+  /** The version of the job. This one entry has an empty name. */
+  pin: 'path!',
   /** A message. Unlike the other records, it survives new data. */
   message: 'sent!',
 } as const
@@ -31,6 +33,8 @@ export const maxStepNameLength = 195
 export const maxWaits = 2000
 /** The messages that one wait lists. */
 export const maxAwaitedMessages = 100
+/** The text that says why a job is held. */
+export const maxHoldReasonLength = 500
 
 /** `backoff` is the pause between two tries of a step. */
 export const waitKinds = ['sleep', 'message', 'backoff', 'children'] as const
@@ -59,16 +63,28 @@ export interface Records {
   /** Only a sleep has `until`. */
   readonly success: OfStep & { readonly attempts?: number; readonly result?: unknown; readonly until?: string }
   readonly failure: OfStep & { readonly attempts: number; readonly error: StepError }
-  readonly tries: Omit<Records['failure'], 'n' | 'sure'>
+  readonly tries: Omit<Records['failure'], 'n'>
   readonly waitEnd: Numbered & { readonly received: boolean }
   /** `message` is the name of the winner. It is missing after a timeout. */
   readonly anyEnd: Numbered & { readonly message?: string }
   readonly passed: object
   /** `list` is a hash after the tag of the client's language. */
-  readonly childList: Omit<Numbered, 'n'> & { readonly count: number; readonly list: string }
+  readonly childList: Omit<OfStep, 'n'> & { readonly count: number; readonly list: string }
   readonly childrenEnd: Numbered
+  /** `waits` names the newest waits that every later run calls, because the store's records have no mark `sure`. */
+  readonly pin: { readonly version: number; readonly waits?: readonly string[] }
   /** store/jobs/inbox.ts describes two marks that the store may add. */
   readonly message: { readonly sentMs: number; readonly value: unknown }
+}
+
+/** Any client can write to the meta, so a pin without a valid version counts as version 1. */
+export function pinnedVersionOf(pin: unknown): number {
+  const version: unknown = Object(pin).version
+  return isWorkflowVersion(version) ? version : 1
+}
+
+export function isWorkflowVersion(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 1
 }
 
 /** Release 0.5 reads the end of a sleep from `until`. */

@@ -62,6 +62,9 @@ export const SessionEvents = Type.Object({
   job: Type.Object({
     ...attempt,
     attempt: Type.Integer({ description: 'From 1' }),
+    lastAttempt: Type.Optional(
+      Type.Literal(true, { description: 'No attempt follows if this one fails. Only for a job with meta' }),
+    ),
     group: orNull(Type.String()),
     name: Type.Optional(Type.String()),
     addedAt: Type.Optional(
