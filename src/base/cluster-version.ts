@@ -163,6 +163,8 @@ export const since = {
   pastSegments: 12,
   /** A state machine with many outboxes frees the empty ones. */
   freedOutboxes: 12,
+  /** A failed job records whether `onFailure` has added a job for it. */
+  failureMarks: 12,
   /** The leader tells how much of its log is durable, and a follower commits what is durable on both. */
   earlyCommit: 12,
   /** A follower that relays the log can be patient, because the leader tells it of each commit within a tick. */

@@ -35,7 +35,11 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
     .option('--all', 'all failed jobs of the queue, and all that wait for a retry')
     .addOption(new Option('--state <state>', 'only jobs in this state').choices(['failed', 'delayed']))
     .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all', 'retry mails --search ETIMEDOUT'))
-    .action(call(retry))
+    .action(
+      call((client, queue: string, id: string | undefined, options: AllOptions) =>
+        retry(client, queue, id, { ...options, confirm }),
+      ),
+    )
 
   repairing(
     'run-now',

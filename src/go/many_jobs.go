@@ -21,6 +21,8 @@ type JobFilter struct {
 	From, To time.Time
 	// WaitsForMessage chooses the jobs with or without an open wait for a message.
 	WaitsForMessage *bool
+	// HasFailureJob chooses the failed jobs for which OnFailure has added a job, or all others.
+	HasFailureJob *bool
 }
 
 // JobListing chooses and sorts jobs.
@@ -39,6 +41,8 @@ type JobCount struct {
 	Skipped int `json:"skipped,omitempty"`
 	// MessageWaits counts the jobs that waited for a message when RunAllNow made them due.
 	MessageWaits int `json:"messageWaits,omitempty"`
+	// WithFailureJob counts the jobs that RetryAll has retried although OnFailure had added a job for them.
+	WithFailureJob int `json:"withFailureJob,omitempty"`
 }
 
 func (f JobFilter) requestOf(method, path, queue string) *request {
@@ -59,6 +63,9 @@ func (f JobFilter) requestOf(method, path, queue string) *request {
 	if f.WaitsForMessage != nil {
 		r.with("waitsForMessage", strconv.FormatBool(*f.WaitsForMessage))
 	}
+	if f.HasFailureJob != nil {
+		r.with("hasFailureJob", strconv.FormatBool(*f.HasFailureJob))
+	}
 	return r
 }
 
@@ -76,6 +83,7 @@ func (q Queue[Data, Result]) Count(ctx context.Context, filter JobFilter) (int, 
 }
 
 // RetryAll is like Retry, for the jobs that match and have failed, or pause after a failed attempt.
+// That does not undo a job that OnFailure has added, such as a refund. HasFailureJob: Ptr(false) leaves such jobs out.
 func (q Queue[Data, Result]) RetryAll(ctx context.Context, filter JobFilter) (JobCount, error) {
 	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))
 }

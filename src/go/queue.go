@@ -71,6 +71,8 @@ type JobInfo[Data, Result any] struct {
 	Worker   *SessionInfo `json:"worker"`
 	// Expired says that the job was cancelled because of Expires.
 	Expired bool `json:"expired,omitempty"`
+	// HasFailureJob says that the job has failed, and OnFailure has added a job for it.
+	HasFailureJob bool `json:"hasFailureJob,omitempty"`
 	// Error says why the last failed attempt has failed.
 	Error string `json:"error"`
 	// FailedStep is the step of that error.

@@ -308,10 +308,26 @@ export class RowReader {
     if (this.#details === null) return noDetails
     const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits } =
       this.#details
+    const { hasFailureJob } = this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
     if (parent !== undefined) Object.assign(parent, { id: this.#shared(parent.id) })
-    return { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits, meta }
+    return {
+      name,
+      addedMs,
+      settings,
+      unique,
+      parent,
+      family,
+      failedStep,
+      hasFailureJob,
+      isAway,
+      awaiting,
+      edits,
+      place,
+      waits,
+      meta,
+    }
   }
 
   /** Many jobs have the same worker's label or parent's id, and do not count it. So they must share one string. */

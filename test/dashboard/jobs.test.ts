@@ -340,6 +340,27 @@ test('"Run now" names the waits of many jobs, and does not end a wait that it ha
   assert.equal((await statesOf('hurried')).b, 'delayed')
 })
 
+test('"Retry" warns of jobs with an onFailure job, and can leave them out', { skip }, async (t) => {
+  const queue = client.queue('refunded')
+  const worker = queue.work(() => Promise.reject(new Error('no')), {
+    slots: 3,
+    stopOnSignals: false,
+    onError: () => {},
+  })
+  await queue.add(1, { id: 'a', attempts: 1, onFailure: { queue: 'refunds' } })
+  await queue.add(1, { id: 'b', attempts: 1 })
+  await until(async () => (await queue.info()).failed === 2)
+  await worker.stop()
+  const page = await open(t, 'queues/refunded/jobs?state=failed')
+  await press(page, 'Retry…')
+  await sees(page, 'For 1 job, onFailure has added a job')
+  await press(page, 'Back')
+  await press(page, 'Retry: all that match…')
+  await page.getByLabel('Leave out the 1 job with an onFailure job').check()
+  await agree(page, 'Retry 2 jobs', 'Retried 1 job.')
+  assert.deepEqual(await statesOf('refunded'), { a: 'failed', b: 'waiting' })
+})
+
 test('"Edit and retry" repeats only the failed step, unless the person starts over', { skip }, async (t) => {
   const { queue, charged } = await startOrders(t, client, 'edited', { a: '', b: '' })
   for (const id of ['a', 'b']) await queue.send(id, 'paid')

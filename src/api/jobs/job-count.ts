@@ -11,6 +11,12 @@ export const JobCount = Type.Object(
           'Jobs that matched and were left alone: they have stopped matching or kept changing, another job has their unique key, or their parent no longer waits for them',
       }),
     ),
+    withFailureJob: Type.Optional(
+      Type.Integer({
+        description:
+          'Of the jobs that were retried: those for which `onFailure` had added a job. The retry does not undo its work',
+      }),
+    ),
     messageWaits: Type.Optional(
       Type.Integer({
         description:

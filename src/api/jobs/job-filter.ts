@@ -20,6 +20,12 @@ export const FilterQuery = Type.Object({
   waitsForMessage: Type.Optional(
     Type.Enum(['true', 'false'], { description: 'Only jobs that have an open wait for a message, or only the others' }),
   ),
+  hasFailureJob: Type.Optional(
+    Type.Enum(['true', 'false'], {
+      description:
+        'Only failed jobs for which `onFailure` has added a job, or only the others. For a failure before cluster version 12, the present setting decides',
+    }),
+  ),
   minPriority: Type.Optional(Type.String({ description: 'Only jobs with this priority or a higher one' })),
   maxPriority: Type.Optional(Type.String({ description: 'Only jobs with this priority or a lower one' })),
   from: Type.Optional(Time('Only jobs whose `at` is this time or later')),
@@ -39,6 +45,7 @@ export interface JobFilter {
   readonly unique: string | null
   readonly error: string | null
   readonly waitsForMessage: boolean | null
+  readonly hasFailureJob: boolean | null
   readonly minPriority: number
   readonly maxPriority: number
   /** `fromMs <= atMs < toMs` */
@@ -77,6 +84,7 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
     unique: unique === undefined ? null : nameOf('unique', unique),
     error: error ?? null,
     waitsForMessage: query.waitsForMessage === undefined ? null : query.waitsForMessage === 'true',
+    hasFailureJob: query.hasFailureJob === undefined ? null : query.hasFailureJob === 'true',
     minPriority,
     maxPriority,
     fromMs,
@@ -90,7 +98,7 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
 export function hasOnly(filter: JobFilter, most: 'states' | 'priorities'): boolean {
   const { name, group, unique, error, search, fromMs, toMs, minPriority, maxPriority } = filter
   if (
-    (name ?? group ?? unique ?? error ?? search ?? filter.waitsForMessage) !== null ||
+    (name ?? group ?? unique ?? error ?? search ?? filter.waitsForMessage ?? filter.hasFailureJob) !== null ||
     fromMs > 0 ||
     toMs < Number.MAX_SAFE_INTEGER
   )

@@ -2,6 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
+import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
 import { addedMsOf, dataOf, hasEnded, type Job, jobVersion, outcomes, resultOf } from '../../store/jobs/job.ts'
 import { causeOf, errorOf, failedStepOf } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
@@ -62,6 +63,9 @@ export const JobResponse = Type.Object(
     ),
     expired: Type.Optional(Type.Literal(true, { description: 'It was cancelled because of `expires`' })),
     failedStep: Type.Optional(Type.String({ description: 'The step in which that error has happened' })),
+    hasFailureJob: Type.Optional(
+      Type.Literal(true, { description: 'It has failed, and `onFailure` has added a job for it' }),
+    ),
     history: Type.Array(
       Type.Object({
         outcome: Type.Enum([...outcomes]),
@@ -146,6 +150,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     error: errorOf(job),
     ...(runs.hasExpired && { expired: true }),
     ...(failedStep !== undefined && { failedStep }),
+    ...(queue && hasFailureJob(job, queue.settings) && { hasFailureJob: true }),
     history,
   } satisfies JobResponse)
   const texts = {

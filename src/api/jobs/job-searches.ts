@@ -2,6 +2,7 @@
 // of the event loop, and only for a short time. Each sees its queue as it was when the search began.
 
 import type { Node } from '../../node/contract.ts'
+import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import { errorOf } from '../../store/jobs/job-error.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
@@ -58,14 +59,16 @@ export class JobSearches {
     if (isLong) await this.#beginLong()
     try {
       let untilMs = await this.#turn(signal)
-      const jobs = this.#node.store.queues.get(queue)?.jobs
-      if (jobs === undefined) return
+      const found = this.#node.store.queues.get(queue)
+      if (found === undefined) return
+      const { jobs, settings } = found
       const { deletedThrough } = jobs
       const sorted = isStartOrder(search.order) && jobs.waitingLines === null ? await this.#sort(jobs, signal) : null
       let { scan, toSkip } = beginningOf(jobs, sorted, search)
       for (const job of scan) {
         if (performance.now() > untilMs) untilMs = await this.#turn(signal)
         if (job.sequence <= deletedThrough || !hasFields(job, filter)) continue
+        if (filter.hasFailureJob !== null && hasFailureJob(job, settings) !== filter.hasFailureJob) continue
         for (const isMatch of filter.search === null || isCalled(job, filter.text)
           ? [true]
           : piecesOf(jobs, job, filter.search)) {

@@ -10,8 +10,9 @@ import type { JobCondition, JobState } from '../../store/commands/job-changes.ts
 import { limits } from '../../store/commands/limits.ts'
 import { versionOf } from '../../store/commands/table-command.ts'
 import type { TransactionChange } from '../../store/commands/transaction.ts'
+import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
 import { hasEnded, isAwaitedResult, type Job, jobVersion } from '../../store/jobs/job.ts'
-import type { JobTable } from '../../store/jobs/job-table.ts'
+import type { Queue } from '../../store/jobs/queue.ts'
 import { waitsForMessage } from '../../store/jobs/waits.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { endOf } from '../http/event-stream.ts'
@@ -30,12 +31,14 @@ import { conditionsOnParent, needsChoice, newestOfEachKey, retryOf, withoutRetri
 const ChangeQuery = Type.Object({ timeout: Timeout, ...FilterQuery.properties }, closed)
 type Request = FastifyRequest<{ Querystring: FilterQuery; Params: { readonly queue: string } }>
 
+type Warning = 'messageWaits' | 'withFailureJob'
+
 interface Plan {
   readonly change: TransactionChange
   /** Conditions on other jobs. Null: the job is skipped. */
   readonly conditions?: readonly JobCondition[] | null
-  /** It counts for `messageWaits`. */
-  readonly hasMessageWait?: boolean
+  /** The field of the answer that counts this change, besides `count`. */
+  readonly countsAs?: Warning | undefined
 }
 
 /** Null: the job is not concerned. */
@@ -43,7 +46,7 @@ type ChangeOf = (queue: string, job: Job) => Plan | null
 
 const run: ChangeOf = (queue, job) => ({
   change: { op: 'update-job', queue, id: job.id, delayMs: 0 },
-  hasMessageWait: waitsForMessage(job),
+  countsAs: waitsForMessage(job) ? 'messageWaits' : undefined,
 })
 const cancel: ChangeOf = (queue, { id }) => ({ change: { op: 'cancel-job', queue, id } })
 const remove: ChangeOf = (queue, job) =>
@@ -84,7 +87,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       id: 'retryJobs',
       summary: 'Try failed jobs again, and end the backoffs of jobs and steps',
       description:
-        'Without a filter, it concerns all of them. Of the failed jobs with one unique key, only the newest is retried. A failed child is skipped if its parent has ended or has read the failure. A filter needs cluster version 9.',
+        'Without a filter, it concerns all of them. Of the failed jobs with one unique key, only the newest is retried. A failed child is skipped if its parent has ended or has read the failure. `hasFailureJob=false` leaves out the jobs for which `onFailure` has added a job. A filter needs cluster version 9.',
     },
     handler('retry-jobs', (change, query) =>
       givenFilters(query).length === 0 ? change.retryAll() : change.retryMatching(filterOf(query, retryStates)),
@@ -155,7 +158,7 @@ class ManyJobs {
   readonly #queue: string
   #count = 0
   #skipped = 0
-  #messageWaits = 0
+  readonly #warnings: Pick<JobCount, Warning> = {}
   /** Null with a filter, which tells the number only at its end. */
   #total: number | null = null
 
@@ -179,7 +182,7 @@ class ManyJobs {
     return {
       count: this.#count,
       ...(this.#skipped > 0 && { skipped: this.#skipped }),
-      ...(this.#messageWaits > 0 && { messageWaits: this.#messageWaits }),
+      ...this.#warnings,
     }
   }
 
@@ -193,9 +196,9 @@ class ManyJobs {
   }
 
   async retryAll(): Promise<void> {
-    const jobs = (await readStore(this.#context, this.#request)).queues.get(this.#queue)?.jobs
-    const [pausing, failed] = [jobs?.pausing.size ?? 0, jobs?.byState.failed.size ?? 0]
-    if (jobs !== undefined && (await this.#needsChoice(jobs)))
+    const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
+    const [pausing, failed] = [queue?.jobs.pausing.size ?? 0, queue?.jobs.byState.failed.size ?? 0]
+    if (queue !== undefined && (await this.#needsChoice(queue)))
       return await this.retryMatching(filterOf({}, retryStates))
     this.#total = pausing + failed
     await this.#oldest({ op: 'end-pauses' }, pausing)
@@ -206,7 +209,9 @@ class ManyJobs {
     const retry: ChangeOf = (queue, job) => {
       const { store } = this.#context.node
       const change = retryOf(store, queue, job)
-      return change && { change, conditions: conditionsOnParent(store, job) }
+      const settings = store.queues.get(queue)?.settings
+      const countsAs = settings && hasFailureJob(job, settings) ? 'withFailureJob' : undefined
+      return change && { change, conditions: conditionsOnParent(store, job), countsAs }
     }
     const found: Job[] = []
     for await (const job of this.#find(filter)) if (retry(this.#queue, job) !== null) found.push(job)
@@ -219,14 +224,14 @@ class ManyJobs {
     await this.#change(this.#find(filter), filter, changeOf)
   }
 
-  async #needsChoice({ byState }: JobTable): Promise<boolean> {
+  async #needsChoice({ jobs: { byState }, settings }: Queue): Promise<boolean> {
     let isNeeded = false
     for (const state of retryStates)
       await this.#context.jobSearches.visit(
         () => byState[state].copy(),
         this.#ended,
         (job) => {
-          isNeeded ||= needsChoice(job)
+          isNeeded ||= needsChoice(job) || hasFailureJob(job, settings)
         },
       )
     return isNeeded
@@ -276,11 +281,11 @@ class ManyJobs {
       changes: [change],
     }))
     for (const [at, answer] of (await transactMany(this.#context, this.#request, transactions)).entries()) {
-      const { job, hasMessageWait } = part[at] as Proposal
+      const { job, countsAs } = part[at] as Proposal
       if (answer instanceof ProposalError) throw answer
       if (!('code' in answer.result)) {
         this.#count++
-        if (hasMessageWait) this.#messageWaits++
+        if (countsAs) this.#warnings[countsAs] = (this.#warnings[countsAs] ?? 0) + 1
       } else if (answer.result.code === 'condition-failed') movedIds.push(job.id)
     }
     return movedIds

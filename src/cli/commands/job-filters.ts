@@ -13,6 +13,8 @@ export function withFilters(command: Command): Command {
     .addOption(option('--search <text>', 'only jobs with this text in their data, result or error'))
     .option('--waits-for-message', 'only jobs that wait for a message')
     .option('--no-waits-for-message', 'leave out the jobs that wait for a message')
+    .option('--has-failure-job', 'only failed jobs for which onFailure has added a job')
+    .option('--no-has-failure-job', 'leave out the failed jobs for which onFailure has added a job')
     .addOption(option('--from <time>', 'only jobs that got their state, or are due, at this time or later', parseTime))
     .addOption(
       option(
@@ -23,15 +25,14 @@ export function withFilters(command: Command): Command {
     )
 }
 
-export function filterOf({ state, name, group, unique, search, from, to, waitsForMessage }: JobFilter): JobFilter {
-  return given({ state, name, group, unique, search, from, to, waitsForMessage })
+export function filterOf(options: JobFilter): JobFilter {
+  const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob } = options
+  return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob })
 }
 
-/** A node of release 0.6 refuses this filter. */
-export function lacksMessageFilter(error: unknown): boolean {
-  return (
-    error instanceof SidecarError && error.code === 'invalid-parameter' && error.message.includes('waitsForMessage')
-  )
+/** A node of an earlier release refuses a filter that it does not know. */
+export function lacksFilter(error: unknown, name: keyof JobFilter): boolean {
+  return error instanceof SidecarError && error.code === 'invalid-parameter' && error.message.includes(name)
 }
 
 /** A duration is that long ago. The sidecar checks a time. */

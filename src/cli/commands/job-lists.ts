@@ -8,12 +8,13 @@ import { jsonOf } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { filterOf, lacksMessageFilter } from './job-filters.ts'
+import { filterOf, lacksFilter } from './job-filters.ts'
 import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
 import { endText, errorText, nextWait, waitsText, waitText } from './workflow-words.ts'
 
 const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
+const notUndone = 'onFailure has added a job, whose work a retry does not undo'
 
 interface FilterOptions extends JobFilter, TimeoutOption {}
 
@@ -55,13 +56,23 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
   yield* table(firstOf(found, limit), `The queue ${name} has no ${jobs}${hint}`, cells, 'WAITS')
 }
 
-export async function retry(client: Client, name: string, id: string | undefined, options: AllOptions) {
+export async function retry(
+  client: Client,
+  name: string,
+  id: string | undefined,
+  options: AllOptions & Pick<CliEnvironment, 'confirm'>,
+) {
   requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
   const call = { timeoutMs: options.timeout }
-  const answer = await (id === undefined ? queue.retryAll({ ...filterOf(options), ...call }) : queue.retry(id, call))
+  const answer: JobCount =
+    id === undefined
+      ? await queue.retryAll(await agreedRetries(queue, { ...filterOf(options), ...call }, options.confirm))
+      : await queue.retry(id, call)
+  const { withFailureJob } = answer
+  const note = withFailureJob === undefined ? '' : `. For ${withFailureJob} of them, ${notUndone}`
   const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed or delayed jobs' : ''
-  const text = `${counted(answer.count, 'job')} of ${name} will be tried again`
+  const text = `${counted(answer.count, 'job')} of ${name} will be tried again${note}`
   return {
     json: answer,
     text:
@@ -71,6 +82,27 @@ export async function retry(client: Client, name: string, id: string | undefined
         'changed meanwhile, unique key in use, or a child whose parent has ended or has used its failure',
       ) || hint),
   }
+}
+
+/** Asks a person before a job runs again whose failure may have been compensated, for example by a refund. */
+async function agreedRetries(
+  queue: Queue,
+  filter: JobFilter & { readonly timeoutMs: number },
+  confirm: CliEnvironment['confirm'],
+): Promise<JobFilter> {
+  if (confirm === null || filter.hasFailureJob !== undefined || filter.state === 'delayed') return filter
+  const count = await queue.count({ ...filter, state: 'failed', hasFailureJob: true }).catch((error) => {
+    if (!lacksFilter(error, 'hasFailureJob')) throw error
+  })
+  if (count === undefined) return filter
+  if (count === 0) {
+    // A job may fail after the count. Other queues keep the faster retry without a filter.
+    const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
+    return settings.onFailure ? { ...filter, hasFailureJob: false } : filter
+  }
+  if (await confirm(`For ${counted(count, 'job')} of ${queue.name}, ${notUndone}. Continue?`)) return filter
+  const message = 'Nothing was changed. To leave out those jobs, add --no-has-failure-job'
+  throw new CliFailure(cliExitCodes.refused, 'not-confirmed', message)
 }
 
 export async function runNow(
@@ -101,7 +133,7 @@ export async function runNow(
 async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnvironment['confirm']): Promise<JobFilter> {
   if (confirm === null || filter.waitsForMessage !== undefined) return filter
   const count = await queue.count({ ...filter, waitsForMessage: true }).catch((error) => {
-    if (!lacksMessageFilter(error)) throw error
+    if (!lacksFilter(error, 'waitsForMessage')) throw error
   })
   // A job may begin such a wait after the count.
   if (count === 0) return { ...filter, waitsForMessage: false }

@@ -5,7 +5,7 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import type { Answer, Printed } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
-import { lacksMessageFilter } from './job-filters.ts'
+import { lacksFilter } from './job-filters.ts'
 import { table } from './table.ts'
 
 interface ResumeOptions extends TimeoutOption {
@@ -46,7 +46,7 @@ async function overdueWaits(client: Client, call: Call, only?: string): Promise<
       for await (const job of client.queue(name).list({ waitsForMessage: true, to: now, pageSize: 1000, ...call }))
         found.push(...overdueWaitsOf(job, now))
     } catch (error) {
-      if (!lacksMessageFilter(error)) throw error
+      if (!lacksFilter(error, 'waitsForMessage')) throw error
     }
   }
   return found

@@ -26,6 +26,11 @@ export interface JobFilter {
   readonly search?: string
   /** Whether it has an open wait for a message. With `false`, `runAllNow` times out no such wait. */
   readonly waitsForMessage?: boolean
+  /**
+   * Whether it has failed, and `onFailure` has added a job for it. Those of its children do not count. For a failure
+   * before release 0.8, the present setting decides.
+   */
+  readonly hasFailureJob?: boolean
 }
 
 export interface ListJobsOptions extends JobFilter, PageOptions {
@@ -41,7 +46,8 @@ export interface ManyJobs<Data, Result> {
   count(options?: JobFilter & ReadOptions): Promise<number>
   /**
    * Retries the failed jobs that match, and ends the backoffs of jobs and steps. It skips a child whose parent has
-   * ended or has read its failure.
+   * ended or has read its failure. A retry does not undo the job that `onFailure` has added, such as a refund.
+   * `withFailureJob` counts such retries, and `hasFailureJob: false` leaves them out.
    */
   retryAll(options?: ChangeJobsOptions): Promise<JobCount>
   /** Cancels the jobs that match and have not ended. It needs a filter. */
@@ -67,6 +73,7 @@ const filters = {
   to: '?to',
   search: '?search',
   waitsForMessage: '?waitsForMessage',
+  hasFailureJob: '?hasFailureJob',
 } as const
 
 /** `path` is that of the queue's jobs. */

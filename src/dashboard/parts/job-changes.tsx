@@ -47,11 +47,13 @@ interface Concerned {
   readonly filter?: Query
   /** How many of all that match wait for a message. */
   readonly messageWaits?: number
+  /** For how many of them `onFailure` has added a job. */
+  readonly withFailureJob: number
 }
 
 function questionOf(
   change: Change,
-  { count, seen, filter = {}, messageWaits = 0 }: Concerned,
+  { count, seen, filter = {}, messageWaits = 0, withFailureJob }: Concerned,
   run: Question['run'],
 ): Question {
   const { label, effect } = changes[change]
@@ -84,10 +86,23 @@ function questionOf(
           </label>
         </p>
       )}
+      {withFailureJob > 0 && (
+        <p class="critical">
+          For {plural(withFailureJob, 'job')}, onFailure has added a job, such as a refund. A retry does not undo its
+          work.
+        </p>
+      )}
+      {withFailureJob > 0 && withFailureJob < count && (
+        <p>
+          <label>
+            <input type="checkbox" name="spare" /> Leave out the {plural(withFailureJob, 'job')} with an onFailure job
+          </label>
+        </p>
+      )}
       <Facts facts={Object.entries(filter)} />
     </>
   )
-  const isDangerous = change === 'cancel' || messageWaits > 0 || ends.some(({ timesOut }) => timesOut)
+  const isDangerous = change === 'cancel' || messageWaits + withFailureJob > 0 || ends.some(({ timesOut }) => timesOut)
   return { title: `${agree}?`, agree, isDangerous, body, run }
 }
 
@@ -101,7 +116,7 @@ function waitEndsOf(jobs: readonly Job[]): readonly (WaitEnd & { readonly jobCou
 
 /** Whether the button of one job asks before it changes the job. */
 export function asksFirst(change: Change, job: Job): boolean {
-  return change === 'cancel' || (change === 'run' && waitEndOf(job) !== null)
+  return change === 'cancel' || job.hasFailureJob === true || (change === 'run' && waitEndOf(job) !== null)
 }
 
 function outcomeOf(change: Change, count: number, skipped: number, why: string): string {
@@ -111,8 +126,8 @@ function outcomeOf(change: Change, count: number, skipped: number, why: string):
 }
 
 /** A job that has left the state in which the viewer saw it stays as it is. Asks first, unless little is at stake. */
-export async function changeJobs(change: Change, jobs: readonly Job[], changed = () => {}): Promise<string | Question> {
-  async function run(): Promise<string> {
+export async function changeJobs(change: Change, all: readonly Job[], changed = () => {}): Promise<string | Question> {
+  async function run(jobs: readonly Job[]): Promise<string> {
     const lines = jobs.map(({ queue, id, state, version }) => {
       // A job that is delayed again may be in another wait than the one that the question has named.
       const condition = { job: id, queue, ...(change === 'run' ? { version } : { state }) }
@@ -127,8 +142,10 @@ export async function changeJobs(change: Change, jobs: readonly Job[], changed =
     changed()
     return outcomeOf(change, jobs.length - refused.length, refused.length, why)
   }
-  const asks = jobs.length > 1 || jobs.some((job) => asksFirst(change, job))
-  return asks ? questionOf(change, { count: jobs.length, seen: jobs }, run) : await run()
+  if (all.length <= 1 && !all.some((job) => asksFirst(change, job))) return await run(all)
+  const others = all.filter(({ hasFailureJob }) => !hasFailureJob)
+  const concerned = { count: all.length, seen: all, withFailureJob: all.length - others.length }
+  return questionOf(change, concerned, (fields) => run(fields.has('spare') ? others : all))
 }
 
 /** Counts the jobs first. The change ends at the newest of them, so that it does not reach jobs that come later. */
@@ -142,18 +159,28 @@ export async function changeMatching(change: Change, queue: string, filter: Quer
   const to = new Date(Date.parse(newest.at) + 1).toISOString()
   const { count: messageWaits = 0 } =
     change === 'run' ? await read({ to, waitsForMessage: 'true', count: 'true', limit: '1' }) : {}
-  return questionOf(change, { count, seen, messageWaits, filter: { queue, ...filter } }, async (fields) => {
-    // A job may begin a wait for a message after the count.
-    const waitsForMessage = change === 'run' && (messageWaits === 0 || fields.has('spare')) ? 'false' : undefined
-    if (change === 'run') refuseOtherWaits(seen, (await read({ to })).jobs)
-    const answer = await call<JobCount>('POST', pathOf(['jobs', queue, change], { ...filter, to, waitsForMessage }))
-    return outcomeOf(
-      change,
-      answer.count,
-      answer.skipped ?? 0,
-      'They have changed meanwhile, their unique key is in use, or their parent no longer waits for them.',
-    )
-  })
+  const { count: withFailureJob = 0 } =
+    change === 'retry' ? await read({ to, hasFailureJob: 'true', count: 'true' }) : {}
+  return questionOf(
+    change,
+    { count, seen, messageWaits, withFailureJob, filter: { queue, ...filter } },
+    async (fields) => {
+      // A job may begin a wait for a message after the count.
+      const waitsForMessage = change === 'run' && (messageWaits === 0 || fields.has('spare')) ? 'false' : undefined
+      const hasFailureJob = change === 'retry' && fields.has('spare') ? 'false' : undefined
+      if (change === 'run') refuseOtherWaits(seen, (await read({ to })).jobs)
+      const answer = await call<JobCount>(
+        'POST',
+        pathOf(['jobs', queue, change], { ...filter, to, waitsForMessage, hasFailureJob }),
+      )
+      return outcomeOf(
+        change,
+        answer.count,
+        answer.skipped ?? 0,
+        'They have changed meanwhile, their unique key is in use, or their parent no longer waits for them.',
+      )
+    },
+  )
 }
 
 /** A job may have gone on to its next wait while the question was open. */

@@ -58,6 +58,7 @@ class JobInfo(Answer):
     messages: list[Answer] | None
     timeline: list[Answer] | None
     expired: bool | None
+    has_failure_job: bool | None
     history: list[Answer]
     progress: Any
     meta: dict[str, Any] | None
@@ -81,11 +82,15 @@ class SentMessage(Answer):
 
 
 class JobCount(Answer):
-    """`message_waits` counts the jobs that waited for a message when `run_all_now` made them due."""
+    """`message_waits` counts the jobs that waited for a message when `run_all_now` made them due.
+
+    `with_failure_job` counts those that `retry_all` has retried although `on_failure` had added a job for them.
+    """
 
     count: int
     skipped: int | None
     message_waits: int | None
+    with_failure_job: int | None
 
 
 class Item(Answer):

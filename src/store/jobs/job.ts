@@ -108,6 +108,8 @@ export const SavedDetails = object({
   family: optional(isIndex),
   /** The step that has failed it, or whose children have. A retry of the job runs them again. */
   failedStep: optional(name),
+  /** Set when it fails for good, from cluster version 12 on. See failure-mark.ts. */
+  hasFailureJob: optional(flag),
   /** It is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
   isAway: optional(flag),
   /** Set while signals block it. */
@@ -132,6 +134,7 @@ export const noDetails: Details = {
   parent: undefined,
   family: undefined,
   failedStep: undefined,
+  hasFailureJob: undefined,
   isAway: undefined,
   awaiting: undefined,
   edits: undefined,

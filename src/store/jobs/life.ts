@@ -6,6 +6,7 @@ import { since } from '../../base/cluster-version.ts'
 import type { FailureTarget } from '../../protocol/failure-target.ts'
 import type { JobState } from '../commands/job-changes.ts'
 import type { Now } from '../entry-context.ts'
+import { withFailureMark } from './failure-mark.ts'
 import type { Families } from './families.ts'
 import { type KeptMessage, unreceivedOf, withMoved } from './inbox.ts'
 import { type Awaiting, type Details, hasStarted, isPausing, type Job, jobWith, type Runs } from './job.ts'
@@ -161,7 +162,7 @@ export type Edit = Partial<Pick<Job, 'runs' | 'json' | 'details' | 'priority' | 
 interface QueueOfJobs {
   readonly name: string
   readonly jobs: JobTable
-  readonly settings: { readonly onUnread: FailureTarget | null }
+  readonly settings: { readonly onUnread: FailureTarget | null; readonly onFailure: FailureTarget | null }
   readonly attempts: { stop(job: Job, outcome: 'cancelled'): Runs }
 }
 
@@ -210,7 +211,9 @@ export class Life {
   }
 
   fail(job: Job, edit: Edit): Job {
-    return this.#move('fail', job, { ...edit, state: 'failed', atMs: this.#nowMs })
+    const given = edit.details ?? job.details
+    const details = this.#store.version >= since.failureMarks ? withFailureMark(given, this.#queue.settings) : given
+    return this.#move('fail', job, { ...edit, state: 'failed', atMs: this.#nowMs, details })
   }
 
   tryAgain(job: Job, pauseMs: number, edit: Edit): Job {

@@ -3,6 +3,7 @@
 
 import { depthProblem, maxJsonDepth } from '../../json/json.ts'
 import { memoryOf } from '../size.ts'
+import { failureTargetOf } from './failure-mark.ts'
 import { type Job, jobOverheadBytes } from './job.ts'
 import { errorOf, failedStepOf } from './job-error.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
@@ -12,8 +13,7 @@ const shortErrorLength = 200
 
 /** Call it once for each transition `fail`, with the failed job. */
 export function addFailureJob(store: StoreState, queue: OpenQueue, failed: Job): void {
-  const own = failed.details.settings?.onFailure
-  const target = own === undefined ? queue.settings.onFailure : own
+  const target = failureTargetOf(failed.details, queue.settings)
   if (target === null || queue.jobs.isDeleted(failed)) return
   const json = failureJson(store, queue.name, failed)
   store.addJob({ queue: target.queue, name: target.name, json, settings: { onFailure: null } })

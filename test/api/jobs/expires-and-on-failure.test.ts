@@ -1,7 +1,7 @@
 // `expires` and `onFailure` in requests and answers. The rules themselves are tested in test/store/jobs/.
 
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
 import { startStoreApi } from '../store-api.ts'
 
@@ -74,4 +74,38 @@ test('a queue takes neither before cluster version 10', async (t) => {
   const { refuses } = await startStoreApi(t, { version: since.jobExpiry - 1 })
   for (const settings of [{ expires: '1m' }, { onFailure: { queue: 'dead' } }])
     await refuses(/^503 upgrade-pending: .*needs cluster version 10/, 'PUT /v1/queues/q', settings)
+})
+
+/** The job `before` fails without `onFailure`, and the job `after` with it. */
+async function withTwoFailures(t: TestContext, version: number) {
+  const { ok, open } = await startStoreApi(t, { version })
+  const worker = await open()
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  for (const id of ['before', 'after']) {
+    await ok(`POST /v1/jobs/q?id=${id}`, '1')
+    await ok('POST /v1/jobs/finish', { id, token: (await worker.next('job')).token, error: 'no', retryIn: 'never' })
+    await ok('PUT /v1/queues/q', { onFailure: { queue: 'dead' } })
+  }
+  return ok
+}
+
+test('a retry counts the jobs with an `onFailure` job, even when that job and the setting are gone', async (t) => {
+  const ok = await withTwoFailures(t, since.failureMarks)
+  await ok('PUT /v1/queues/q', { onFailure: null })
+  await ok('DELETE /v1/jobs/dead?state=waiting')
+  assert.deepEqual(await ok('DELETE /v1/jobs/dead?state=cancelled'), { count: 1 })
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 2, withFailureJob: 1 })
+})
+
+test('a retry can leave out those jobs, and still takes one that failed before the setting', async (t) => {
+  const ok = await withTwoFailures(t, since.failureMarks)
+  assert.equal((await ok('GET /v1/jobs/q?state=failed&hasFailureJob=true&count=true')).count, 1)
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry?hasFailureJob=false'), { count: 1 })
+  const { state, hasFailureJob } = await ok('GET /v1/jobs/q/after')
+  assert.deepEqual([state, hasFailureJob], ['failed', true])
+})
+
+test('the present setting decides for a failure before cluster version 12', async (t) => {
+  const ok = await withTwoFailures(t, since.failureMarks - 1)
+  assert.deepEqual(await ok('POST /v1/jobs/q/retry'), { count: 2, withFailureJob: 2 })
 })

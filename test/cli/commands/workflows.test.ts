@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { it, type TestContext } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { createClient, type Queue } from '../../../src/client/client.ts'
+import { createClient, JobError, type Queue } from '../../../src/client/client.ts'
 import { runAt } from '../command-line.ts'
 import { useNode } from '../real-node.ts'
 
@@ -111,6 +111,29 @@ it('`run-now` says that a wait for a message times out', async (t) => {
   await work(t, 'hurried', 'delayed', async (_, { waitFor }) => (await waitFor('paid', { timeout: '1d' })) ?? 'none')
   assert.match(await ok('run-now', 'hurried', 'w'), /Its wait for the message "paid" has timed out$/m)
   assert.equal((await reached('hurried', 'done')).result, 'none')
+})
+
+it('`retry --all` asks a person about jobs with an `onFailure` job, and tells a script the count', async (t) => {
+  await ok('queue', 'refunded', '--on-failure', 'refunds')
+  await work(t, 'refunded', 'failed', () => {
+    throw new JobError('no', { retryIn: 'never' })
+  })
+  const questions: string[] = []
+  const answered = (agrees: boolean, ...flags: string[]) =>
+    runAt(cluster().get('n1').apiUrl, ['retry', 'refunded', '--all', ...flags], {
+      async confirm(question) {
+        questions.push(question)
+        return agrees
+      },
+    })
+  assert.match((await answered(false)).stderr, /Nothing was changed.*--no-has-failure-job/)
+  assert.match((await answered(false, '--no-has-failure-job')).stdout, /^0 jobs of refunded/)
+  assert.deepEqual(questions, [
+    'For 1 job of refunded, onFailure has added a job, whose work a retry does not undo. Continue?',
+  ])
+  assert.match((await answered(true)).stdout, /For 1 of them, onFailure has added a job/)
+  await reached('refunded', 'failed')
+  assert.deepEqual(await items('retry', 'refunded', '--all'), [{ count: 1, withFailureJob: 1 }])
 })
 
 it('`run-now --all` asks a person before a wait for a message times out, and tells a script the count', async (t) => {

@@ -122,3 +122,19 @@ test('a job that is gone with its queue adds nothing when its worker is lost', (
   kit.end('s')
   assert.deepEqual(jobsOf(kit), [])
 })
+
+test('a job remembers its added job through a retry, a failure without `onFailure`, and a snapshot', async () => {
+  const kit = reporting()
+  kit.add('a')
+  kit.finish('a', 'failed', forGood)
+  kit.configure({ onFailure: null })
+  kit.run({ op: 'retry-jobs', queue: 'q', count: 1 })
+  kit.add('b')
+  for (const id of ['a', 'b']) kit.finish(id, 'failed', forGood)
+  const loaded = await storeFrom(await textOf(kit.store), kit.index)
+  const failed = loaded.queues.get('q')?.jobs.byState.failed.all() ?? []
+  assert.deepEqual(
+    failed.map(({ details }) => details.hasFailureJob),
+    [true, false],
+  )
+})

@@ -43,12 +43,15 @@ _FILTERS = {
     "before": "to",
     "search": "search",
     "waits_for_message": "waitsForMessage",
+    "has_failure_job": "hasFailureJob",
 }
 _UNCHANGED: Any = object()
 
 
 class AsyncQueue(Generic[Data, Result]):
-    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `since` and `before`."""
+    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `since` and
+    `before`.
+    """
 
     def __init__(self, cores: Cores, name: str, data_type: object, result_type: object) -> None:
         self.name = name
@@ -260,7 +263,10 @@ class AsyncQueue(Generic[Data, Result]):
         return await self._cores().caller.delete(self._path_of(id), timeout)
 
     async def retry_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> JobCount:
-        """Like `retry`, for all jobs that match. The answer has their `count`, and how many were `skipped`."""
+        """Like `retry`, for all jobs that match. The answer has their `count`, and how many were `skipped`.
+
+        That does not undo a job that `on_failure` has added. `has_failure_job=False` leaves such jobs out.
+        """
         return await self._change_all("retry_all", Request("POST", f"{self._jobs}/retry"), filters, timeout)
 
     async def cancel_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> JobCount:
@@ -372,6 +378,7 @@ def _id_of(id: Name) -> str:
 
 def _query_of(call: str, filters: Fields) -> dict[str, Any]:
     refuse_unknown(call, filters, _FILTERS)
-    if isinstance(flag := filters.get("waits_for_message"), bool):
-        filters = {**filters, "waits_for_message": dumps(flag)}
+    for name in ("waits_for_message", "has_failure_job"):
+        if isinstance(flag := filters.get(name), bool):
+            filters = {**filters, name: dumps(flag)}
     return api_fields({_FILTERS[name]: value for name, value in filters.items()})
