@@ -169,6 +169,8 @@ export const since = {
   earlyCommit: 12,
   /** A follower that relays the log can be patient, because the leader tells it of each commit within a tick. */
   patientSources: 12,
+  /** A worker can hold a job, and starting over deletes the version to which a job is pinned. */
+  workflowVersions: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -228,6 +228,8 @@ export type SessionEvent =
       readonly addedMs: number | null
       /** Its open waits. A client also learns from this field that the store can end waits. */
       readonly waits?: readonly Wait[] | undefined
+      /** For a job with meta: a failure of this attempt would be final. */
+      readonly lastAttempt?: true | undefined
       /** The time until the attempt times out. Missing while the default of `maxRun` applies. */
       readonly runLeftMs?: number | undefined
       /** Only for a session that asks for its jobs. `lost` counts among the attempts in the job's history. */

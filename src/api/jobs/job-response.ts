@@ -3,9 +3,11 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
+import { reasonOf } from '../../store/jobs/holds.ts'
 import { addedMsOf, dataOf, hasEnded, type Job, jobVersion, outcomes, resultOf } from '../../store/jobs/job.ts'
 import { causeOf, errorOf, failedStepOf } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
+import { workflowVersionOf } from '../../store/jobs/versions.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { timeText } from '../http/fields.ts'
@@ -13,6 +15,7 @@ import { Refusal } from '../http/problem.ts'
 import { orNull } from '../http/schemas.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
 import { shownSettingFields, showOwnSettings } from '../store/job-options.ts'
+import { holdFields } from '../store/workflow-changes.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
 import {
   MessageResponse,
@@ -53,6 +56,12 @@ export const JobResponse = Type.Object(
         description:
           'Its steps and waits, in the order of their starts. A step appears when it has ended. Not in lists',
       }),
+    ),
+    workflowVersion: Type.Optional(
+      Type.Integer({ description: 'For a workflow that has begun: the version that it keeps' }),
+    ),
+    held: Type.Optional(
+      Type.Object(holdFields, { description: 'Why the worker of its last attempt could not continue the workflow' }),
     ),
     attempts: Type.Integer({ description: 'Started attempts, without those that were released, snoozed or blocked' }),
     waitsFor: orNull(Type.String(), 'Id of the job that must end first: of its group, or with its unique key'),
@@ -118,6 +127,8 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
   const messages = messagesOf(job)
   const timeline = hasTimeline ? timelineOf(families, job) : []
   const failedStep = failedStepOf(job)
+  const workflowVersion = workflowVersionOf(job)
+  const { held } = runs
   const history = runs.history.map((attempt) => ({
     outcome: attempt.outcome,
     error: causeOf(attempt),
@@ -144,6 +155,14 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     ...(details.waits !== undefined && !hasEnded(job) && { waits: waitsOf(job) }),
     ...(messages.length > 0 && { messages }),
     ...(timeline.length > 0 && { timeline }),
+    ...(workflowVersion !== undefined && { workflowVersion }),
+    ...(held && {
+      held: {
+        reason: reasonOf(held),
+        ...(held.step !== undefined && { step: held.step }),
+        ...(held.forNewerWorker && { forNewerWorker: true }),
+      },
+    }),
     attempts: runs.attempts,
     waitsFor: first === undefined || first.id === id ? null : first.id,
     worker: session === undefined ? null : sessionResponse(session),

@@ -43,6 +43,12 @@ export const QueueResponse = Type.Object(
     failed: Type.Integer({ description: 'Without any attempt left' }),
     done: Type.Integer({ description: 'Jobs whose result is still kept' }),
     cancelled: Type.Integer(),
+    held: Type.Optional(
+      Type.Integer({ description: 'Workflows that wait for a corrected or newer worker. Missing when 0' }),
+    ),
+    oldestVersion: Type.Optional(
+      Type.Integer({ description: 'The lowest version of a workflow that has begun, and is open or failed' }),
+    ),
     keptIds: Type.Optional(KeptIdCount),
     bytes: Type.Optional(QueueBytes),
     oldestWaitingSince: orNull(Type.String({ format: 'date-time' })),
@@ -198,6 +204,8 @@ const noBytes = { waiting: 0, delayed: 0, running: 0, failed: 0, done: 0, cancel
 function queueResponse(store: StoreView, name: string): QueueResponse {
   const queue = store.queues.get(name)
   const count = (state: JobState) => queue?.jobs.byState[state].size ?? 0
+  const held = queue?.jobs.held.size ?? 0
+  const oldestVersion = queue?.jobs.versions.oldest
   const oldestMs = queue?.jobs.byState.waiting.first?.atMs
   return {
     name,
@@ -208,6 +216,8 @@ function queueResponse(store: StoreView, name: string): QueueResponse {
     failed: count('failed'),
     done: count('done'),
     cancelled: count('cancelled'),
+    ...(held > 0 && { held }),
+    ...(oldestVersion !== undefined && { oldestVersion }),
     keptIds: queue?.keptIds.size ?? 0,
     bytes: {
       ...(queue?.jobs.bytesByState ?? noBytes),

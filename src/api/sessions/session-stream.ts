@@ -288,6 +288,7 @@ function detailsText(event: Extract<SessionEvent, { readonly type: 'job' }>): st
   let text = name === undefined ? '' : `,"name":${stringJson(name)}`
   if (addedMs !== null) text += `,"addedAt":"${timeText(addedMs)}"`
   if (runLeftMs !== undefined) text += `,"runLeftMs":${runLeftMs}`
+  if (event.lastAttempt) text += ',"lastAttempt":true'
   if (taken !== undefined)
     text += `,"priority":${taken.priority},"startedAt":"${timeText(taken.startedMs)}","lost":${taken.lost}`
   if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`

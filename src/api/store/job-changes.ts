@@ -1,6 +1,7 @@
 // The conditions and changes of a transaction that concern jobs: their schemas, and what the store gets for them.
 
 import { type Static, Type } from 'typebox'
+import { maxHoldReasonLength } from '../../protocol/workflow.ts'
 import {
   type AddJob,
   type FinishJob,
@@ -16,7 +17,7 @@ import { Duration, durationOf, nameOf, queueNameOf, timeOf } from '../http/field
 import { Refusal } from '../http/problem.ts'
 import { closed, forBullMq } from '../http/schemas.ts'
 import { jobFields, ownSettingsOf } from './job-options.ts'
-import { waitFields, waitOf } from './workflow-changes.ts'
+import { holdFields, stepNameOf, waitFields, waitOf } from './workflow-changes.ts'
 
 export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const Id = Type.String({ description: 'The id' })
@@ -76,6 +77,13 @@ export const finishFields = {
   lost: yes(forBullMq('With `release`: the attempt counts, as if its worker had crashed')),
   snooze: Type.Optional(Duration('The job waits for this time. This does not count as an attempt')),
   leaveGroup: yes('With `snooze`: its group does not wait for the job, which then returns at its end'),
+  held: Type.Optional(
+    Type.Object(holdFields, {
+      ...closed,
+      description:
+        'With `snooze`: this worker cannot continue the workflow, so another one is preferred. This needs cluster version 12',
+    }),
+  ),
   waitForChildren: yes(
     'The job is blocked until its children have ended and its signals have come. This does not count as an attempt',
   ),
@@ -259,6 +267,8 @@ export function finishOf(
   }
   if (leaveGroup && snooze === undefined)
     throw new Refusal('invalid-command', `${what} has \`leaveGroup\` without \`snooze\`: say for how long.`)
+  if (fields.held && (snooze === undefined || leaveGroup))
+    throw new Refusal('invalid-command', `${what} has \`held\`: give it with \`snooze\`, and without \`leaveGroup\`.`)
   if (fields.lost && !release)
     throw new Refusal('invalid-command', `${what} has \`lost\` without \`release\`: give both.`)
   if (fields.nextOutcome !== undefined && fields.waits === undefined)
@@ -286,6 +296,11 @@ export function finishOf(
     step: given('step', fields.step, nameOf),
     waits,
     nextOutcome: fields.nextOutcome,
+    held: fields.held && {
+      reason: shortened(fields.held.reason, maxHoldReasonLength) as string,
+      step: given('held.step', fields.held.step, (field, step) => stepNameOf(step, field)),
+      forNewerWorker: fields.held.forNewerWorker,
+    },
   }
 }
 

@@ -1,7 +1,14 @@
-// The parts of a transaction that belong to workflows: the waits of a finish, and a message.
+// The parts of a transaction that belong to workflows: the waits or the hold of a finish, and a message.
 
 import { type Static, Type } from 'typebox'
-import { maxAwaitedMessages, maxStepNameLength, maxWaits, messageStatuses, waitKinds } from '../../protocol/workflow.ts'
+import {
+  maxAwaitedMessages,
+  maxHoldReasonLength,
+  maxStepNameLength,
+  maxWaits,
+  messageStatuses,
+  waitKinds,
+} from '../../protocol/workflow.ts'
 import type { AskedWait, SendMessage } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
@@ -50,6 +57,12 @@ export const waitFields = {
   ),
 }
 
+export const holdFields = {
+  reason: Type.String({ description: `The first ${maxHoldReasonLength} characters are kept` }),
+  step: Type.Optional(Type.String({ description: 'The step or wait at which the path would change' })),
+  forNewerWorker: Type.Optional(Type.Literal(true, { description: 'The job has a higher version than the worker' })),
+}
+
 export const SendChange = Type.Object(
   {
     sendMessage: Type.String({ description: 'Id of the job' }),
@@ -91,7 +104,7 @@ export function messageOf(
   return { op: 'send', queue: queueNameOf(to.queue), id: nameOf('id', to.id), name: stepNameOf(name), json }
 }
 
-function stepNameOf(name: string, field = 'name'): string {
+export function stepNameOf(name: string, field = 'name'): string {
   if (name.length > 0 && name.length <= maxStepNameLength) return nameOf(field, name)
   throw new Refusal('invalid-parameter', `\`${field}\` is ${quoted(name)}: give 1 to ${maxStepNameLength} characters.`)
 }

@@ -1,7 +1,7 @@
 // The shapes of the fields that several commands have.
 
 import { isWellFormed } from '../../json/json.ts'
-import { maxStepNameLength } from '../../protocol/workflow.ts'
+import { maxHoldReasonLength, maxStepNameLength } from '../../protocol/workflow.ts'
 import { integer, object, optional, text } from '../shape.ts'
 import { limits } from './limits.ts'
 
@@ -10,6 +10,7 @@ export const name = text(1, limits.nameLength)
 export const stepName = text(1, maxStepNameLength)
 export const priority = integer(-limits.count, limits.count)
 export const errorText = text(0, limits.errorLength)
+export const holdReason = text(0, maxHoldReasonLength)
 export const stackText = text(0, limits.stackLength)
 export const failureText = text(1, limits.backupFailureLength)
 export const unixMs = integer(0, limits.unixMs)

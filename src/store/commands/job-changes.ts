@@ -19,6 +19,7 @@ import {
   durationMs,
   errorText,
   failureTarget,
+  holdReason,
   isPlainName,
   jsonText,
   name,
@@ -121,6 +122,9 @@ const AskedWait = object({
 })
 export type AskedWait = ValueOf<typeof AskedWait>
 
+const AskedHold = object({ reason: holdReason, step: optional(stepName), forNewerWorker: optional(flag) })
+export type AskedHold = ValueOf<typeof AskedHold>
+
 export const FinishJob = object({
   op: oneOf('finish'),
   id: name,
@@ -139,6 +143,8 @@ export const FinishJob = object({
   retryInMs: optional(orNull(durationMs)),
   /** With a snooze: the other jobs of the group do not wait for this one. */
   leavesGroup: optional(flag),
+  /** With a snooze: why the worker cannot run the job. See jobs/holds.ts. */
+  held: optional(AskedHold),
   /** With a failure: this step or its children are the cause. No attempt follows, and a retry runs them again. */
   failedStep: optional(name),
   /** With a failure: the step in which it has happened. It is only shown. */

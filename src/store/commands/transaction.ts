@@ -60,6 +60,7 @@ export function isInAttempt({ conditions, changes }: Transaction): boolean {
 /** The first cluster version that ignores none of the fields of the change. */
 export function versionOfFields(change: TransactionChange): number {
   if (change.op === 'add') return versionOfAdd(change)
+  if (change.op === 'finish' && change.held !== undefined) return since.workflowVersions
   if (listsMessages(change)) return since.waitForAny
   if (change.op === 'send') return since.messages
   if (withoutWorkflowFields(change) !== change) return since.workflows

@@ -4,10 +4,11 @@
 import { since } from '../../base/cluster-version.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Turn } from './groups.ts'
-import type { Job } from './job.ts'
+import { hasStarted, isSuspect, type Job } from './job.ts'
 import { isBefore, type JobTable } from './job-table.ts'
 import type { OpenQueue } from './open-queue.ts'
 import { byPriority } from './places.ts'
+import { workflowVersionOf } from './versions.ts'
 import type { Workers } from './workers.ts'
 
 export interface Assignment {
@@ -27,6 +28,21 @@ export function nextAssignment(
   version: number,
 ): Assignment | null {
   if (workers.next === undefined) return null
+  const other = nextUnheld(jobs, workers, sessions, version)
+  const held = jobs.nextHeld
+  if (held === undefined || (other !== null && !isTurnOfHeld(held, other.job, jobs))) return other
+  return assignmentOf(held, isSuspect(held), workers, sessions) ?? other
+}
+
+/**
+ * Thousands of held jobs may be due again and again. So a held job goes after the jobs that waited when it became due,
+ * whatever its priority, and takes turns with later ones.
+ */
+function isTurnOfHeld(held: Job, other: Job, { wasTurnOfHeld }: JobTable): boolean {
+  return !wasTurnOfHeld && held.atMs < other.atMs && held.priority >= other.priority
+}
+
+function nextUnheld(jobs: JobTable, workers: Workers, sessions: Sessions, version: number): Assignment | null {
   const ordinary = jobs.next(false)
   const suspect = jobs.next(true)
   if (suspect !== undefined && (ordinary === undefined || comesFirst(suspect, ordinary, version))) {
@@ -35,8 +51,8 @@ export function nextAssignment(
   }
   if (ordinary === undefined) return null
   const { job } = ordinary
-  const isNew = job.runs.history.length === 0
-  return { job, session: isNew ? workers.next : (workerFor(job, false, workers, sessions) as string) }
+  const isNew = !hasStarted(job)
+  return { job, session: (isNew ? workers.next : workerFor(job, false, workers, sessions)) as string }
 }
 
 /**
@@ -54,20 +70,38 @@ export function assignmentOf(job: Job, isSuspect: boolean, workers: Workers, ses
 }
 
 /**
- * The freest worker among those that have failed the job least often. A suspect gets no session that runs another
- * suspect, because one of them may crash the process.
+ * The freest worker among those that are least likely to hold the job, and then have failed it least often. A suspect
+ * gets no session that runs another suspect, because one of them may crash the process.
  */
 function workerFor(job: Job, isSuspect: boolean, workers: Workers, sessions: Sessions): string | undefined {
   let best: string | undefined
   let fewest = Number.POSITIVE_INFINITY
+  let leastDoubt = Number.POSITIVE_INFINITY
   for (const session of workers.free()) {
     if (isSuspect && sessions.runsSuspect(session)) continue
     const number = sessions.get(session)?.number
     const failures = job.runs.history.filter(
       ({ worker, outcome }) => worker === number && (outcome === 'failed' || outcome === 'timed-out'),
     ).length
-    if (failures === 0) return session
-    if (failures < fewest) [best, fewest] = [session, failures]
+    const doubt = doubtOf(job, { session, number: number ?? 0 }, workers)
+    if (doubt === 0 && failures === 0) return session
+    if ((doubt - leastDoubt || failures - fewest) < 0) [best, fewest, leastDoubt] = [session, failures, doubt]
   }
   return best
+}
+
+/** It is higher than the number of any session. */
+const fullCircle = 2 ** 50
+
+/**
+ * 0 if nothing suggests that the worker would hold the job. A held job visits the workers that have held jobs in a
+ * circle, by their numbers, because one of them may have the right code for this job. Too old workers come last.
+ */
+function doubtOf(job: Job, { session, number }: { session: string; number: number }, workers: Workers): number {
+  const { held } = job.runs
+  const isTooOld = workers.lacks(session, workflowVersionOf(job) ?? 0)
+  if (held === undefined) return Number(isTooOld)
+  const distance = number > held.worker ? number - held.worker : number - held.worker + fullCircle
+  if (isTooOld) return fullCircle + distance
+  return workers.hasHeld(session) ? distance : 0
 }

@@ -1,13 +1,15 @@
 // The start of an attempt, and what follows each of its ends.
 
 import { since } from '../../base/cluster-version.ts'
-import type { FinishJob } from '../commands/job-changes.ts'
+import type { AskedHold, FinishJob } from '../commands/job-changes.ts'
 import type { Budget } from '../entry-context.ts'
-import { type Attempt, type Details, isSuspect, type Job, maxHistory, type Runs } from './job.ts'
+import { heldRuns } from './holds.ts'
+import { type Attempt, type Details, isSuspect, type Job, maxHistory, type Runs, unrecorded } from './job.ts'
 import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { withRequestedPlace } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
+import { workflowVersionOf } from './versions.ts'
 import { suspends, wakeMsOf, withWaits } from './waits.ts'
 import { doubled, maxPauseMs } from './workers.ts'
 
@@ -62,6 +64,8 @@ export class Attempts {
     else if (outcome === 'blocked') this.#block(job, details)
     else if (outcome === 'lost') this.#lose(job, details)
     else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
+    else if (finish.held !== undefined && this.#store.version >= since.workflowVersions)
+      this.#hold(job, finish.held, { durationMs: finish.retryInMs ?? 0, details })
     else if (finish.leavesGroup) this.#sleep(job, finish.retryInMs ?? 0, details)
     else this.#snooze(job, finish.retryInMs ?? 0, details)
   }
@@ -208,6 +212,16 @@ export class Attempts {
     this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
   }
 
+  /** The job keeps its open waits, and its place in its group. */
+  #hold(job: Job, asked: AskedHold, { durationMs, details }: { durationMs: number; details: Details }): void {
+    const { workers, life } = this.#queue
+    const session = job.runs.session as string
+    if (asked.forNewerWorker) workers.noteLackOf(session, workflowVersionOf(job) ?? 1)
+    else workers.noteHold(session)
+    const runs = heldRuns(job, { stopped: this.#stopUnspent(job, 'snoozed'), asked }, this.#store)
+    life.tryAgain(job, durationMs, { runs, details })
+  }
+
   /** The job leaves its group. Signals that were set while it ran block it now. */
   #sleep(job: Job, durationMs: number, details: Details): void {
     const { version, now } = this.#store
@@ -282,13 +296,8 @@ export class Attempts {
     const last = this.#started
     if (last?.before === before && last.runs.token === token && last.runs.session === session) return last.runs
     const runs = { attempts: before.attempts + 1, session, token, clusterTimeMs, history: before.history }
+    if (before.held !== undefined) return { held: before.held, ...runs }
     this.#started = { before, runs }
     return runs
   }
-}
-
-/** `runs` are those after the end of the job's running attempt. */
-function unrecorded(job: Job, runs: Runs): Runs {
-  const { token, outcome } = runs.history.at(-1) as Attempt
-  return { ...runs, history: job.runs.history, unrecorded: { token, outcome } }
 }

@@ -3,6 +3,7 @@
 
 import { Ordered } from '../ordered.ts'
 import { byGroup, firstIn, type GroupPlace } from './group-order.ts'
+import { byDueTime, isHeld } from './holds.ts'
 import { type Details, hasStarted, type Job, lastEndOf } from './job.ts'
 import { byPriority } from './places.ts'
 import type { QueueSettings } from './settings.ts'
@@ -29,7 +30,7 @@ export class Begun {
   /** Number of jobs that make the queue hold its new jobs back when room is short. */
   holding = 0
   /** The jobs that may start if new jobs block no group. It has at most one job of each group. */
-  readonly #line = new Ordered<Job>(byPriority)
+  readonly #line = new Ordered<Job>(heldLast)
   readonly #waitingInGroups = new Ordered<Job, GroupPlace>(byGroup)
   readonly #delayedInGroups = new Ordered<Job, GroupPlace>(byGroup)
   readonly #waitingChildren = new Ordered<Job, ChildPlace>(byRoot)
@@ -94,13 +95,18 @@ function isChild({ details }: Job): boolean {
 
 /**
  * A job that only pauses after a failure or snoozes may be a plain one. A job that waits for signals has no deadline,
- * and a new job of its own queue may have to send them.
+ * and a new job of its own queue may have to send them. A held job has no deadline either.
  */
 function holdsQueue(job: Job): boolean {
   const { state, runs, details } = job
+  if (isHeld(job)) return false
   if (details.isAway) return hasStarted(job) && details.awaiting === undefined
   const outcome = lastEndOf(runs)?.outcome
   return state === 'waiting' && (isChild(job) || outcome === 'snoozed' || outcome === 'blocked')
+}
+
+function heldLast(a: Job, b: Job): number {
+  return Number(isHeld(a)) - Number(isHeld(b)) || (isHeld(a) ? byDueTime(a, b) : byPriority(a, b))
 }
 
 type ChildPlace = Job | { readonly root: number; readonly sequence: number }

@@ -6,6 +6,7 @@ import type { RefusalCode } from '../commands/refusals.ts'
 import { restarts } from '../commands/transaction.ts'
 import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
+import { isHeld, withoutHold } from './holds.ts'
 import { withReadMarks } from './inbox.ts'
 import { hasEnded, isPausing, type Job, jobVersion, lastEndOf, type Wait } from './job.ts'
 import { type Edit, phaseOf } from './life.ts'
@@ -76,7 +77,8 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
     change,
   )
   const wakeMs = wakeMsOf(details)
-  if (!hasDueTime(change) || wakeMs === undefined) applyEdit(queue, job, change, { json, priority, details })
+  const runs = restarts(change) ? withoutHold(job.runs) : job.runs
+  if (!hasDueTime(change) || wakeMs === undefined) applyEdit(queue, job, change, { json, priority, details, runs })
   else {
     // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
     // A wait that is over keeps its time too, or it could lose a race that it has won, or accept a late message.
@@ -119,6 +121,7 @@ function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit)
 /** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a wait of the handler. */
 function endsWait(job: Job, change: UpdateJob): boolean {
   if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
+  if (job.state === 'delayed' && isHeld(job) && restarts(change)) return true
   const sleepsOrIsBlocked = job.details.isAway === true && lastEndOf(job.runs) !== undefined && !hasEnded(job)
   return sleepsOrIsBlocked && restarts(change)
 }

@@ -12,6 +12,7 @@ import { listOf, object, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
 import type { Begun } from './begun.ts'
 import { byGroup, firstIn, type GroupPlace } from './group-order.ts'
+import { byDueTime, isHeld } from './holds.ts'
 import { hasEnded, isSuspect, type Job } from './job.ts'
 import { noStarts, RecentStarts } from './recent-starts.ts'
 import type { QueueSettings } from './settings.ts'
@@ -63,6 +64,7 @@ export class Groups {
   readonly #others = new Ordered<Job, GroupPlace>(byGroup)
   readonly #line = new Ordered<Group>(byTurn)
   readonly #suspectsLine = new Ordered<Group>(byTurn)
+  readonly #heldLine = new Ordered<Group>((a, b) => byDueTime(a.next as Job, b.next as Job))
   readonly #byWake = new Ordered<Group>((a, b) => a.wakeMs - b.wakeMs || compareTexts(a.name, b.name))
   readonly #owner: { readonly settings: QueueSettings }
   readonly #stopping: Stopping
@@ -99,6 +101,10 @@ export class Groups {
   next(ofSuspects: boolean): Turn | undefined {
     const group = (ofSuspects ? this.#suspectsLine : this.#line).first
     return group === undefined ? undefined : { job: group.next as Job, place: placeOf(group) }
+  }
+
+  get nextHeld(): Job | undefined {
+    return this.#heldLine.first?.next ?? undefined
   }
 
   /** The oldest job that is in the group. With a `groupConcurrency` of 1, the others wait for it. */
@@ -251,6 +257,7 @@ export class Groups {
   }
 
   #waitingLineOf(job: Job): Ordered<Group> {
+    if (isHeld(job)) return this.#heldLine
     return isSuspect(job) ? this.#suspectsLine : this.#line
   }
 }

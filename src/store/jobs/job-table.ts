@@ -7,7 +7,8 @@ import type { Size } from '../size.ts'
 import { Begun } from './begun.ts'
 import { expiryMsOf, hasOwnExpiry, isExempt } from './expiry.ts'
 import { Groups, type Turn } from './groups.ts'
-import { countJob, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
+import { byDueTime, isHeld, stuckFromMs } from './holds.ts'
+import { countJob, type Hold, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
 import { JobIndex } from './job-index.ts'
 import { KeptData } from './kept-data.ts'
 import { isLarge, type Meta } from './meta.ts'
@@ -15,6 +16,7 @@ import { byPriority, placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
 import { UniqueKeys } from './unique-keys.ts'
+import { OpenVersions } from './versions.ts'
 
 /** The position of a job among those of its state. */
 export interface JobPlace extends Pick<Job, 'atMs' | 'sequence'> {}
@@ -44,17 +46,25 @@ export class JobTable {
   readonly failures = new Ordered<Job, JobPlace>(byTime)
   /** The meta of each unfinished job for which it `isLarge`, by the id of the job. Only the status reads it. */
   readonly largeMeta = new Map<string, Meta>()
+  /** Held jobs, also while they run again. The store decides nothing by these, or by the versions. */
+  readonly held = new Ordered<Job>(
+    (a, b) => stuckFromMs(a.runs.held as Hold) - stuckFromMs(b.runs.held as Hold) || a.sequence - b.sequence,
+  )
+  readonly versions = new OpenVersions()
   readonly keptData: KeptData
   readonly begun: Begun
   readonly groups: Groups
   readonly uniqueKeys: UniqueKeys
   /** The jobs without a group take turns as one more group. See groups.ts. */
   turnOfUngrouped = 0
+  /** The job that has started last was a held one. See assignment.ts. */
+  wasTurnOfHeld = false
   /** While the queue is being deleted: jobs up to this sequence count as gone. Otherwise 0. */
   deletedThrough = 0
   /** The jobs without a group that may start. Suspects have their own line, so that they keep no others waiting. */
   readonly #line = new Ordered<Job>(byPriority)
   readonly #suspectsLine = new Ordered<Job>(byPriority)
+  readonly #heldLine = new Ordered<Job>(byDueTime)
   readonly #stopping = new Stopping()
   readonly #byId = new JobIndex()
   readonly #total: Size
@@ -77,7 +87,7 @@ export class JobTable {
     return this.#stopping
   }
 
-  /** All waiting jobs, in lines in the order of their start. Null when some are in groups, or may not start. */
+  /** All waiting jobs, in lines in the order of their start. Null when some are in groups, held, or may not start. */
   get waitingLines(): readonly Ordered<Job>[] | null {
     const lines = [this.#line, this.#suspectsLine].filter((line) => line.size > 0)
     return this.#line.size + this.#suspectsLine.size === this.byState.waiting.size ? lines : null
@@ -113,6 +123,13 @@ export class JobTable {
     return grouped !== undefined && isBefore(grouped, turn) ? grouped : turn
   }
 
+  /** The job that starts next among the held ones, which `next` leaves out. */
+  get nextHeld(): Job | undefined {
+    const job = this.#heldLine.first
+    const grouped = this.groups.nextHeld
+    return job === undefined || (grouped !== undefined && byDueTime(grouped, job) < 0) ? grouped : job
+  }
+
   /**
    * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id
    * and unique key.
@@ -127,10 +144,12 @@ export class JobTable {
       this.begun.count(old, -1)
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
+      if (isHeld(old)) this.held.remove(old)
       if (old.details.meta !== null && isLarge(old.details.meta)) this.largeMeta.delete(old.id)
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
     this.#byId.replace(old, next)
+    this.versions.replace(old, next)
     if (next !== null) {
       this.byState[next.state].add(next)
       this.#clockOf(next)?.add(next)
@@ -139,6 +158,7 @@ export class JobTable {
       this.begun.count(next, 1)
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
+      if (isHeld(next)) this.held.add(next)
       const { meta } = next.details
       if (meta !== null && isLarge(meta) && !hasEnded(next)) this.largeMeta.set(next.id, meta)
     }
@@ -171,6 +191,7 @@ export class JobTable {
   #waitingLineOf(job: Job): Ordered<Job> | null {
     if (job.state !== 'waiting' || job.group !== null || job.details.isAway) return null
     if (this.#stopping.get(job.id) !== undefined) return null
+    if (isHeld(job)) return this.#heldLine
     return isSuspect(job) ? this.#suspectsLine : this.#line
   }
 

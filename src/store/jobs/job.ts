@@ -2,7 +2,7 @@
 
 import { isIndex } from '../../json/json.ts'
 import { maxAwaitedMessages, maxStepNameLength, maxWaits, waitKinds } from '../../protocol/workflow.ts'
-import { errorText, isPlainName, name, stackText, stepName, unixMs } from '../commands/fields.ts'
+import { errorText, holdReason, isPlainName, name, stackText, stepName, unixMs } from '../commands/fields.ts'
 import { JobSettings, type JobState, jobStates } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from '../shape.ts'
@@ -29,6 +29,19 @@ const Attempt = object({
 })
 export type Attempt = ValueOf<typeof Attempt>
 
+/** See holds.ts. */
+const Hold = object({
+  /** Missing, like the step, if the store was short of room. */
+  reason: optional(holdReason),
+  step: optional(stepName),
+  forNewerWorker: optional(oneOf(true)),
+  /** When the first of these holds in a row began. */
+  sinceMs: unixMs,
+  /** Number of the session that has held the job last. */
+  worker: isIndex,
+})
+export type Hold = ValueOf<typeof Hold>
+
 /** What has happened to a job since it was added. New jobs share one of these, to save memory. */
 export const Runs = object({
   /** Started attempts, without those that were not spent. */
@@ -41,10 +54,12 @@ export const Runs = object({
   clusterTimeMs: isIndex,
   /** The last attempts that have ended, oldest first. */
   history: listOf(Attempt, maxHistory),
-  /** The last attempt, if the store was too full to put it into the history. From cluster version 10 on. */
+  /** The last attempt, if the history or the store had no room for it. From cluster version 10 on. */
   unrecorded: optional(object({ token: isIndex, outcome: oneOf(...outcomes) })),
   /** It was cancelled because of `expires`. From cluster version 10 on. */
   hasExpired: optional(oneOf(true)),
+  /** The last attempt has ended with a hold. It stays while the next one runs. From cluster version 12 on. */
+  held: optional(Hold),
 })
 export type Runs = ValueOf<typeof Runs>
 
@@ -211,6 +226,12 @@ export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' 
   return unrecorded ?? history.at(-1)
 }
 
+/** `runs` are those after the end of the job's running attempt. */
+export function unrecorded(job: Job, runs: Runs): Runs {
+  const { token, outcome } = runs.history.at(-1) as Attempt
+  return { ...runs, history: job.runs.history, unrecorded: { token, outcome } }
+}
+
 /** How the attempt with this token has ended, if the job still knows it. */
 export function outcomeOf({ unrecorded, history }: Runs, token: number): Attempt['outcome'] | undefined {
   return unrecorded?.token === token ? unrecorded.outcome : history.find((ended) => ended.token === token)?.outcome
@@ -241,6 +262,7 @@ export function jobVersion({ sequence, state, atMs, runs, details }: Job): strin
 /** Approximate memory of the parts of a job, without their texts. */
 export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
+const holdOverheadBytes = 128
 const runningOverheadBytes = 128
 const detailsOverheadBytes = 128
 const partOverheadBytes = { settings: 96, onFailure: 96, unique: 64, parent: 256, waits: 256, wait: 224, anyOf: 40 }
@@ -256,6 +278,8 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   if (needsTime && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
   if (group !== null) bytes += size.countName(group, sign)
   if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
+  if (runs.held?.reason !== undefined)
+    bytes += size.countFixed(holdOverheadBytes + memoryOf(runs.held.reason) + memoryOf(runs.held.step ?? ''), sign)
   for (const { error, stack, step } of runs.history) {
     bytes += size.countFixed(attemptOverheadBytes, sign)
     if (error !== null) bytes += size.countName(error, sign)

@@ -8,6 +8,7 @@ import type { JobState } from '../commands/job-changes.ts'
 import type { Now } from '../entry-context.ts'
 import { withFailureMark } from './failure-mark.ts'
 import type { Families } from './families.ts'
+import { withoutHold } from './holds.ts'
 import { type KeptMessage, unreceivedOf, withMoved } from './inbox.ts'
 import { type Awaiting, type Details, hasStarted, isPausing, type Job, jobWith, type Runs } from './job.ts'
 import type { JobTable } from './job-table.ts'
@@ -317,7 +318,7 @@ export class Life {
   }
 
   #endedRuns({ runs }: Job): Runs {
-    return { ...runs, clusterTimeMs: this.#store.now.clusterTimeMs }
+    return { ...withoutHold(runs), clusterTimeMs: this.#store.now.clusterTimeMs }
   }
 
   /** Lets the job wait until it is due. A job that has slept or was blocked returns to its group then. */

@@ -2,7 +2,8 @@
 // names to JSON texts. It is immutable, like its job.
 
 import { since } from '../../base/cluster-version.ts'
-import { prefixes } from '../../protocol/workflow.ts'
+import { parseJson } from '../../json/json.ts'
+import { pinnedVersionOf, prefixes } from '../../protocol/workflow.ts'
 import type { MetaPatch } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import { memoryOf } from '../size.ts'
@@ -14,12 +15,15 @@ export interface Meta {
   readonly signals: number
   /** The number of messages. Without any, the end of a job need not look at its entries. */
   readonly messages: number
+  /** The number of records of steps and waits. */
+  readonly records: number
+  readonly pinnedVersion: number | undefined
   /** Approximate memory. */
   readonly bytes: number
 }
 
 /** These records belong to the data of the job, so new data deletes them. */
-const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefixes.message)
+const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefixes.message && prefix !== prefixes.pin)
 const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
   (prefix) => prefix !== prefixes.anyEnd && prefix !== prefixes.passed,
 )
@@ -35,6 +39,8 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
   let bytes = meta?.bytes ?? overheadBytes
   let signals = meta?.signals ?? 0
   let messages = meta?.messages ?? 0
+  let records = meta?.records ?? 0
+  let pinnedVersion = meta?.pinnedVersion
   // A patch may name an entry twice, and the last one counts.
   for (const [name, json] of patch.length === 1 ? patch : new Map(patch)) {
     const before = meta?.entries.get(name) ?? null
@@ -42,12 +48,15 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
     const added = Number(json !== null) - Number(before !== null)
     if (name.startsWith(signalPrefix)) signals += added
     else if (name.startsWith(prefixes.message)) messages += added
+    else if (name === prefixes.pin) pinnedVersion = json === null ? undefined : pinnedVersionOf(parseJson(json))
+    else if (added !== 0 && stepPrefixes.some((prefix) => name.startsWith(prefix))) records += added
   }
   const entries = withPatch(meta?.entries, patch, staleShare * bytes)
-  return entries.size === 0 ? null : { entries, signals, messages, bytes }
+  return entries.size === 0 ? null : { entries, signals, messages, records, pinnedVersion, bytes }
 }
 
 export function withoutSteps(meta: Meta | null, version: number): Meta | null {
+  if (version >= since.workflowVersions) return without(meta, [...namesWith(meta, stepPrefixes), prefixes.pin])
   const earlier = version >= since.workflows ? stepPrefixesBeforeWaitForAny : [prefixes.success]
   return without(meta, namesWith(meta, version >= since.waitForAny ? stepPrefixes : earlier))
 }

@@ -13,6 +13,7 @@ import { type Assignment, isAtConcurrency, nextAssignment } from './assignment.t
 import { Attempts } from './attempts.ts'
 import { expiryMsOf, nextExpired } from './expiry.ts'
 import type { GroupRecord } from './groups.ts'
+import { isHeld } from './holds.ts'
 import { hasEnded, type Job } from './job.ts'
 import { JobTable, ownEndMs } from './job-table.ts'
 import type { DataOfJob } from './kept-data.ts'
@@ -40,6 +41,7 @@ export const QueueHead = object({
   droppedFailed: optional(object({ count: isIndex, lastMs: isIndex })),
   lastNumber: optional(isIndex),
   pausedUntilMs: optional(isIndex),
+  wasTurnOfHeld: optional(flag),
 })
 export type QueueHead = ValueOf<typeof QueueHead>
 
@@ -339,6 +341,7 @@ export class Queue implements OpenQueue {
         // The start may have ended thousands of waits.
         if (job.details.waits !== undefined)
           budget.left = Math.max(budget.left - (job.details.waits.open.length >> 3), 1)
+        this.jobs.wasTurnOfHeld = isHeld(job)
         this.takes.noteStart(session, job.id)
         this.#noteStart(job, now.clusterTimeMs)
       }
@@ -407,6 +410,7 @@ export class Queue implements OpenQueue {
       droppedFailed: this.droppedFailed,
       lastNumber: this.#lastNumber || undefined,
       pausedUntilMs: this.#pausedUntilMs || undefined,
+      wasTurnOfHeld: this.jobs.wasTurnOfHeld || undefined,
     }
     const jobs = jobStates.map((state) => byState[state].copy())
     return {
@@ -430,6 +434,7 @@ export class Queue implements OpenQueue {
     this.#lastNumber = more.lastNumber ?? 0
     this.#pausedUntilMs = more.pausedUntilMs ?? 0
     this.jobs.turnOfUngrouped = more.turnOfUngrouped ?? 0
+    this.jobs.wasTurnOfHeld = more.wasTurnOfHeld ?? false
     this.jobs.deletedThrough = more.deletedThrough ?? 0
     for (const worker of workers) this.workers.load(worker, this.#store.sessions.isSilent(worker.session))
   }

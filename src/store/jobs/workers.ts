@@ -22,6 +22,10 @@ export const SavedWorker = object({
   takes: optional(flag),
   /** The longest lock that its takes have named. See stopping.ts. */
   lockMs: optional(isIndex),
+  /** The lowest version of a workflow that it has given back for a newer worker. See holds.ts. */
+  lackedVersion: optional(isIndex),
+  /** It has held a job for another reason. */
+  hasHeld: optional(flag),
 })
 export type SavedWorker = ValueOf<typeof SavedWorker>
 
@@ -134,6 +138,23 @@ export class Workers {
     if (lockMs > this.lockMsOf(session)) this.#put(Object.assign(this.#take(session), { lockMs }))
   }
 
+  lacks(session: string, version: number): boolean {
+    const lacked = this.#bySession.get(session)?.lackedVersion ?? 0
+    return lacked > 0 && lacked <= version
+  }
+
+  noteLackOf(session: string, lackedVersion: number): void {
+    if (!this.lacks(session, lackedVersion)) this.#put(Object.assign(this.#take(session), { lackedVersion }))
+  }
+
+  hasHeld(session: string): boolean {
+    return this.#bySession.get(session)?.hasHeld ?? false
+  }
+
+  noteHold(session: string): void {
+    this.#put(Object.assign(this.#take(session), { hasHeld: true }))
+  }
+
   useCredit(session: string): void {
     if (this.creditOf(session) === 0) return
     const worker = this.#take(session)
@@ -190,11 +211,15 @@ export class Workers {
   }
 
   save(): readonly SavedWorker[] {
-    return [...this.#bySession.values()].map(({ jobIds: _, isSilent: __, credit, takes, lockMs, ...saved }) => ({
-      ...saved,
-      ...(takes && { credit, takes }),
-      ...(lockMs > 0 && { lockMs }),
-    }))
+    return [...this.#bySession.values()].map(
+      ({ jobIds: _, isSilent: __, credit, takes, lockMs, lackedVersion, hasHeld, ...saved }) => ({
+        ...saved,
+        ...(takes && { credit, takes }),
+        ...(lockMs > 0 && { lockMs }),
+        ...(lackedVersion > 0 && { lackedVersion }),
+        ...(hasHeld && { hasHeld }),
+      }),
+    )
   }
 
   /** Adds a worker from a snapshot. Its running jobs follow, so it stays even without slots. */
@@ -202,7 +227,8 @@ export class Workers {
     const { session, slots, lastToken, failures, paused, pausedUntilMs, takes = false, lockMs = 0 } = saved
     const credit = takes ? (saved.credit ?? 0) : 0
     const known = { slots, lastToken, failures, paused, pausedUntilMs, credit, takes, lockMs, isSilent }
-    this.#insert(Object.assign(this.#take(session), known))
+    const { lackedVersion = 0, hasHeld = false } = saved
+    this.#insert(Object.assign(this.#take(session), known, { lackedVersion, hasHeld }))
   }
 
   /** Takes a worker out of the orders, so that it can be changed. */
@@ -219,6 +245,8 @@ export class Workers {
         credit: 0,
         takes: false,
         lockMs: 0,
+        lackedVersion: 0,
+        hasHeld: false,
         jobIds: new Set(),
         isSilent: false,
       }

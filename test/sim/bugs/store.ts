@@ -188,7 +188,7 @@ export const storeBugs: readonly PlantedBug[] = [
     bug(
       'blame: retry returns to the worker that failed it',
       'store/jobs/assignment.ts',
-      'if (failures === 0) return',
+      'if (doubt === 0 && failures === 0) return',
       'return',
     ),
     bug('blame: silent sessions get jobs', 'store/jobs/workers.ts', 'isSilent ? 0 : ', ''),

@@ -296,6 +296,7 @@ export class LocalSession {
     const addedMs = addedMsOf(job)
     const mayBeWorkflow = (details.meta ?? details.family ?? details.waits) !== undefined
     const waits = mayBeWorkflow && this.#core.store.version >= since.workflows ? (details.waits?.open ?? []) : undefined
+    const maxAttempts = details.settings?.attempts ?? (found?.settings ?? defaultSettings).attempts
     const event = {
       type: 'job',
       queue,
@@ -307,6 +308,7 @@ export class LocalSession {
       details,
       addedMs,
       waits,
+      lastAttempt: (details.meta !== null && runs.attempts >= maxAttempts) || undefined,
       runLeftMs: isTaken || found === undefined ? undefined : runLeftMsOf(job, found.settings, this.#core.store.now),
     } as const
     listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
