@@ -77,7 +77,7 @@ export interface OwnCodes {
    */
   'job-passed-on': true
   /**
-   * The attempt has ended because the job sleeps, snoozes, or waits for a message, its children or a step's backoff.
+   * The attempt has ended because the job sleeps, snoozes, is held, or waits for a message, children or a backoff.
    *
    * Let this error propagate. The job continues later.
    */
@@ -108,11 +108,19 @@ export interface OwnCodes {
    */
   'step-result-emptied': true
   /**
-   * A handler with parallel calls has not called a step that an earlier run saved. The job continues.
+   * A handler without a `version` has not called a step that an earlier run saved. The job continues.
    *
-   * Unless a deployment has removed the step, check the job's timeline: a race may have another winner now.
+   * Unless a deployment has removed the step, check the job's timeline for effects of two paths. Give the worker a
+   * `version`, which prevents them.
    */
   'step-passed-by': true
+  /**
+   * A handler with a `version` has left the path of its job, or has made a wrong call. The job uses no attempt, and
+   * runs again every 30 seconds.
+   *
+   * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs.
+   */
+  'job-held': true
   /**
    * A follow-up job was not added, because it has the id of the running job.
    *

@@ -24,7 +24,10 @@ import {
 } from './outcomes.ts'
 import { Resends } from './resends.ts'
 import { hasTracer, inTrace, type SpanError } from './trace.ts'
+import { forNewerWorker } from './workflow/hold.ts'
+import type { Stop } from './workflow/missing-calls.ts'
 import type { WorkerParts } from './workflow/owner.ts'
+import { hasSaved, hasSavedAny, versionOf } from './workflow/version.ts'
 import { Workflow } from './workflow/workflow.ts'
 
 /** The handler of a worker that is stopping throws it to release its job, which costs no attempt. */
@@ -43,6 +46,7 @@ export class Attempt implements JobContext {
    * is left to send.
    */
   state: 'open' | 'aborted' | 'finishing' | 'cancelled' | 'over' = 'open'
+  version = 1
   readonly #text: string
   #parts: WorkerParts | undefined
   #hasReturned = false
@@ -63,6 +67,10 @@ export class Attempt implements JobContext {
   get signal(): AbortSignal {
     this.#abort ??= new AbortController()
     return this.#abort.signal
+  }
+
+  get saved(): JobContext['saved'] {
+    return (name) => hasSaved(this.job, name)
   }
 
   get onFinish(): JobContext['onFinish'] {
@@ -111,6 +119,9 @@ export class Attempt implements JobContext {
   /** Resolves with null when the handler gives the job back. Never rejects. */
   run(handler: JobHandler, parts: WorkerParts): Promise<Outcome | null> {
     this.#parts = parts
+    const ofWorker = parts.version ?? 1
+    this.version = versionOf(this.job, ofWorker)
+    if (this.version > ofWorker) return Promise.resolve(forNewerWorker({ ofJob: this.version, ofWorker }))
     if (!hasTracer()) return this.#run(handler, parts)
     const errorOf = (outcome: Outcome | null) => this.#spanErrorOf(outcome)
     return inTrace(this.job, () => this.#run(handler, parts), errorOf)
@@ -138,12 +149,22 @@ export class Attempt implements JobContext {
     } catch (error) {
       thrown = { error }
     }
+    // A handler that has made no call may have left its path too.
+    const workflow = this.#workflow ?? (hasSavedAny(this.job) ? this.#ownWorkflow() : undefined)
     this.#hasReturned = true
-    if (this.#workflow !== undefined) await this.#workflow.close()
+    if (workflow !== undefined) await workflow.close(this.#endOf(workflow, thrown))
     if (this.state !== 'open') return null
     const outcome = this.#outcomeOf(result, thrown, parts)
     if (outcome !== null) this.#marking = this.#workflow?.reportChangedPath(outcome)
     return outcome
+  }
+
+  /** Undefined if the job continues in any case. */
+  #endOf(workflow: Workflow, thrown: Thrown | undefined): Stop | undefined {
+    if (thrown === undefined) return { action: 'returned' }
+    if (workflow.suspension !== null || thrown.error instanceof GiveBack) return undefined
+    const { retryIn, error } = workflow.failureOf(thrown.error)
+    return retryIn === 'never' || this.job.lastAttempt ? { action: 'failed', detail: ` (${error})` } : undefined
   }
 
   #outcomeOf(result: unknown, thrown: Thrown | undefined, { caller: { json }, report }: WorkerParts): Outcome | null {
@@ -151,7 +172,7 @@ export class Attempt implements JobContext {
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
       this.#error = thrown.error
-      report(thrown.error, this.job)
+      if (!this.#workflow?.hasReported(thrown.error)) report(thrown.error, this.job)
       return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
     }
     this.#workflow?.handlerSucceeded()

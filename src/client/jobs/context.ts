@@ -3,14 +3,16 @@
 import type { Job } from '../answers.ts'
 import type { Duration, JobOptions, TransactionChange } from '../changes.ts'
 
-/** A value after its way through JSON. For example, a Date has become a string. */
+/** A value after its way through JSON. For example, a Date has become a string, and a small bigint a number. */
 export type Saved<Value> = Value extends { toJSON(): infer Plain }
   ? Plain
-  : Value extends string | number | boolean | bigint
-    ? Value
-    : Value extends object
-      ? { [Key in keyof Value]: Saved<Value[Key]> }
-      : Value
+  : Value extends bigint
+    ? number | bigint
+    : Value extends string | number | boolean
+      ? Value
+      : Value extends object
+        ? { [Key in keyof Value]: Saved<Value[Key]> }
+        : Value
 
 export interface ChildJob extends Omit<JobOptions, 'id' | 'unique' | 'replace' | 'maxDelay'> {
   readonly queue: string
@@ -50,6 +52,16 @@ export type ReceivedMessage<Messages> = {
 }[keyof Messages & string]
 
 export interface JobContext {
+  /**
+   * The `version` of the worker that began the job's first step or wait, or 1 if that worker had none. It stays the same
+   * until the job starts over. Write `if (version >= 2) await step(…)` for a step that version 2 has added.
+   */
+  readonly version: number
+  /**
+   * Whether an earlier run has saved this step or a failed attempt of it, or has begun this wait or these children. It
+   * repairs a release that forgot to raise its version: `if (version >= 2 || saved('check-stock'))`.
+   */
+  readonly saved: (name: string) => boolean
   /**
    * Aborts when the job is cancelled, has timed out, goes to another worker, or begins to wait. The outcome of the
    * handler no longer counts then.

@@ -29,6 +29,8 @@ export interface Suspension {
   readonly fields: object
   /** What to send to a cluster that does not know these fields. */
   readonly forOlderCluster?: () => Suspension | Failure
+  /** What to send if the sidecar refuses these fields for another reason. Without it, the job fails. */
+  readonly plain?: Suspension
 }
 
 /** `line` is the transaction. */
@@ -127,11 +129,11 @@ export function forOlderCluster(outcome: Outcome, refusal: unknown): Outcome | n
 }
 
 /** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
-export function replacementOf(outcome: Outcome, refusal: unknown): Failure | null {
+export function replacementOf(outcome: Outcome, refusal: unknown): Failure | Suspension | null {
   const { message } = refusal as SidecarError
   if (outcome.kind === 'released') return null
   if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
-  if (outcome.kind === 'suspended') return forGood(`The sidecar refused ${outcome.what}: ${message}`)
+  if (outcome.kind === 'suspended') return outcome.plain ?? forGood(`The sidecar refused ${outcome.what}: ${message}`)
   if (outcome.retryIn !== undefined && message.includes('`retryIn`')) {
     const note = `\nThe pause that the handler asked for was ignored: ${message}`.slice(0, maxErrorLength / 2)
     return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }

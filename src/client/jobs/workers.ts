@@ -2,7 +2,9 @@
 // among the workers. A handler takes its slot until it returns, even if its job was cancelled.
 
 import { randomUUID } from 'node:crypto'
+import { inspect } from 'node:util'
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
+import { isWorkflowVersion } from '../../protocol/workflow.ts'
 import type { Job } from '../answers.ts'
 import { currentContext, type InContext } from '../async-context.ts'
 import type { Caller } from '../calls/caller.ts'
@@ -18,10 +20,17 @@ import type { Around, JobHandler } from './context.ts'
 import { stopBeforeExit } from './exit-signals.ts'
 import { type Handlers, handlerOf } from './handlers.ts'
 import type { WorkerParts } from './workflow/owner.ts'
+import { Patience } from './workflow/patience.ts'
+import { versionOf } from './workflow/version.ts'
 
 export interface WorkOptions<Data = unknown> {
   /** The concurrency of this worker: how many jobs it runs at the same time. Default: 1. */
   readonly slots?: number
+  /**
+   * The version of a workflow, a whole number from 1. Raise it whenever the steps or waits change. Each job keeps the
+   * version with which it began, and is held if the handler leaves its path. Default: none, so no job is held.
+   */
+  readonly version?: number
   /**
    * Receives what the handler throws, and errors that occur while a result is saved. Default: `onError` of the client.
    */
@@ -144,15 +153,18 @@ export class Workers {
   start(name: string, handlers: Handlers, options?: WorkOptions): Worker {
     const given = refuseUnknown('work', options, {
       slots: true,
+      version: true,
       onError: true,
       stopOnSignals: true,
       graceMs: true,
       around: true,
     })
-    const { slots = 1, onError, stopOnSignals = true, graceMs = defaultGraceMs } = given
+    const { slots = 1, version, onError, stopOnSignals = true, graceMs = defaultGraceMs } = given
     const handler = handlerOf(handlers, given.around, (error, job) => worker.report(error, job))
     if (!Number.isInteger(slots) || slots < 1 || slots > maxSlots)
       throw new TypeError(`Cannot work with ${slots} slots: give a whole number from 1 to ${maxSlots}`)
+    if (version !== undefined && !isWorkflowVersion(version))
+      throw new TypeError(`Cannot work with the version ${inspect(version)}: give a whole number from 1`)
     if (this.#isClosed) throw closedError()
     this.#session.enter()
     const inContext = currentContext()
@@ -165,6 +177,8 @@ export class Workers {
       transactions: this.#transactions,
       report: (error, job) => inContext(() => report(error, job)),
       slots,
+      version,
+      patience: new Patience(),
       ready: deferred(),
       drained: deferred(),
       stopped: deferred(),
@@ -218,7 +232,7 @@ export class Workers {
     if (++this.#arrived > renewAfterJobs + this.#attempts.size) this.#renewCollections()
     const attempt = new Attempt(job, text)
     const queue = this.#queueOf(job.queue)
-    const worker = freestOf(queue)
+    const worker = workerFor(queue, job)
     this.#attempts.set(key, attempt)
     if (worker !== undefined) void worker.inContext(() => this.#run(worker, attempt, key))
     else {
@@ -274,7 +288,7 @@ export class Workers {
   /** Starts a job that found no free slot before, or releases it. */
   async #passOn(queue: LocalQueue, attempt: Attempt): Promise<void> {
     const key = keyOf(attempt.job)
-    const worker = attempt.state === 'open' ? freestOf(queue) : undefined
+    const worker = attempt.state === 'open' ? workerFor(queue, attempt.job) : undefined
     if (worker !== undefined) return void worker.inContext(() => this.#run(worker, attempt, key))
     if (attempt.state === 'open' || attempt.state === 'finishing')
       await attempt.finish(this.#transactions, this.#report)
@@ -374,12 +388,17 @@ function keyOf({ queue, token, id }: Pick<Job, 'queue' | 'token' | 'id'>): strin
   return `${queue} ${token} ${id}`
 }
 
-function freestOf({ workers }: LocalQueue): LocalWorker | undefined {
+/** The cluster sees one worker for each process, so it cannot choose among the versions within one. */
+function workerFor(queue: LocalQueue, job: SessionEvents['job']): LocalWorker | undefined {
+  return freestOf(queue, versionOf(job)) ?? freestOf(queue, 1)
+}
+
+function freestOf({ workers }: LocalQueue, leastVersion: number): LocalWorker | undefined {
   let freest: LocalWorker | undefined
   let most = 0
   for (const worker of workers) {
     const free = worker.slots - worker.running.size
-    if (worker.state === 'stopping' || free <= most) continue
+    if (worker.state === 'stopping' || free <= most || (worker.version ?? 1) < leastVersion) continue
     freest = worker
     most = free
   }

@@ -17,7 +17,12 @@ export interface ChildrenCall {
   readonly jobs: readonly ChildJob[]
   /** From `hashOf`. */
   readonly list: string
+  /** Every later run must make this call too. */
+  readonly isSure: boolean
 }
+
+/** An earlier run has given other children. */
+export class OtherListError extends TypeError {}
 
 /** Each language writes JSON in its own way, so a client compares only hashes with its own tag. */
 const tag = 'ts:'
@@ -49,6 +54,7 @@ export async function children(run: Run, call: ChildrenCall): Promise<Next<unkno
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
+  await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
   if (found.length < jobs.length)
@@ -68,10 +74,11 @@ async function read({ owner: { job, signal }, parts }: Run, step: string): Promi
 }
 
 /** Release 0.5 adds children without announcing them, so some may exist already. */
-async function announce(run: Run, { name, jobs, list }: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
+async function announce(run: Run, call: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
+  const { name, jobs, list, isSure } = call
   const count = (found.at(-1)?.position ?? -1) + 1
   if (count > jobs.length) throw otherList(run, name, otherCount(count, jobs))
-  const text = JSON.stringify({ ms: [Date.now()], count: jobs.length, list })
+  const text = JSON.stringify({ ms: [Date.now()], count: jobs.length, list, sure: isSure || undefined })
   await run.records.write({ what: titleOf(name), kind: 'childList', name, text })
 }
 
@@ -96,10 +103,10 @@ function outcomeOf({ errors }: Run, step: string, ended: readonly ChildInfo[]): 
   }
 }
 
-/** It fails only the attempt, because a worker of another deployment may still make the right list. */
+/** It does not fail the job, because a worker of another deployment may still make the right list. */
 function otherList({ errors }: Run, step: string, difference: string): TypeError {
   const message = `Cannot wait for ${titleOf(step)}: ${difference}. Make the list from the job's data or from a step`
-  return errors.note(new TypeError(message), { kind: 'unsaved', step })
+  return errors.note(new OtherListError(message), { kind: 'unsaved', step })
 }
 
 function otherCount(count: number, jobs: readonly ChildJob[]): string {

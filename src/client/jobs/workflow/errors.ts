@@ -17,6 +17,8 @@ export class Scope {
   readonly undoable = new Set<string>()
   /** A step whose error was not saved. */
   unsaved: string | undefined
+  /** The error with which a mistaken call in this work has held the job. The work's outcome is not saved then. */
+  holdError: Error | undefined
 
   /** The entries that must be deleted so that those steps run again. */
   get undoableEntries(): string[] {

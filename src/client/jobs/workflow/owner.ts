@@ -5,17 +5,23 @@ import type { Caller } from '../../calls/caller.ts'
 import type { OnError } from '../../calls/reports.ts'
 import type { SidecarError } from '../../error.ts'
 import type { Transactions } from '../../transactions.ts'
+import type { Patience } from './patience.ts'
 
 /** What the attempts of one worker share. */
 export interface WorkerParts {
   readonly caller: Caller
   readonly transactions: Transactions
   readonly report: OnError
+  /** Only a worker that declares a version pins and holds its jobs. */
+  readonly version: number | undefined
+  readonly patience: Patience
 }
 
 /** The attempt. */
 export interface Owner {
   readonly job: SessionEvents['job']
+  /** The version of the job. */
+  readonly version: number
   readonly signal: AbortSignal
   abort(reason: SidecarError): void
 }

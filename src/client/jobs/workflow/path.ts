@@ -1,5 +1,5 @@
-// Notices when a handler with parallel calls passes by a step that an earlier run has saved. A deployment may then have
-// changed the winner of a race. The job continues, because a step that was removed on purpose looks the same.
+// Warns when a handler without a version passes by a step that an earlier run has saved. A deployment may then have
+// changed the job's path. The job continues, because a step that was removed on purpose looks the same.
 //
 // Unchanged code skips saved steps too: those in the work of a saved step, and the fallback for an error that does not
 // happen again. So only records with the mark `sure` count. Release 0.6 wrote no such marks.
@@ -7,7 +7,6 @@
 import { prefixes } from '../../../protocol/workflow.ts'
 import { ownError } from '../../error.ts'
 import { runningText } from '../outcomes.ts'
-import { numberOf } from './records.ts'
 import type { Run } from './run.ts'
 
 /** The marks of one run must fit into one change. */
@@ -16,7 +15,6 @@ const maxNamed = 5
 const markTimeoutMs = 5000
 
 export class Path {
-  isParallel = false
   /** The steps that this run has called, by the names of their records. */
   readonly steps = new Set<string>()
   readonly #run: Run
@@ -30,7 +28,7 @@ export class Path {
   end({ hasCallsInProgress }: { readonly hasCallsInProgress: boolean }): void {
     const { order, errors } = this.#run
     const limit = hasCallsInProgress ? order.highestDelivered : Number.POSITIVE_INFINITY
-    this.#passed ??= this.isParallel && errors.areAllFinal ? this.#passedBelow(limit) : []
+    this.#passed ??= errors.areAllFinal ? this.#passedBelow(limit) : []
   }
 
   /** Warns of the steps that were passed by, and marks them so that no later run warns again. Never rejects. */
@@ -47,15 +45,8 @@ export class Path {
   }
 
   #passedBelow(limit: number): string[] {
-    const { owner, records } = this.#run
-    return Object.keys(owner.job.meta ?? {}).flatMap((entry) => {
-      const kind = (['success', 'failure'] as const).find((one) => entry.startsWith(prefixes[one]))
-      if (kind === undefined) return []
-      const name = entry.slice(prefixes[kind].length)
-      if (this.steps.has(name) || records.get('passed', name) !== undefined) return []
-      const record = records.get(kind, name)
-      return record?.sure && numberOf(record) < limit ? [name] : []
-    })
+    const sure = [...this.#run.records.sureOnes(['success', 'failure'])]
+    return sure.filter(({ name, number }) => number < limit && !this.steps.has(name)).map(({ name }) => name)
   }
 }
 

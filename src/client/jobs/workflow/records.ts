@@ -47,6 +47,18 @@ export class Records {
     return record === undefined ? undefined : Object(record)
   }
 
+  /** The records of these kinds with the mark `sure`, apart from those that a run has passed by with a warning. */
+  *sureOnes(kinds: readonly Kind[]): Iterable<{ kind: Kind; name: string; number: number }> {
+    const { meta } = this.#owner.job
+    for (const entry in meta) {
+      const kind = kinds.find((one) => entry.startsWith(prefixes[one]))
+      const record = Object(meta[entry])
+      if (kind === undefined || !record.sure) continue
+      const name = entry.slice(prefixes[kind].length)
+      if (this.get('passed', name) === undefined) yield { kind, name, number: numberOf(record) }
+    }
+  }
+
   get highestNumber(): number {
     const { meta } = this.#owner.job
     let highest = 0

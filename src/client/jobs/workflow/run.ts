@@ -11,4 +11,6 @@ export interface Run {
   readonly records: Records
   readonly order: Order
   readonly errors: Errors
+  /** Resolves when this call of the handler may have an effect. Undefined if it may do so immediately. */
+  readonly admit: (name: string) => Promise<void> | undefined
 }

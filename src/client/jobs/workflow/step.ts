@@ -52,6 +52,8 @@ export class Step {
     if (failure !== undefined) throw this.#final(await order.add(numberOf(failure), Promise.resolve(failure.error)))
     // Another wait has woken the job. The store knows when this one ends, and ignores the duration.
     if (isOpen(owner.job, 'backoff', name)) return { wait: { kind: 'backoff', name, durationMs: 0 } }
+    const admission = this.#call.scope instanceof Work ? undefined : this.#run.admit(name)
+    if (admission !== undefined) await admission
     return await this.#try()
   }
 
@@ -66,7 +68,11 @@ export class Step {
     try {
       result = await work.run(act)
     } catch (error) {
-      return await this.#afterError(error, work, tried())
+      if (work.holdError === undefined) return await this.#afterError(error, work, tried())
+    }
+    if (work.holdError !== undefined) {
+      this.#call.scope.holdError = work.holdError
+      throw work.holdError
     }
     warnOfUnsavedError(this.#run, work)
     return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
@@ -91,7 +97,8 @@ export class Step {
       )
     }
     if (tries !== null) {
-      await this.#saveError('tries', tried, error, [])
+      const sure = this.#run.parts.version === undefined ? undefined : this.#sure
+      await this.#saveError('tries', { ...tried, sure }, error, [])
       return { wait: { kind: 'backoff', name, durationMs: backoffMs(tries, tried.attempts, error) } }
     }
     await order.addNew(async () => {})

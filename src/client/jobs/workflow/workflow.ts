@@ -18,11 +18,14 @@ import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context
 import { errorTextOf } from '../error-text.ts'
 import { type Changes, type Failure, metaLineOf, type Outcome, type Suspension } from '../outcomes.ts'
 import { Progress } from '../progress.ts'
-import { children, hashOf } from './child-step.ts'
+import { children, hashOf, OtherListError } from './child-step.ts'
 import { Errors, Scope } from './errors.ts'
+import { type Hold, suspensionOfHold } from './hold.ts'
+import { MissingCalls, type Stop } from './missing-calls.ts'
 import { Order } from './order.ts'
 import type { Owner, WorkerParts } from './owner.ts'
 import { Path } from './path.ts'
+import { Pin } from './pin.ts'
 import { isName, Records, SaveError, wantedName } from './records.ts'
 import type { Run } from './run.ts'
 import { Step } from './step.ts'
@@ -40,17 +43,26 @@ const lingeringMs = 10_000
 const branchCleanupMs = 1000
 
 export class Workflow {
-  /** Set when a wait or a snooze has ended the attempt. */
+  /** Set when a wait, a snooze or a hold has ended the attempt. */
   suspension: Suspension | null = null
   readonly #run: Run
-  readonly #path: Path
+  /** A worker without a version has only the first of these three, and one with a version only the others. */
+  readonly #path: Path | undefined
+  readonly #missing: MissingCalls | undefined
+  readonly #pin: Pin | undefined
   readonly #handler = new Scope()
   readonly #names = new Set<string>()
   /** In the order of their calls. */
   readonly #waits: { readonly wait: Wait; readonly position: number; readonly ended: Deferred<never> }[] = []
   /** Calls that work, write, or wait for their turn. */
   #inProgress = 0
+  #isParallel = false
   #hasReturned = false
+  /** Set if the handler has ended in a way that would end the job. */
+  #end: Stop | undefined
+  /** What the calls get once the job is held. */
+  #holdError: SidecarError | undefined
+  #reportedMistake: unknown
   /** Resolves when no call is in progress. */
   #closing: Deferred<void> | undefined
   /** The work of a step has happened, but is not saved. A `catch` must not take that for a failure, and undo it. */
@@ -64,8 +76,13 @@ export class Workflow {
 
   constructor(owner: Owner, parts: WorkerParts) {
     const records = new Records(owner, parts)
-    this.#run = { owner, parts, records, order: new Order(records.highestNumber), errors: new Errors() }
-    this.#path = new Path(this.#run)
+    const order = new Order(records.highestNumber)
+    this.#run = { owner, parts, records, order, errors: new Errors(), admit: (name) => this.#admit(name) }
+    if (parts.version === undefined) this.#path = new Path(this.#run)
+    else {
+      this.#missing = new MissingCalls(this.#run)
+      this.#pin = new Pin(this.#run)
+    }
     const { signal } = owner
     // Each call in progress adds a listener.
     setMaxListeners(0, signal)
@@ -88,7 +105,8 @@ export class Workflow {
         throw new TypeError(`${cannot()} with several attempts within the step ${outer}: give them to the outer step`)
       }
       const recordName = this.#run.records.nameFor('step', name)
-      this.#path.steps.add(recordName)
+      this.#path?.steps.add(recordName)
+      this.#missing?.made('step', recordName)
       const isSure = scope === this.#handler && this.#run.errors.areAllFinal
       return new Step(this.#run, { name: recordName, act, tries, scope, isSure }).next()
     })
@@ -98,34 +116,42 @@ export class Workflow {
     return this.#call('sleep', name, () => {
       if (duration === undefined)
         throw new TypeError("Cannot sleep without a name and a time: call sleep('pause', '1d')")
-      return sleep(this.#run, this.#run.records.nameFor('sleep', name), millisecondsOf('sleep', duration))
+      const durationMs = millisecondsOf('sleep', duration)
+      const recordName = this.#run.records.nameFor('sleep', name)
+      this.#noteWait(recordName)
+      return sleep(this.#run, recordName, durationMs)
     })
   }
 
   waitFor(name: string, options: WaitOptions): Promise<unknown> {
-    return this.#call('waitFor', name, () => waitFor(this.#run, name, timeoutMsOf('waitFor', name, options)))
+    return this.#call('waitFor', name, () => {
+      const durationMs = timeoutMsOf('waitFor', name, options)
+      this.#noteWait(name)
+      return waitFor(this.#run, name, durationMs)
+    })
   }
 
   waitForAny(name: string, messages: readonly string[], options: WaitOptions): Promise<unknown> {
-    return this.#call('waitForAny', name, () =>
-      waitForAny(this.#run, {
-        name,
-        messages: messagesOf(name, messages),
-        durationMs: timeoutMsOf('waitForAny', name, options),
-      }),
-    )
+    return this.#call('waitForAny', name, () => {
+      const wait = { name, messages: messagesOf(name, messages), durationMs: timeoutMsOf('waitForAny', name, options) }
+      this.#noteWait(name)
+      return waitForAny(this.#run, wait)
+    })
   }
 
   children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
     return this.#call('children', name, () => {
       refuseWrongChildren(name, jobs)
-      return children(this.#run, { name, jobs: [...jobs], list: hashOf(this.#run.parts.caller.json, jobs) })
+      const list = hashOf(this.#run.parts.caller.json, jobs)
+      const isSure = this.#missing !== undefined && this.#run.errors.areAllFinal
+      this.#missing?.made('children', name)
+      return children(this.#run, { name, jobs: [...jobs], list, isSure })
     })
   }
 
   async snooze(duration: Duration): Promise<never> {
     if (this.#isOver) return await this.#refuse()
-    const snooze = this.#checked(() => durationText(millisecondsOf('snooze', duration)))
+    const snooze = this.#checked(undefined, () => durationText(millisecondsOf('snooze', duration)))
     this.#suspend({ kind: 'suspended', what: 'the snooze', fields: { snooze } })
     return await this.#refuse()
   }
@@ -155,11 +181,15 @@ export class Workflow {
       outcome.kind === 'suspended'
         ? 'waits' in outcome.fields
         : outcome.kind !== 'failed' || outcome.retryIn === 'never'
-    if (isComplete) await this.#path.report()
+    if (isComplete) await this.#path?.report()
   }
 
   handlerSucceeded(): void {
     warnOfUnsavedError(this.#run, this.#handler)
+  }
+
+  hasReported(error: unknown): boolean {
+    return error !== undefined && error === this.#reportedMistake
   }
 
   failureOf(error: unknown): Failure {
@@ -169,16 +199,26 @@ export class Workflow {
   /** From now on, a wait that has lost a race cannot suspend the job. */
   handlerReturned(): void {
     this.#hasReturned = true
-    this.#path.end({ hasCallsInProgress: this.#inProgress > 0 })
-    if (this.#waits.length > 0) this.#rejectWaits(this.#endError())
+    this.#path?.end({ hasCallsInProgress: this.#inProgress > 0 })
+    if (this.#missing?.count) this.#missing.moved()
+    else if (this.#waits.length > 0) this.#rejectWaits(this.#endError())
   }
 
   /**
    * Call it when the handler has returned. It waits for the steps that still run, such as the neighbours of a failed
    * one in `Promise.all`, or the loser of a race. So they are saved, and do not run beside the next attempt.
+   *
+   * `end` is given if the job would end now. A branch that the handler has left behind may then still replay the
+   * missing calls. Otherwise the job is held.
    */
-  async close(): Promise<void> {
+  async close(end?: Stop): Promise<void> {
     this.handlerReturned()
+    if (this.#missing?.count && end !== undefined && !this.#isOver) {
+      this.#end = end
+      this.#suspendSoon()
+      await this.#missing.untilAllMade().catch(() => {})
+    }
+    if (this.#waits.length > 0 || this.#missing?.count) this.#rejectWaits(this.#endError())
     if (this.#inProgress > 0) {
       this.#closing = deferred()
       await this.#closing.promise
@@ -196,12 +236,13 @@ export class Workflow {
     if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
     const position = this.#names.size
     let next: Next<Value>
-    if (this.#hasOpenCall && this.#work === undefined) this.#path.isParallel = true
+    if (this.#hasOpenCall && this.#work === undefined) this.#isParallel = true
     for (const released of this.#progressCalls) released.resolve()
     this.#inProgress++
     try {
-      next = await this.#checked(() => begin(this.#claim(call, name)))
+      next = await this.#checked(name, () => begin(this.#claim(call, name)))
     } catch (error) {
+      if (error instanceof OtherListError) throw this.#mistaken(name, error)
       if (!(error instanceof SaveError)) throw error
       this.#saveError ??= error
       throw this.#run.errors.note(error, { kind: 'mistake', step: name })
@@ -215,12 +256,41 @@ export class Workflow {
     return next.value
   }
 
-  #checked<Value>(check: () => Value): Value {
+  #checked<Value>(name: string | undefined, check: () => Value): Value {
     try {
       return check()
     } catch (error) {
-      throw this.#run.errors.note(error, { kind: 'mistake', step: this.#work?.name })
+      throw this.#mistaken(name, this.#run.errors.note(error, { kind: 'mistake', step: this.#work?.name }))
     }
+  }
+
+  /** A `catch` could take a mistaken call for a failed step, and undo other steps. Returns what the call throws. */
+  #mistaken(name: string | undefined, error: unknown): unknown {
+    const { owner, parts } = this.#run
+    if (parts.version === undefined) {
+      if (this.#reportedMistake === undefined) parts.report(error, owner.job)
+      this.#reportedMistake ??= error
+      return error
+    }
+    const work = this.#work
+    const reason = `the handler has made a wrong call. ${error instanceof Error ? error.message : inspect(error)}`
+    this.#hold({ reason, step: isName(name) ? name : work?.name }, 'The job continues when a corrected release runs it')
+    if (work !== undefined) work.holdError = this.#holdError
+    return this.#endError()
+  }
+
+  #noteWait(name: string): void {
+    if (this.#run.errors.areAllFinal) this.#pin?.sureWaits.push(name)
+    this.#missing?.made('wait', name)
+  }
+
+  #admit(name: string): Promise<void> | undefined {
+    if (!this.#missing?.count) return this.#pin?.save()
+    this.#missing.blocked.push(name)
+    this.#suspendSoon()
+    // The last missing call gets a turn, because it may give another list of children.
+    const allMade = this.#missing.untilAllMade().then(nextTurn)
+    return allMade.then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
   }
 
   /** Returns the code that makes the call. */
@@ -245,7 +315,11 @@ export class Workflow {
   }
 
   get #isOver(): boolean {
-    return this.#run.owner.signal.aborted || (this.#hasReturned && this.#work === undefined)
+    if (this.#run.owner.signal.aborted) return true
+    if (this.#holdError === undefined && (!this.#hasReturned || this.#missing?.count)) return false
+    // The work of a step that still runs may call further steps.
+    const work = this.#work
+    return work === undefined || work.holdError !== undefined
   }
 
   get #work(): Work | undefined {
@@ -271,41 +345,77 @@ export class Workflow {
 
   /** The error for calls that cannot continue. It does not count as an unhandled rejection. */
   #endError(): Error {
-    const error: Error = this.#run.owner.signal.reason ?? this.#saveError ?? returnedError()
+    const error: Error = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError ?? returnedError()
     if (this.#ignored === null) this.#afterCleanup(ignoreRejections(error))
     else if (!this.#ignored.has(error)) this.#ignored.set(error, ignoreRejections(error))
     return error
   }
 
   #afterCleanup(act: () => void): void {
-    if (this.#path.isParallel) inBackgroundAfter(branchCleanupMs, act)
+    if (this.#isParallel) inBackgroundAfter(branchCleanupMs, act)
     else act()
   }
 
   #rejectWaits(error: Error): void {
     for (const { ended } of this.#waits.splice(0)) ended.reject(error)
+    this.#missing?.giveUp(error)
   }
 
-  /** The handler gets a turn to begin the step that follows a finished one. */
   #suspendSoon(): void {
-    if (this.#waits.length === 0 || this.#inProgress > 0) return
-    afterTurn(() => {
-      if (this.#waits.length === 0 || this.#inProgress > 0) return
-      const waits = this.#waits.map(({ wait }) => wait)
-      this.#suspend(suspensionOf(waits, this.#run.order.nextNumber))
-    })
+    if (this.#holdError !== undefined) {
+      if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort('the hold', this.#holdError)
+    } else if (this.#missing?.count) this.#holdIfStalled(this.#missing)
+    else if (this.#onlyWaits) {
+      // The handler gets a turn to begin the step that follows a finished one.
+      afterTurn(() => {
+        if (!this.#onlyWaits) return
+        const waits = this.#waits.map(({ wait }) => wait)
+        const suspension = suspensionOf(waits, this.#run.order.nextNumber)
+        this.#suspend(this.#pin?.addTo(suspension) ?? suspension)
+      })
+    }
+  }
+
+  get #onlyWaits(): boolean {
+    return this.#waits.length > 0 && this.#inProgress === 0 && !this.#hasReturned
+  }
+
+  #holdIfStalled(missing: MissingCalls): void {
+    if (this.#inProgress > missing.blocked.length) return
+    const name = missing.blocked[0] ?? this.#waits[0]?.wait.name
+    const stop = this.#hasReturned || name === undefined ? this.#end : { action: `reached ${JSON.stringify(name)}` }
+    const advice = "Raise the worker's `version`, and keep the old steps for jobs of the old version"
+    if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, advice))
+  }
+
+  /** The signal aborts only after the steps that run are saved. Otherwise each hold would repeat their work. */
+  #hold(hold: Hold, advice: string): void {
+    const { owner, parts } = this.#run
+    if (this.suspension !== null || owner.signal.aborted) return
+    this.suspension = suspensionOfHold(hold)
+    this.#holdError = suspendedError(this.suspension)
+    parts.report(ownError('job-held', `The job is held, because ${hold.reason}. ${advice}`), owner.job)
+    this.#rejectWaits(this.#endError())
+    this.#suspendSoon()
   }
 
   #suspend(suspension: Suspension): void {
+    this.suspension ??= suspension
+    this.#abort(suspension.what, suspendedError(suspension))
+  }
+
+  #abort(what: string, reason: SidecarError): void {
     const { owner, parts } = this.#run
-    const { what } = suspension
-    this.suspension = suspension
     this.#cancelWarning = inBackgroundAfter(lingeringMs, () => {
       const message = `The handler still runs, so ${what} cannot begin: stop when the signal aborts, and rethrow its reason`
       parts.report(ownError('handler-lingers', message), owner.job)
     })
-    owner.abort(ownError('job-suspended', `The attempt has ended for ${what}: let this error pass`))
+    owner.abort(reason)
   }
+}
+
+function suspendedError({ what }: Suspension): SidecarError {
+  return ownError('job-suspended', `The attempt has ended for ${what}: let this error pass`)
 }
 
 function returnedError(): TypeError {

@@ -1,0 +1,97 @@
+// Keeps a job with a version on its path: a run may do nothing new until it has repeated the calls of earlier runs.
+//
+// Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
+// reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
+// Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
+//
+// Only sure calls count. path.ts explains which calls unchanged code may skip.
+
+import { type Deferred, deferred } from '../../calls/waiting.ts'
+import { type Cancel, inBackgroundAfter } from '../../clock.ts'
+import type { Hold } from './hold.ts'
+import { placeOf } from './patience.ts'
+import type { Run } from './run.ts'
+import { hasSaved } from './version.ts'
+
+/** A step that takes the name of a wait is another call. */
+export type CallKind = 'step' | 'children' | 'wait'
+
+/** Where a run has stopped. */
+export interface Stop {
+  /** What the handler has done, such as `returned`. */
+  readonly action: string
+  /** It is added to the reason of the hold. */
+  readonly detail?: string
+}
+
+export class MissingCalls {
+  /** The new calls that wait, in their order. */
+  readonly blocked: string[] = []
+  readonly #run: Run
+  /** The names, by `keyOf`. */
+  readonly #missing = new Map<string, string>()
+  #allMade: Deferred<void> | undefined
+  #stall: { readonly key: string; readonly place: string; readonly cancel: Cancel } | undefined
+
+  constructor(run: Run) {
+    this.#run = run
+    const { records, owner } = run
+    const add = (kind: CallKind, name: string) => this.#missing.set(keyOf(kind, name), name)
+    for (const { kind, name } of records.sureOnes(['success', 'failure', 'tries', 'childList']))
+      add(kind === 'childList' ? 'children' : 'step', name)
+    const waits = records.get('pin', '')?.waits
+    // Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+    if (Array.isArray(waits))
+      for (const name of waits) if (typeof name === 'string' && hasSaved(owner.job, name)) add('wait', name)
+  }
+
+  get count(): number {
+    return this.#missing.size
+  }
+
+  made(kind: CallKind, name: string): void {
+    if (this.count === 0) return
+    const key = keyOf(kind, name)
+    if (this.#stall?.key === key) this.#run.parts.patience.callHasCome(this.#stall.place)
+    this.moved()
+    this.#missing.delete(key)
+    if (this.count === 0) this.#allMade?.resolve()
+  }
+
+  /** Call it only while calls are missing. */
+  untilAllMade(): Promise<void> {
+    this.#allMade ??= deferred()
+    return this.#allMade.promise
+  }
+
+  /** No call can continue. Calls `hold` unless one moves in time. */
+  stalled({ action, detail = '' }: Stop, hold: (hold: Hold) => void): void {
+    const { patience } = this.#run.parts
+    const [key, step] = this.#missing.entries().next().value as [string, string]
+    const place = placeOf(action, key)
+    const patienceMs = patience.msAt(place)
+    const cancel = inBackgroundAfter(patienceMs, () => {
+      patience.waitedInVain(place, patienceMs)
+      const skipped = `${JSON.stringify(step)}, which an earlier run has called`
+      hold({ reason: `the handler has ${action} without calling ${skipped}${detail}`, step })
+    })
+    this.moved()
+    this.#stall = { key, place, cancel }
+  }
+
+  moved(): void {
+    this.#stall?.cancel()
+    this.#stall = undefined
+  }
+
+  /** The run is over, so the calls that wait get this error. */
+  giveUp(error: Error): void {
+    this.moved()
+    this.#missing.clear()
+    this.#allMade?.reject(error)
+  }
+}
+
+function keyOf(kind: CallKind, name: string): string {
+  return `${kind} ${name}`
+}
