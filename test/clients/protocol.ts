@@ -33,8 +33,8 @@
 //   info          queue                          → {waiting delayed}
 //   events        queue                          streams {type}
 //   work          queue [slots grace names]      Returns when the worker has stopped. With `names`, it has one handler
-//                                                for each. Scope: {id name data attempt handler}, where `handler` is
-//                                                the name under which the handler was registered.
+//                 [version]                      for each. Scope: {id name data attempt version handler}, where
+//                                                `handler` is the name under which the handler was registered.
 //   stop          queue                          Stops the worker of this queue, and waits for that.
 //   lock          name [wait again]              → what the work returns. Scope: {fencingToken}
 //   revokeLock    name
@@ -75,12 +75,15 @@
 //   onFinish  changes             In a handler or a step. The calls below are for handlers only.
 //   progress  [value invalid]
 //   snooze    duration
+//   saved     name                → true or false
 //   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {}
 //   sleep     name duration
 //   waitFor   name timeout        → {received value}
 //   waitForAny  name messages timeout  → {received name value}
 //   together  calls               Makes these calls at the same time, if the language can. → the list of their values,
-//                                 or the first error; calls: [{call args}] of `sleep`, `waitFor` and `waitForAny`
+//                                 or the first error; calls: [{call args}] of `branch`, `sleep`, `waitFor` and
+//                                 `waitForAny`
+//   branch    name                Only within `together`. Scope: {name}, with the calls of a handler. → what it returns
 //   children  name jobs           → their results; jobs: [{queue data}]. The error for failed children has
 //                                 `failed`, the list of their positions.
 //   fork                          Python only. Forks a child with multiprocessing, waits until it runs, and

@@ -81,6 +81,8 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
       return { received: winner !== undefined, ...winner }
     },
     children: ({ name, jobs = [] }) => children(name, jobs),
+    saved: ({ name }) => (context as JobContext).saved(name),
+    branch: ({ name }, id) => runScope(id, { name }, known),
     together: ({ calls = [] }, id) =>
       Promise.all((calls as Request[]).map(({ call, args }) => known[call]?.(args as Args, id))),
   }
@@ -122,13 +124,13 @@ const calls: Calls = {
   async events({ queue }, id) {
     for await (const item of raft.queue(queue).events()) send({ id, item })
   },
-  work({ queue, slots, grace, names }, id) {
+  work({ queue, slots, grace, names, version }, id) {
     const handlerOf = (handler?: string) => (job: object, context: JobContext) =>
-      runScope(id, { ...job, handler }, callsWithin(context))
+      runScope(id, { ...job, version: context.version, handler }, callsWithin(context))
     const named = (names as string[] | undefined)?.map((name) => [name, handlerOf(name)])
     const worker = raft
       .queue(queue)
-      .work(named ? Object.fromEntries(named) : handlerOf(), defined({ slots, graceMs: grace }))
+      .work(named ? Object.fromEntries(named) : handlerOf(), defined({ slots, graceMs: grace, version }))
     return new Promise<void>((stopped, reject) => {
       workers.set(queue, { worker, stopped })
       worker.ready.catch(reject)
