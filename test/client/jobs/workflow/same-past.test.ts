@@ -46,13 +46,20 @@ interface Run {
 
 const [firstSeed = 1, lastSeed = firstSeed] = (process.env.REPLAY_SEEDS ?? '1-8').split('-').map(Number)
 
-test('every run of a random handler sees the same past, through crashes and deployments', async (t) => {
+test('every run of a random handler sees the same past, through crashes and deployments', (t) => runSeeds(t, {}))
+
+test('a random handler with a version is never held while its code is unchanged', (t) => runSeeds(t, { version: 2 }))
+
+async function runSeeds(t: TestContext, declared: { readonly version?: number }): Promise<void> {
   const { raft, queue, pass, errors, reported } = await startOwnNode(t)
   const trials = new Map<string, Trial>()
   const childRandom = new Random(firstSeed)
   interceptSaves(t, trials)
   raft.queue('parts').work(() => outcomeOf(childRandom), { slots: 50 })
-  queue.work((job, context) => handle(raft, trials.get(job.id) ?? assert.fail(), job, context), { slots: 50 })
+  queue.work((job, context) => handle(raft, trials.get(job.id) ?? assert.fail(), job, context), {
+    slots: 50,
+    ...declared,
+  })
 
   async function run(seed: number, code: Trial['code'], crashes: readonly Trial['crash'][]): Promise<Trial[]> {
     const root = partOf(new Random(seed), 0, 'n')
@@ -80,7 +87,10 @@ test('every run of a random handler sees the same past, through crashes and depl
       isOver = true
     })
     ending.catch(() => {})
-    while (!isOver) await Promise.all([pass(childRandom.pick([5, 20, 100])), raft.queue('parts').retryAll()])
+    while (!isOver) {
+      await Promise.all([pass(childRandom.pick([5, 20, 100])), raft.queue('parts').retryAll()])
+      assert.deepEqual(reported('job-held'), [], `A job was held, at the latest ${[...trials.keys()].at(-1)}`)
+    }
     return await ending
   }
 
@@ -93,6 +103,7 @@ test('every run of a random handler sees the same past, through crashes and depl
     crashed += (await run(seed, 'steady', crashes)).filter((trial) => trial.crashed !== undefined).length
     await run(seed, 'flaky', [null, ...crashes.slice(-2)])
     assert.deepEqual(reported('step-passed-by'), [], `Unchanged code has warned with seed ${seed}`)
+    if (declared.version !== undefined) continue
     await run(seed, 'deployed', [null, ...crashes.slice(-2)])
     assert.doesNotMatch(reported('step-passed-by').join(), /"n\d/, `A step that stayed was named with seed ${seed}`)
     warnings += reported('step-passed-by').length
@@ -100,7 +111,7 @@ test('every run of a random handler sees the same past, through crashes and depl
   }
   t.diagnostic(`${trials.size} jobs, ${crashed} crashes, ${warnings} warnings of removed steps`)
   assert(crashed > 0)
-})
+}
 
 function partOf(random: Random, depth: number, name: string): Part {
   const hops = random.integer(6)
