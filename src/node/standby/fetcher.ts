@@ -27,6 +27,8 @@ const maxSlowness = 8
 /** The pause of an unused member, as a share of the shortest election timeout. */
 const pauseShare = 0.8
 
+type Request = Pick<FetchEntries, 'fetchId' | 'isEager' | 'leader'>
+
 interface Source {
   readonly id: NodeId
   /** When it was chosen, or when it last proved useful. */
@@ -38,7 +40,7 @@ interface Source {
   /** When it last sent all the entries that it had, and the leader that it named then. Null after any other answer. */
   complete: { readonly atMs: number; readonly leader: NodeId } | null
   /** The request that it has not answered yet. */
-  open: (Pick<FetchEntries, 'fetchId' | 'isEager' | 'leader'> & { readonly sentMs: number }) | null
+  open: (Request & { readonly sentMs: number }) | null
 }
 
 export class Fetcher implements Duty {
@@ -58,7 +60,7 @@ export class Fetcher implements Duty {
   #leaderHeardMs: number
   /** When each source failed last. */
   readonly #failedMs = new Map<NodeId, number>()
-  /** Sources that this node gave up for their silence, and when, until it hears from them again. */
+  /** Sources that this node gave up for their silence, until it hears from them again. A probe renews the time. */
   readonly #muteSinceMs = new Map<NodeId, number>()
   /** When this node last gave up a source that had not answered at all. */
   #silenceMs = Number.NEGATIVE_INFINITY
@@ -171,6 +173,7 @@ export class Fetcher implements Duty {
     this.#lacksSinceMs = works ? null : (this.#lacksSinceMs ?? nowMs)
     const isGood = works && raft.leader !== null
     this.#contacts.useSources(isGood ? ranked.slice(0, ranked.indexOf(id) + 1) : ranked)
+    if (works) this.#probe(ranked.slice(0, ranked.indexOf(id)), nowMs)
     this.#guess(nowMs)
   }
 
@@ -188,17 +191,36 @@ export class Fetcher implements Duty {
     // A slow disk holds the requests back. Otherwise the entries would fill the memory.
     if (raft.log.durableIndex < this.#askedAfter) return
     this.#askedAfter = raft.commitIndex
+    source.open = { sentMs: nowMs, ...this.#request(source.id, isEager) }
+  }
+
+  /**
+   * Asks the better sources that were silent, without giving up the current one. After lost messages on a connection
+   * that stayed up, they would otherwise never send to this node again.
+   */
+  #probe(better: readonly NodeId[], nowMs: number): void {
+    if (!this.#source?.hasAnswered || this.#source.sendsSnapshot) return
+    for (const id of better) {
+      const muteMs = nowMs - (this.#muteSinceMs.get(id) ?? nowMs)
+      if (muteMs < avoidFactor * this.#core.options.raft.electionTimeoutMaxMs || !this.#isUsable(id)) continue
+      this.#muteSinceMs.set(id, nowMs)
+      this.#request(id, false)
+    }
+  }
+
+  #request(to: NodeId, isEager: boolean): Request {
+    const { raft, options } = this.#core
     const request = { fetchId: ++this.#lastFetchId, leader: raft.leader, isEager }
-    source.open = { sentMs: nowMs, ...request }
     options.transport.send({
       type: 'FetchEntries',
       from: options.id,
-      to: source.id,
+      to,
       term: raft.currentTerm,
       commitIndex: raft.commitIndex,
       lastEntry: raft.log.lastEntry,
       ...request,
     })
+    return request
   }
 
   /** For how long the next request can still wait. */

@@ -100,6 +100,26 @@ test('members without a vote return to the voters after a long time without a le
     assert.ok(hasLeader())
   }))
 
+// Seed 133974049: the member waited for a word from the silent voters, which send nothing unless it asks.
+test('a member without a vote returns to the voters after lost requests, although no connection has ended', () =>
+  Scene.play({ ...calmProfile(5), learners: 2 }, (scene) => {
+    const [learner, other] = scene.members.slice(3) as [Member, Member]
+    const leader = scene.untilManaged()
+    const writeFor = (seconds: number) => {
+      for (let second = 0; second < seconds; second++) {
+        assert.equal(scene.result(scene.write(leader)), true)
+        scene.run(1000)
+      }
+    }
+    scene.run(6000)
+    scene.network.isLost = ({ type, from, to }) => type === 'FetchEntries' && from === learner.id && to !== other.id
+    writeFor(90)
+    assert.equal(learner.node?.status().members.find(({ self }) => self)?.report?.source, other.id)
+    scene.network.heal()
+    writeFor(15)
+    assert.equal(scene.result(scene.write(learner)), true)
+  }))
+
 // The member left each source after three seconds of silence, and ignored the answer when it arrived.
 test('a member without a vote catches up although each answer takes four seconds', () =>
   Scene.play({ ...calmProfile(4), learners: 1 }, (scene) => {

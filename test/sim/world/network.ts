@@ -118,6 +118,8 @@ export class Network {
   delayChance = 0
   duplicateChance = 0
   reorderChance = 0
+  /** Lets a script choose the messages that are lost while their connection stays up. */
+  isLost: ((message: PeerMessage) => boolean) | null = null
   /** Nodes whose bulk links stay open, but carry nothing, as behind a router that drops large packets. */
   readonly blackHoles = new Set<NodeId>()
   readonly #world: World
@@ -261,6 +263,7 @@ export class Network {
     this.delayChance = 0
     this.duplicateChance = 0
     this.reorderChance = 0
+    this.isLost = null
     this.blackHoles.clear()
     for (const lane of [...this.#lanes.values()].flatMap((lanes) => [...lanes.values()])) {
       lane.isBlocked = false
@@ -577,7 +580,7 @@ export class Network {
       this.#arrive(message, this.#world.nowMs, () => true)
       return
     }
-    if (lane.isBlocked || this.#random.chance(this.lossChance)) return
+    if (lane.isBlocked || this.isLost?.(message) || this.#random.chance(this.lossChance)) return
     if (message.type === 'SnapshotChunk' || message.type === 'ForwardedProposals') {
       this.#sendBulk(message, connection, lane)
       return
