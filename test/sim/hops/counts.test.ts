@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { untilEvent } from '../instances/kit.ts'
 import type { Profile } from '../profile.ts'
 import type { Scene } from '../scene.ts'
+import { nodeOf, timeoutMs } from '../year/kit.ts'
 import { type Begin, type Cast, count, play, slowDisks, slowLinks, steadyProfile } from './kit.ts'
 import { call, jobResult, jobStart, lockHandover, type Operation, read, step, webhook, write } from './operations.ts'
 
@@ -34,6 +35,22 @@ test('a follower whose disk hangs learns of a commit without a timer', () =>
   play(steadyProfile(3), (scene, { A }) => {
     A.disk.hungUntilMs = scene.world.nowMs + 1000
     assert.equal(count(scene, write(scene, A)), '4h+1s')
+  }))
+
+test('a member that fetches from a follower which only relays hears of a commit within a tick', () =>
+  play({ ...steadyProfile(6), learners: 1 }, (scene, { L }) => {
+    const learner = scene.members[5] ?? assert.fail()
+    const tickMs = scene.profile.raft.heartbeatIntervalMs / 10
+    scene.run(6000)
+    for (const pauseMs of [200, 270, 340, 410, 480]) {
+      // An unused member pauses between its requests.
+      scene.result(nodeOf(learner).readBarrier('store', timeoutMs))
+      scene.run(pauseMs)
+      count(scene, write(scene, L))
+      const { commitIndex } = nodeOf(L)
+      scene.run(tickMs + 3 * slowDisks.hopMs)
+      assert.equal(nodeOf(learner).commitIndex, commitIndex)
+    }
   }))
 
 async function assertCounts(operation: Operation, expected: Counts, change: Partial<Profile> = {}): Promise<void> {
