@@ -17,13 +17,16 @@ export function whatIsUnnamed(site: Site, core: readonly Member[]): string | nul
   for (const member of core) {
     const { id } = member
     const evidence = evidenceAgainst(site, member, core)
+    const { finding } = invariants.model.application.of(id)
     const [first] = evidence
     if (first === undefined) continue
-    const { finding } = invariants.model.application.of(id)
     const past = member.pastDifference
     if (past && (past.earlierIndex ?? past.index) <= first.index) continue
-    if (finding === null || finding.index > first.index)
-      return `${id} has answered ${first.index} wrongly, and its finding is ${JSON.stringify(finding)}`
+    // No member asks an outvoted instance, so a result that it has shared with a wrong majority stays undisputed.
+    const isExcused = (index: number) => finding?.isOutvoted && invariants.instances.excuseSharedResult(index)
+    const missed = evidence.find(({ index }) => finding === null || (index < finding.index && !isExcused(index)))
+    if (finding === null || missed !== undefined)
+      return `${id} has answered ${missed?.index} wrongly, and its finding is ${JSON.stringify(finding)}`
     // A copy that was made after the difference began may only repeat its source.
     const counts = (witness: Member) => {
       const { copy } = invariants.model.application.of(witness.id)

@@ -53,6 +53,17 @@ export class Instances {
     return this.flawed.size > 0 && this.#truth.configurations.all.map(voterIds).some(isWrong)
   }
 
+  /** Whether most voters, at this command or later, have answered it wrongly. They then never dispute that result. */
+  excuseSharedResult(index: number): boolean {
+    const { configurations, committedTerms } = this.#truth
+    for (let through = index; through < committedTerms.length; through++) {
+      const ids = voterIds(configurations.of(committedTerms, through))
+      if (ids.filter((id) => this.#of(id).wrong.has(index)).length >= quorum(ids.length))
+        return this.#excuseWrongMajority()
+    }
+    return false
+  }
+
   wentWrong(id: NodeId): void {
     this.flawed.add(id)
     this.#wrongWitnesses.add(id)
