@@ -2,7 +2,9 @@
 
 import { withoutDrafts } from './drafts/copy.ts'
 import { Drafts } from './drafts/drafts.ts'
+import { guardAll } from './guards.ts'
 import { type Change, StateHash } from './hash/state-hash.ts'
+import type { Owner } from './late-use.ts'
 
 export type Attempt<Result> = { readonly result: Result } | { readonly error: unknown }
 
@@ -13,7 +15,7 @@ export interface AtomicState {
   /** From 0 to 2 ** 32 - 1. */
   readonly hash: number
   /** An error in the answer means that nothing has changed. If `run` itself throws, the state is damaged. */
-  run<Result>(command: (state: object) => Result): Attempt<Result>
+  run<Result>(command: (state: object) => Result, owner?: Owner): Attempt<Result>
 }
 
 export class DraftedState implements AtomicState {
@@ -24,11 +26,12 @@ export class DraftedState implements AtomicState {
   /** The state must come from a snapshot, or from `admitState`. */
   constructor(state: object) {
     this.state = state
+    guardAll(state)
     this.hash = this.#hasher.of(state) >>> 0
   }
 
-  run<Result>(command: (state: object) => Result): Attempt<Result> {
-    const drafts = new Drafts(this.state)
+  run<Result>(command: (state: object) => Result, owner?: Owner): Attempt<Result> {
+    const drafts = new Drafts(this.state, owner)
     let result: Result
     let changes: readonly Change[]
     try {

@@ -43,7 +43,7 @@ export function freeEmptyOutboxes(contents: Contents): void {
   }
 }
 
-/** A copy of all that can make an upgrade fail. The timers cannot, so they are left out. */
+/** A copy of all that can make an upgrade fail. It has no timers. */
 export function copyContents(contents: Readonly<Contents>): Contents {
   const copy = newContents(contents, copyState(contents.state))
   for (const [queue, { jobs }] of contents.outboxes) {

@@ -7,6 +7,7 @@ import { type Duration, millisecondsOf } from '../client/changes.ts'
 import { machineLimits } from '../protocol/machine-limits.ts'
 import type { Contents } from './contents.ts'
 import { jobTextOf } from './job-text.ts'
+import { type Owner, throwLateUse } from './late-use.ts'
 import { Outbox } from './outbox.ts'
 import type { OverdueTimers } from './overdue-timers.ts'
 import type { Rules } from './rules.ts'
@@ -36,6 +37,7 @@ export class Effects {
   /** What this command adds to each outbox. */
   #added: Map<string, { jobs: number; bytes: number }> | null = null
   #isOver = false
+  #owner: Owner | undefined
 
   constructor(rules: Rules, contents: Contents, nowMs: number, overdue: OverdueTimers | null = null) {
     this.#overdue = overdue
@@ -45,7 +47,8 @@ export class Effects {
   }
 
   /** Calls the function of a command or an upgrade with its context. */
-  during(run: (context: CommandContext) => unknown): unknown {
+  during(run: (context: CommandContext) => unknown, owner?: Owner): unknown {
+    this.#owner = owner
     try {
       const returned = run({
         now: this.#nowMs,
@@ -141,7 +144,7 @@ export class Effects {
   }
 
   #refuseLate(call: string): void {
-    if (this.#isOver) throw new TypeError(`Cannot call ${call} after its command has ended. Commands are synchronous.`)
+    if (this.#isOver) throwLateUse(this.#owner, `call ${call}`, 'Commands are synchronous')
   }
 }
 

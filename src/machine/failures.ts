@@ -1,9 +1,10 @@
 // Remembers what commands and timers have thrown, for their callers and for the node's status. A result cannot carry
-// the message, because that differs between releases of Node.
+// the message, because that differs between releases of Node. So snapshots carry the errors of recent calls.
 
 import type { CommandMeta } from '../client/hooks.ts'
 import { type FailedCommand, type Failures, type MachineReport, reportLimits } from '../protocol/machine-report.ts'
 import { messageOf, timerError } from './log-commands.ts'
+import type { SavedError } from './snapshots/format.ts'
 
 /** A later repeat of a call rejects without the cause. */
 const maxKeptErrors = 10_000
@@ -25,7 +26,7 @@ interface Dated<Value> {
 export class FailureLog {
   readonly #report: (error: unknown) => void
   readonly #startedMs = Date.now()
-  readonly #byIndex = new Map<number, { readonly error: unknown }>()
+  readonly #byIndex = new Map<number, { readonly error: unknown; readonly saved: SavedError }>()
   readonly #oldest = this.#byIndex.keys()
   #calls: readonly Dated<FailedCommand>[] = []
   #timers: Dated<Failures> | null = null
@@ -44,12 +45,31 @@ export class FailureLog {
       this.#report(timerError(command, timer, error))
       return
     }
-    this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
-    this.#byIndex.set(index, { error })
-    if (this.#byIndex.size > maxKeptErrors) this.#byIndex.delete(this.#oldest.next().value as number)
+    this.#keep({ index, atMs, command: failed.value.command, error: { message, ...labelsOf(error) } }, error)
     // Each call of this library has a key. Any other caller gets only the code of the error.
     if (key === null && atMs >= this.#startedMs)
       this.#report(new Error(`The command ${command} at index ${index} has failed: ${message}`, { cause: error }))
+  }
+
+  /** A message may quote data that was deleted since, so it leaves the snapshots when its key normally expires. */
+  save(): readonly SavedError[] {
+    return Array.from(this.#byIndex.values(), ({ saved }) => saved).filter(isRecent)
+  }
+
+  restore(errors: readonly SavedError[]): void {
+    for (const saved of errors) {
+      const { message, ...labels } = saved.error
+      if (this.#byIndex.get(saved.index)?.saved.atMs !== saved.atMs)
+        this.#keep(saved, Object.assign(new Error(message), labels))
+    }
+  }
+
+  #keep(saved: SavedError, error: unknown): void {
+    const { index, command, atMs } = saved
+    const failed = { value: { index, command, message: saved.error.message }, atMs }
+    this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
+    this.#byIndex.set(index, { error, saved })
+    if (this.#byIndex.size > maxKeptErrors) this.#byIndex.delete(this.#oldest.next().value as number)
   }
 
   thrownAt(index: number): { readonly error: unknown } | undefined {
@@ -57,13 +77,30 @@ export class FailureLog {
   }
 
   describe(): MachineReport {
-    const isRecent = ({ atMs }: Dated<unknown>) => Date.now() - atMs < reportForMs
     const failedCommands = this.#calls.filter(isRecent).map(({ value }) => value)
     return {
       ...(failedCommands.length > 0 && { failedCommands }),
       ...(this.#timers !== null && isRecent(this.#timers) && { failedTimers: this.#timers.value }),
       ...(this.#unsafe !== null && isRecent(this.#unsafe) && { unsafeThrows: this.#unsafe.value }),
     }
+  }
+}
+
+function isRecent({ atMs }: { readonly atMs: number }): boolean {
+  return Date.now() - atMs < reportForMs
+}
+
+function labelsOf(error: unknown): Omit<SavedError['error'], 'message'> {
+  const isShort = (text: unknown) => typeof text === 'string' && text.length <= reportLimits.nameLength
+  try {
+    const { name, code } = Object(error)
+    return {
+      ...(isShort(name) && name !== 'Error' && { name }),
+      ...((isShort(code) || Number.isFinite(code)) && { code }),
+    }
+  } catch {
+    // A getter that throws must not stop the instance.
+    return {}
   }
 }
 

@@ -4,7 +4,9 @@ import { isDeepStrictEqual, types } from 'node:util'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { deferred, within } from '../client/calls/waiting.ts'
 import { nowMs } from '../client/clock.ts'
+import { clone } from './clone.ts'
 import type { Contents } from './contents.ts'
+import { reading } from './guards.ts'
 import type { WatchOptions } from './types.ts'
 
 export type Look = (state: object, about: { readonly version: number }) => unknown
@@ -12,11 +14,14 @@ export type Look = (state: object, about: { readonly version: number }) => unkno
 /** The caller gets a copy, so that it cannot change the state, and later commands cannot change what it has read. */
 export function lookAt({ state, version }: Readonly<Contents>, look: Look): unknown {
   if (typeof look !== 'function') throw new TypeError('Cannot read: give a function, such as (state) => state.count.')
-  const value = look(state, { version })
+  return reading(() => copyOf(look(state, { version })))
+}
+
+function copyOf(value: unknown): unknown {
   if (value === null || (typeof value !== 'object' && typeof value !== 'function')) return value
   if (types.isPromise(value)) value.catch(() => {})
   try {
-    return structuredClone(value)
+    return clone(value)
   } catch (cause) {
     const remedy = 'Return data, such as [...state.seats.keys()], and not a promise, an iterator or a function'
     throw new TypeError(`Cannot copy what the function of read has returned. ${remedy}.`, { cause })
@@ -88,7 +93,7 @@ export class Watches {
     try {
       if (isOver()) return
       let last = await this.#source.read(look, { signal: end.signal })
-      yield structuredClone(last)
+      yield clone(last)
       while (!isOver()) {
         const value = this.#source.peek(look)
         if (isDeepStrictEqual(value, last)) {
@@ -99,7 +104,7 @@ export class Watches {
         } else {
           last = value
           // The reader may change its copy.
-          yield structuredClone(value)
+          yield clone(value)
         }
       }
     } catch (error) {

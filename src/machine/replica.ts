@@ -7,6 +7,7 @@ import { type AtomicState, type Attempt, DraftedState } from './atomic-state.ts'
 import { type Contents, freeEmptyOutboxes, newContents } from './contents.ts'
 import { admitState } from './drafts/review.ts'
 import { Effects, type JobObserver } from './effects.ts'
+import type { LateUseObserver, Owner } from './late-use.ts'
 import {
   atomicMark,
   commandNamesOf,
@@ -17,13 +18,13 @@ import {
 } from './log-commands.ts'
 import { OverdueTimers } from './overdue-timers.ts'
 import type { Rules, Run } from './rules.ts'
-import { readContents, type StateSize, stateBytesIn, writeContents } from './snapshots/format.ts'
+import { readContents, type SavedError, type StateSize, stateBytesIn, writeContents } from './snapshots/format.ts'
 import { readState } from './snapshots/state-reader.ts'
 import type { Timer } from './timers.ts'
 import { refuseUnknown, upgrade } from './upgrades.ts'
 import { refuseNonJson } from './values.ts'
 
-export interface Observer extends JobObserver {
+export interface Observer extends JobObserver, LateUseObserver {
   /** A command has returned or thrown. `timer` is the name of the timer that ran it, or null for a call. */
   ran(command: string, timer: string | null, thrown: { readonly error: unknown } | null): void
 }
@@ -87,8 +88,8 @@ export class Replica {
   }
 
   /** The snapshot of this moment, in portions. Commands may be applied between them. */
-  write(): Generator<string> {
-    return writeContents(this.contents, (size) => {
+  write(errors: readonly SavedError[] = []): Generator<string> {
+    return writeContents(this.contents, errors, (size) => {
       this.#size = size
     })
   }
@@ -206,8 +207,9 @@ export class Replica {
         this.#observer.ran(name, timer.name, { error: new Error(`version ${contents.version} has no such command`) })
       return failure('unknown-command')
     }
-    const attempt = this.#attempt(contents, (state) => {
-      const returned = effects.during((context) => run.call(this.#rules.self, state, args, context))
+    const owner = { command: name, observer: this.#observer }
+    const attempt = this.#attempt(contents, owner, (state) => {
+      const returned = effects.during((context) => run.call(this.#rules.self, state, args, context), owner)
       refuseNonJson(returned, 'return its result', 'result')
       // The result may be a part of the state, which the next command changes.
       return JSON.stringify(returned) as string | undefined
@@ -223,7 +225,7 @@ export class Replica {
     return attempt.result === undefined ? '' : `,"value":${attempt.result}`
   }
 
-  #attempt<Result>(contents: Contents, command: (state: object) => Result): Attempt<Result> {
+  #attempt<Result>(contents: Contents, owner: Owner, command: (state: object) => Result): Attempt<Result> {
     if (this.#atomic === null) {
       try {
         return { result: command(contents.state) }
@@ -232,7 +234,7 @@ export class Replica {
       }
     }
     const { draws } = contents
-    const attempt = this.#atomic.run(command)
+    const attempt = this.#atomic.run(command, owner)
     if ('error' in attempt) contents.draws = draws
     contents.state = this.#atomic.state
     return attempt

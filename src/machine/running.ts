@@ -8,6 +8,7 @@ import { type Client, createClient } from '../client/client.ts'
 import { ownError } from '../client/error.ts'
 import { reportKey } from '../client/hooks/machine.ts'
 import { type CommandMeta, createHooks, type Hooks } from '../client/hooks.ts'
+import { ignoreRejections } from '../client/jobs/workflow/stray-rejections.ts'
 import { type MachineReport, reportLimits } from '../protocol/machine-report.ts'
 import { Alarm } from './alarm.ts'
 import { Beginning } from './beginning.ts'
@@ -22,7 +23,7 @@ import type { MachineParts } from './parts.ts'
 import { type Look, lookAt, Watches } from './reading.ts'
 import { Replica } from './replica.ts'
 import type { Rules } from './rules.ts'
-import { writeForDigest } from './snapshots/format.ts'
+import { errorsIn, writeForDigest } from './snapshots/format.ts'
 import { inSlices, SnapshotStreams } from './snapshots/portions.ts'
 import type { CommandOptions, ReadOptions, StartOptions } from './types.ts'
 import { Upgrader } from './upgrader.ts'
@@ -78,6 +79,11 @@ export class Running {
         const { isAtomic } = this.#contents
         this.#failures.note({ command, timer, error: thrown.error, isAtomic }, this.#meta as CommandMeta)
       },
+      usedLate(error) {
+        // Every replay would end the process again. The filter stays, because `finally` can delay the rejection.
+        ignoreRejections(error)
+        report(error)
+      },
       addedJob: (queue) => this.#moverOf(queue)?.added((this.#meta as CommandMeta).index),
     })
     // The default of the client would turn a large number in a result into a bigint.
@@ -100,14 +106,16 @@ export class Running {
       [reportKey]: () => this.#describe(),
       json: { parse: JSON.parse, stringify: String },
       apply: (command, meta) => this.#apply(command, meta),
-      snapshot: () => snapshots.open(this.#replica.write()),
+      snapshot: () => snapshots.open(this.#replica.write(this.#failures.save())),
       digest: async () => {
         const hash = createHash('sha256')
         for await (const bytes of inSlices(writeForDigest(this.#replica.contents))) hash.update(bytes)
         return hash.digest('hex')
       },
       restore: async (snapshot, position) => {
-        this.#replica.restore(await snapshot.bytes())
+        const bytes = await snapshot.bytes()
+        this.#replica.restore(bytes)
+        this.#failures.restore(errorsIn(bytes))
         this.#position = position
         this.#upgradedAt = (this.#replica.contents?.version ?? 1) > 1 ? position : null
         this.watches.changed()

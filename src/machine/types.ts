@@ -132,7 +132,8 @@ export type Instance<State, All> = Connection<All> &
 interface Reader<State> {
   /**
    * Resolves with a copy of what the function returns. The function sees all commands and timers before this call. It
-   * must not change the state.
+   * must not change the state. With `atomic`, calls such as `rows.sort()` or `rows.pop()` are undone afterwards. An
+   * assignment, a change of a Map or a Set, and lodash's `reverse(rows)` are not.
    */
   read<Value>(
     look: (state: Readonly<State>, about: { readonly version: number }) => Value,
@@ -140,7 +141,7 @@ interface Reader<State> {
   ): Promise<Value>
   /**
    * Yields what `read` would give, and then a copy of each different value. A slow reader gets only the newest one. The
-   * function runs after each batch of commands, so select little.
+   * function runs after each batch of commands, so select little. It throws if the function or the first read fails.
    */
   watch<Value>(
     select: (state: Readonly<State>, about: { readonly version: number }) => Value,

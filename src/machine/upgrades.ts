@@ -4,9 +4,11 @@
 import { type Contents, copyContents } from './contents.ts'
 import { admitState } from './drafts/review.ts'
 import { Effects, type JobObserver } from './effects.ts'
+import { writing } from './guards.ts'
 import { atomicMark, commandNamesOf, type Declaration, messageOf, upgradeOf } from './log-commands.ts'
 import type { Rules } from './rules.ts'
-import { kindOf } from './values.ts'
+import type { Timer } from './timers.ts'
+import { kindOf, shortText } from './values.ts'
 
 export interface Upgrading {
   readonly rules: Rules
@@ -42,13 +44,12 @@ export function upgrade(upgrading: Upgrading, hash: number, observer: JobObserve
   }
 }
 
-/** Whether the way to this release changes or checks the state. */
+/** Every new version needs one, because only the end of a replay shows which timers are pending. */
 export function needsRehearsal(
-  { version, isAtomic, upgrades }: Rules,
+  { version, isAtomic }: Rules,
   contents: Pick<Contents, 'version' | 'isAtomic'>,
 ): boolean {
-  if (isAtomic && !contents.isAtomic) return true
-  return contents.version < version && [...upgrades.keys()].some((each) => each > contents.version)
+  return contents.version < version || (isAtomic && !contents.isAtomic)
 }
 
 /** Tries the way to this release on a copy. Throws what a person must know if it fails. */
@@ -58,9 +59,28 @@ export function rehearse(rules: Rules, real: Readonly<Contents>, nowMs: number):
       `Commands are not atomic yet, because the cluster has begun version ${real.version} without \`atomic: true\`. ` +
         `Set \`version: ${real.version + 1}\`, and deploy again.`,
     )
+  const needsState =
+    (rules.isAtomic && !real.isAtomic) || [...rules.upgrades.keys()].some((each) => each > real.version)
+  refuseLostTimers(rules, (needsState ? upgradedCopy(rules, real, nowMs) : real).timers)
+}
+
+/** Throws if this release lacks the command of a timer. The real upgrade cannot, because old logs must replay. */
+export function refuseLostTimers({ commands }: Rules, timers: Iterable<Timer>): void {
+  for (const { name, command } of timers)
+    if (!commands.has(command))
+      throw new Error(
+        `This release lacks the command ${command}, which the timer ${shortText(name)} will run. ` +
+          'Deploy a release that has it. An upgrade can set such timers again, with another function.',
+      )
+}
+
+function upgradedCopy(rules: Rules, real: Readonly<Contents>, nowMs: number): Contents {
   const contents = copyContents(real)
+  // An upgrade may clear or replace these.
+  for (const timer of real.timers) if (!rules.commands.has(timer.command)) contents.timers.set(timer)
   try {
     runUpgrades({ rules, contents, declared: upgradeOf(rules), nowMs }, 0, { addedJob() {} })
+    return contents
   } catch (cause) {
     const remedy = 'That was a rehearsal on a copy, so nothing has changed. Fix the upgrade or the data, or roll back'
     throw new Error(`${failureOf(contents, cause)}. ${remedy}.`, { cause })
@@ -79,7 +99,7 @@ function runUpgrades(
     if (version <= contents.version || version > declared.version) continue
     contents.version = version
     const effects = new Effects(rules, contents, nowMs)
-    const returned = effects.during((context) => run.call(rules.self, contents.state, context))
+    const returned = effects.during((context) => writing(() => run.call(rules.self, contents.state, context)))
     if (isCopyOf(contents.state, returned)) throw new TypeError('it returns a new state, but must change the old one')
     hash = effects.commit(hash, observer)
     isChecked = false

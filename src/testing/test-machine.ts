@@ -3,6 +3,7 @@
 import { types } from 'node:util'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
+import { SidecarError } from '../client/error.ts'
 import { commandOptions } from '../machine/calls.ts'
 import {
   beginOf,
@@ -18,7 +19,7 @@ import { type Look, lookAt, Watches } from '../machine/reading.ts'
 import { type Rules, rulesKey } from '../machine/rules.ts'
 import { readState } from '../machine/snapshots/state-reader.ts'
 import type { CommandOptions, Instance, Machine, WatchOptions } from '../machine/types.ts'
-import { needsRehearsal, rehearse } from '../machine/upgrades.ts'
+import { needsRehearsal, refuseLostTimers, rehearse } from '../machine/upgrades.ts'
 import { accessorOf, refuseNonJson, shortText } from '../machine/values.ts'
 import { differenceAfter, shown } from './differences.ts'
 import { readSavedState } from './saved-state.ts'
@@ -103,7 +104,7 @@ class TestRun {
   readonly #rules: Rules
   readonly #saved: Buffer | null
   readonly #log: Entry[] = []
-  #byKey = new Map<string, Outcome>()
+  #byKey = new Map<string, { readonly text: string; readonly outcome: Outcome }>()
   #nowMs: number
   /** After a mistake, the state says nothing about the machine any more. */
   #mistake: unknown = null
@@ -119,8 +120,17 @@ class TestRun {
   call(name: string, args: unknown, options: CommandOptions | undefined): unknown {
     const { key } = refuseUnknown(name, options, commandOptions)
     refuseNonJson(args, `call ${name}`, 'args')
-    const outcome = (key === undefined ? undefined : this.#byKey.get(key)) ?? this.apply({ call: name, args })
-    if (key !== undefined) this.#byKey.set(key, outcome)
+    const command = { call: name, args }
+    const text = JSON.stringify(command)
+    const first = key === undefined ? undefined : this.#byKey.get(key)
+    if (first !== undefined && first.text !== text)
+      throw new SidecarError(`Cannot propose under the key ${key}: it belongs to another command. Use a new key.`, {
+        code: 'idempotency-key-reused',
+        outcome: 'not_applied',
+        status: 422,
+      })
+    const outcome = first?.outcome ?? this.apply(command)
+    if (key !== undefined) this.#byKey.set(key, { text, outcome })
     const { error, value }: LogResult = JSON.parse(outcome.resultText)
     if (error !== undefined) throw callError(name, error, outcome.thrown.at(-1), null)
     return value
@@ -187,9 +197,11 @@ class TestRun {
   upgrade(): void {
     const rules = this.#rules
     const { contents } = this.#twin
+    const isNewVersion = rules.version > contents.version
     // With the same version, no upgrade would run, and the commands would silently stay as they are.
-    if (rules.version === contents.version && needsRehearsal(rules, contents)) rehearse(rules, contents, this.#nowMs)
+    if (!isNewVersion && needsRehearsal(rules, contents)) rehearse(rules, contents, this.#nowMs)
     this.apply(upgradeOf(rules))
+    if (isNewVersion) refuseLostTimers(rules, contents.timers)
   }
 
   apply(command: LogCommand): Outcome {

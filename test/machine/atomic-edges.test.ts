@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { DraftedState } from '../../src/machine/atomic-state.ts'
+import { Drafts } from '../../src/machine/drafts/drafts.ts'
 import { maxDepth } from '../../src/machine/flaws.ts'
 import { defineMachine } from '../../src/machine/machine.ts'
 import { rehearse } from '../../src/machine/upgrades.ts'
@@ -55,4 +56,15 @@ it('a collection refuses a new entry before V8 would refuse it during the commit
   const atomic = new DraftedState({ seen: Object.defineProperty(new Set(['a']), 'size', { value: 8_000_000 }) })
   assert.match(String(atomic.run(({ seen }) => seen.add('b').size).error), /state.seen would have more than 8000000/)
   assert.equal(atomic.run(({ seen }) => seen.add('b').delete('a')).result, true)
+})
+
+it('a splice, a shift and an unshift make drafts only of the rows that they return', (t) => {
+  const atomic = new DraftedState({ rows: Array.from({ length: 1000 }, (_, id) => ({ id })) })
+  const { mock } = t.mock.method(Drafts.prototype, 'draftOf')
+  atomic.run(({ rows }) => [rows.splice(700, 1), rows.splice(300, 1), rows.shift(), rows.unshift({ id: -1 })])
+  assert.deepEqual(
+    mock.calls.slice(1).map(({ result }) => result.base.id),
+    [700, 300, 0],
+  )
+  assert.equal(atomic.hash, new DraftedState(structuredClone(atomic.state)).hash)
 })

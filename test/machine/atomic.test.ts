@@ -88,7 +88,7 @@ it('nothing outside a command can change the state', () => {
   log.call('run')
   outside.added.cents = 99
   assert.equal(log.state.wallets.get('eve').cents, 2)
-  assert.throws(() => outside.draft.cents++, /Cannot use state.wallets.get\('ada'\) after its command has ended/)
+  assert.throws(() => outside.draft.cents++, /Cannot use state.wallets.get\('ada'\) after the command run has ended/)
 })
 
 it('a thrown error keeps copies of the drafts in it', () => {

@@ -78,7 +78,7 @@ describe('a command', () => {
     const contexts = []
     logOf((_, __, context) => void contexts.push(context)).call('run')
     for (const name of ['random', 'setTimer', 'clearTimer', 'addJob'])
-      assert.throws(() => contexts[0][name]('a'), /after its command has ended/)
+      assert.throws(() => contexts[0][name]('a'), /after the command \w+ has ended/)
   })
 
   it('has a result that covers its timers and jobs, so that the sidecars compare them', () => {

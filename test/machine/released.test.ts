@@ -1,4 +1,4 @@
-// The library of release 0.6 has written released/log.jsonl: commands, their results, and some snapshots.
+// Releases 0.6 and 0.7 have written the logs in released/: commands, their results, and some snapshots.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,10 +8,15 @@ import { defineMachine } from '../../src/machine/machine.ts'
 import { rulesOf } from '../../src/machine/rules.ts'
 import { writeForDigest } from '../../src/machine/snapshots/format.ts'
 import { Log } from './log.ts'
+import { program } from './released/atomic-program.ts'
 import { first, second } from './released/program.ts'
 
-const lines = readFileSync(new URL('released/log.jsonl', import.meta.url), 'utf8').trim()
-const entries = lines.split('\n').map((line) => JSON.parse(line))
+function entriesOf(name: string) {
+  const lines = readFileSync(new URL(`released/${name}`, import.meta.url), 'utf8').trim()
+  return lines.split('\n').map((line) => JSON.parse(line))
+}
+
+const entries = entriesOf('log.jsonl')
 const programs = {
   'the same program': second,
   'a later, atomic version': { ...second, version: 3, atomic: true, state: () => ({}) },
@@ -36,4 +41,17 @@ for (const [name, definition] of Object.entries(programs))
 
 it('a plain machine begins with the same command as in release 0.6', () => {
   assert.deepEqual(beginOf(rulesOf(first)), entries[1].command)
+})
+
+it('an atomic machine replays random commands of release 0.7 with the same results, hashes, snapshots and digests', () => {
+  const log = entriesOf('atomic-log.jsonl')
+  for (const first of [0, 1, 201]) {
+    const { replica } = new Log(defineMachine(program), first === 0 ? '{"machine":1}\n' : log[first - 1].snapshot)
+    for (const { command, result, snapshot, digest } of log.slice(first)) {
+      assert.equal(replica.apply(command, 0, 1), result, JSON.stringify(command))
+      if (snapshot === undefined) continue
+      assert.equal([...replica.write()].join(''), snapshot)
+      assert.equal([...writeForDigest(replica.contents)].join(''), digest)
+    }
+  }
 })

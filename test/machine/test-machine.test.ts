@@ -326,3 +326,13 @@ describe('testMachine with a saved state', () => {
     assert.throws(() => testMachine(machineOf(correct), { from: join(directory, 'none') }), /ENOENT/)
   })
 })
+
+it('testMachine refuses a key that belongs to other arguments or to another command', async () => {
+  const add = (state, by) => (state.count += by)
+  const counter = testMachine(defineMachine({ state: () => ({ count: 0 }), commands: { add, other: add } }))
+  const refusal = { code: 'idempotency-key-reused', outcome: 'not_applied', status: 422 }
+  await counter.add(1, { key: 'a' })
+  await assert.rejects(counter.add(2, { key: 'a' }), refusal)
+  await assert.rejects(counter.other(1, { key: 'a' }), refusal)
+  assert.deepEqual([await counter.add(1, { key: 'a' }), await counter.add(1)], [1, 2])
+})

@@ -1,10 +1,14 @@
 // What the log fixes: the initial state, the version, and the names of the commands.
 
 import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { beginOf, upgradeOf } from '../../src/machine/log-commands.ts'
 import { defineMachine } from '../../src/machine/machine.ts'
 import { rehearse } from '../../src/machine/upgrades.ts'
+import { testMachine } from '../../src/testing/test-machine.ts'
 import { Log } from './log.ts'
 
 const empty = '{"machine":1}\n'
@@ -198,4 +202,21 @@ describe('the switch to atomic commands', () => {
     state.again = state.steps
     assert.throws(tryOut(atomic(2)), /state.again is also in another place/)
   })
+})
+
+it('a rehearsal and testMachine refuse a release that lacks the command of a timer, unless it clears it', async (t) => {
+  const log = new Log(first)
+  const tryOut = (machine: object) => () => rehearse(new Log(machine).rules, log.replica.contents, 0)
+  const lacks = /lacks the command old, which the timer 'reminder' will run/
+  log.call('remind')
+  tryOut(release(2))()
+  tryOut(release(2, {}, { upgrades: { 2: (_, { clearTimer }) => clearTimer('reminder') } }))()
+  assert.throws(tryOut(release(2, {})), lacks)
+  assert.throws(tryOut(release(3, {}, { upgrades })), lacks)
+  const directory = await mkdtemp(join(tmpdir(), 'raft-machine-'))
+  t.after(() => rm(directory, { recursive: true }))
+  await writeFile(join(directory, 'state'), log.snapshot)
+  assert.throws(() => testMachine(release(2, {}), { from: join(directory, 'state') }), lacks)
+  log.tick(10)
+  tryOut(release(2, {}))()
 })

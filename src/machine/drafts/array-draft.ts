@@ -1,15 +1,30 @@
 // The draft of an array, in three parts: new items in front, a window of the base with edits, and new items after it.
 // So a change at either end costs little, however long the array is. A splice in the middle moves the items between it
-// and the nearer end out of the window.
+// and the nearer end out of the window. Those get no drafts until the command looks at them.
 
 import { flaws, type Step } from '../flaws.ts'
+import { writing } from '../guards.ts'
 import type { Extent } from '../hash/state-hash.ts'
-import { plainProperty } from '../values.ts'
+import { isObject, plainProperty } from '../values.ts'
 import { draftKey } from './copy.ts'
 import { arrayTarget, type Checker, Draft, methodsOf } from './draft.ts'
 
 /** A call with many more arguments could overflow the stack. */
 const maxArguments = 10_000
+
+/** Stands for an item of the base that has left the window. The command never sees it. */
+class Displaced {
+  readonly #index: number
+
+  constructor(index: number) {
+    this.#index = index
+  }
+
+  /** The index in the base, or null for any other value. `instanceof` would run a trap of a Proxy. */
+  static indexOf(item: unknown): number | null {
+    return isObject(item) && #index in item ? item.#index : null
+  }
+}
 
 export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object> {
   readonly face: object = new Proxy(arrayTarget, this)
@@ -20,6 +35,8 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
   /** New values within the window, by the index of the base. */
   #edits: Map<number, unknown> | null = null
   #back: unknown[] = []
+  /** The stretches outside the window that the command has only moved. `check` finds them. */
+  #moved: { readonly from: number; to: number; readonly shift: number }[] | null = null
 
   get length(): number {
     return this.#backAt + this.#back.length
@@ -49,9 +66,16 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
     const isNearFront = start < this.#front.length || end - this.#front.length < this.#backAt - start
     if (isNearFront && end <= this.#backAt) {
       while (this.#front.length < end) this.#front.push(this.#takeOut(this.#from++))
-      return this.#front.splice(start, count, ...items)
+      return this.#front.splice(start, count, ...items).map((item) => this.#shown(item))
     }
-    return this.itemsFrom(start).splice(start - this.#backAt, count, ...items)
+    return this.itemsFrom(start)
+      .splice(start - this.#backAt, count, ...items)
+      .map((item) => this.#shown(item))
+  }
+
+  sort(compare?: (a: unknown, b: unknown) => number): void {
+    this.#back = this.itemsFrom(0).map((item) => this.#shown(item))
+    this.#back.sort(compare)
   }
 
   /** Returns the real array that holds the last items, from this index or an earlier one. The caller may change it. */
@@ -68,16 +92,36 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
     return this.#edits?.has(index) ? this.#edits.get(index) : this.faceOf(this.base[index], index)
   }
 
+  /** What the command sees of an item outside the window. */
+  #shown(item: unknown): unknown {
+    const index = Displaced.indexOf(item)
+    return index === null ? item : this.faceOf(this.base[index], index)
+  }
+
   #takeOut(index: number): unknown {
-    const item = this.#inWindow(index)
-    this.#edits?.delete(index)
+    if (!this.#edits?.has(index)) return new Displaced(index)
+    const item = this.#edits.get(index)
+    this.#edits.delete(index)
     return item
+  }
+
+  /** An item of the base without a draft has not changed, and cannot be in a second place. */
+  #admit(checker: Checker, item: unknown, at: number): unknown {
+    const index = Displaced.indexOf(item)
+    if (index === null) return checker.admit(item, at)
+    const value = this.base[index]
+    if (isObject(value) && this.origin.scope.hasDraftOf(value)) return checker.admit(this.#shown(item), at)
+    this.#moved ??= []
+    const last = this.#moved.at(-1)
+    if (last?.to === index && last.shift === at - index) last.to++
+    else this.#moved.push({ from: index, to: index + 1, shift: at - index })
+    return value
   }
 
   check(checker: Checker): void {
     const checkPart = (items: unknown[], start: number) => {
       for (let at = 0; at < items.length; at++)
-        items[at] = at in items ? checker.admit(items[at], start + at) : checker.fail(flaws.hole(start + at))
+        items[at] = at in items ? this.#admit(checker, items[at], start + at) : checker.fail(flaws.hole(start + at))
     }
     checkPart(this.#front, 0)
     for (const [index, item] of this.#edits ?? []) this.#edits?.set(index, checker.admit(item, index + this.#shift))
@@ -87,7 +131,9 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
   extent(): Extent {
     if (this.#from === this.#to) return { type: 'all' }
     const indexes = [...(this.#edits?.keys() ?? []), ...this.changedChildren.map(({ origin }) => origin.key as number)]
-    return { type: 'items', from: this.#from, to: this.#to, shift: this.#shift, indexes }
+    const window = { from: this.#from, to: this.#to, shift: this.#shift }
+    const stretches = this.#moved?.concat(window).sort((a, b) => a.from - b.from) ?? [window]
+    return { type: 'items', stretches, window, indexes }
   }
 
   commit(): void {
@@ -95,12 +141,17 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
     for (const [index, item] of this.#edits ?? []) base[index] = item
     // Setting the length also gives up the spare room, so the next push would copy the array.
     if (this.#to < base.length) base.length = this.#to
+    if (this.#shift !== 0) writing(() => this.#moveWindow())
+    for (let at = 0; at < this.#front.length; at++) base[at] = this.#front[at]
+    for (const item of this.#back) base[base.length] = item
+  }
+
+  #moveWindow(): void {
+    const { base } = this
     if (this.#shift === -1) base.shift()
     else if (this.#shift < 0) base.splice(0, -this.#shift)
     for (let lacking = this.#shift; lacking > 0; lacking -= maxArguments)
       base.unshift(...this.#front.slice(0, Math.min(lacking, maxArguments)))
-    for (const [index, item] of this.#front.entries()) base[index] = item
-    for (const item of this.#back) base.push(item)
   }
 
   get(_: object, key: string | symbol): unknown {
@@ -108,9 +159,10 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
     this.refuseLateUse()
     if (key === 'length') return this.length
     const index = indexIn(key)
-    if (index === null) return methods.get(key) ?? Reflect.get(this.base, key)
-    if (index < this.#front.length) return this.#front[index]
-    return index < this.#backAt ? this.#inWindow(index - this.#shift) : this.#back[index - this.#backAt]
+    // The base itself has guards in the place of some methods.
+    if (index === null) return methods.get(key) ?? Reflect.get(Object.getPrototypeOf(this.base), key, this.base)
+    if (index < this.#front.length) return this.#shown(this.#front[index])
+    return index < this.#backAt ? this.#inWindow(index - this.#shift) : this.#shown(this.#back[index - this.#backAt])
   }
 
   set(_: object, key: string | symbol, value: unknown): boolean {
@@ -176,7 +228,7 @@ const methods = methodsOf<ArrayDraft>({
   },
   shift: (draft) => draft.replace(0, Math.min(draft.length, 1), [])[0],
   sort(draft, compare?: (a: unknown, b: unknown) => number) {
-    draft.itemsFrom(0).sort(compare)
+    draft.sort(compare)
     return draft.face
   },
   splice(draft, ...args: unknown[]) {

@@ -5,12 +5,15 @@
 import { inspect } from 'node:util'
 import { pathOf, type Step } from '../flaws.ts'
 import type { Change, Extent } from '../hash/state-hash.ts'
+import { type Owner, throwLateUse } from '../late-use.ts'
 import { isObject, type Kind } from '../values.ts'
 import { copy, draftKey } from './copy.ts'
 
 /** The drafts of one command. */
 export interface Scope {
   readonly isOver: boolean
+  readonly owner: Owner | undefined
+  hasDraftOf(base: object): boolean
   /** Always returns the same draft for one object, so that `===` and `indexOf` work. */
   draftOf(base: object, parent: Draft, key: unknown): Draft
 }
@@ -82,7 +85,7 @@ export abstract class Draft<Base extends object = object> implements Change {
 
   refuseLateUse(): void {
     if (!this.origin.scope.isOver) return
-    throw new TypeError(`Cannot use ${pathOf(this.path)} after its command has ended. Keep a copy() of it instead.`)
+    throwLateUse(this.origin.scope.owner, `use ${pathOf(this.path)}`, 'Keep a copy() of it instead')
   }
 
   markChanged(): void {

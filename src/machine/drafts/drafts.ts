@@ -1,6 +1,7 @@
 // The drafts of one command. Begin reading this folder here, and continue with draft.ts.
 
 import type { Change } from '../hash/state-hash.ts'
+import type { Owner } from '../late-use.ts'
 import { type Fields, isRecordKind, type Kind, kindOf } from '../values.ts'
 import { ArrayDraft } from './array-draft.ts'
 import { CollectionDraft } from './collection-draft.ts'
@@ -13,11 +14,13 @@ import { type Faces, Review } from './review.ts'
 export class Drafts implements Scope, Faces {
   /** Set it when the command has ended. Any later use of a draft then throws. */
   isOver = false
+  readonly owner: Owner | undefined
   readonly #byBase = new Map<object, Draft>()
   #leavesByFace: Map<object, LeafDraft> | null = null
   readonly #root: Draft
 
-  constructor(state: object) {
+  constructor(state: object, owner?: Owner) {
+    this.owner = owner
     this.#root = this.#create(state, { scope: this, parent: null, key: null })
   }
 
@@ -40,6 +43,10 @@ export class Drafts implements Scope, Faces {
     const draft = this.#create(base, { scope: this, parent, key })
     this.#byBase.set(base, draft)
     return draft
+  }
+
+  hasDraftOf(base: object): boolean {
+    return this.#byBase.has(base)
   }
 
   draftBehind(value: object): Draft | undefined {

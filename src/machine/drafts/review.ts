@@ -5,6 +5,7 @@
 // new object, so that a variable outside the state cannot change the state later.
 
 import { flawOfProperties, flaws, maxDepth, StateError, type Step } from '../flaws.ts'
+import { guard } from '../guards.ts'
 import { copyLeaf, describe, isLeafKind, isObject, type Kind, kindOf } from '../values.ts'
 import { emptyOf, fill } from './copy.ts'
 import type { Checker, Draft } from './draft.ts'
@@ -68,14 +69,14 @@ export class Review implements Checker {
     const kind = kindOf(value) ?? this.fail(flaws.unfit(value))
     const flaw = flawOfProperties(value, kind)
     if (flaw !== null) this.fail(flaw)
-    if (isLeafKind(kind)) return copyLeaf(value, kind)
+    if (isLeafKind(kind)) return guard(copyLeaf(value, kind))
     if (Array.isArray(value)) for (let at = 0; at < value.length; at++) if (!(at in value)) this.fail(flaws.hole(at))
     const stored = emptyOf(kind)
     fill(stored, value, kind, (child, key) => {
       this.admitKey(key)
       return this.admit(child, kind === 'Map' ? { key } : (key as Step))
     })
-    return stored
+    return guard(stored)
   }
 
   #admitMoved(draft: Draft): object {

@@ -8,16 +8,22 @@
 import { type Fields, isLeafKind, isObject, isRecordKind, type Kind, kindOf } from '../values.ts'
 import { combine, hashOfLeaf, hashOfScalar, kindSeeds, placeFactor, weightAt } from './mixing.ts'
 
+/** The items of an array from `from` to before `to`, which all move by `shift`. */
+export interface Stretch {
+  readonly from: number
+  readonly to: number
+  readonly shift: number
+}
+
 /** Which entries of a container are about to change. An entry also changes when something inside its value does. */
 export type Extent =
   | { readonly type: 'all' }
   | { readonly type: 'keys'; readonly keys: readonly unknown[] }
-  /** Only the items from `from` to before `to` stay, and they move by `shift`. Of those, `indexes` change. */
+  /** Only `stretches` stay, in their order. One of them is `window`, of which only the changed `indexes` are hashed. */
   | {
       readonly type: 'items'
-      readonly from: number
-      readonly to: number
-      readonly shift: number
+      readonly stretches: readonly Stretch[]
+      readonly window: Stretch
       readonly indexes: readonly number[]
     }
 
@@ -67,7 +73,15 @@ export class StateHash {
     const extent = change.extent()
     if (extent.type === 'all') return null
     const sum = (whole - this.#sumOfExtent(change, extent, 'before')) | 0
-    return { extent, sum: extent.type === 'items' ? Math.imul(sum, weightAt(extent.shift)) : sum }
+    if (extent.type === 'keys') return { extent, sum }
+    // All items move with the window, and then each other stretch is corrected.
+    const weight = weightAt(extent.window.shift)
+    let moved = Math.imul(sum, weight)
+    for (const { from, to, shift } of extent.stretches) {
+      if (shift === extent.window.shift) continue
+      moved = (moved + Math.imul(this.#sumOfItems(change.base as unknown[], from, to), weightAt(shift) - weight)) | 0
+    }
+    return { extent, sum: moved }
   }
 
   #sumOfExtent({ base, kind }: Change, extent: Exclude<Extent, { type: 'all' }>, when: 'before' | 'after'): number {
@@ -77,10 +91,15 @@ export class StateHash {
       return sum
     }
     const items = base as unknown[]
-    const shift = when === 'after' ? extent.shift : 0
+    const shift = when === 'after' ? extent.window.shift : 0
     for (const index of extent.indexes) sum = (sum + this.#sumOfItems(items, index + shift, index + shift + 1)) | 0
-    const head = this.#sumOfItems(items, 0, extent.from + shift)
-    return (sum + head + this.#sumOfItems(items, extent.to + shift, items.length)) | 0
+    let end = 0
+    for (const stretch of extent.stretches) {
+      const start = stretch.from + (when === 'after' ? stretch.shift : 0)
+      sum = (sum + this.#sumOfItems(items, end, start)) | 0
+      end = start + stretch.to - stretch.from
+    }
+    return (sum + this.#sumOfItems(items, end, items.length)) | 0
   }
 
   /** 0 when the container lacks the key. */

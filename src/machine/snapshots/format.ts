@@ -10,6 +10,9 @@
 // An atomic machine has format 2, which the library of release 0.6 refuses. Its timers may end with the queue for which
 // they wait. A machine that has freed outboxes has format 3, which release 0.7 refuses. Its first line has two more
 // fields.
+//
+// The first line may also have `errors`, which earlier releases ignore. They can differ between instances, so they are
+// not part of the contents or of a digest.
 
 import { type MachineUsage, machineLimits } from '../../protocol/machine-limits.ts'
 import { type Contents, newContents } from '../contents.ts'
@@ -28,14 +31,26 @@ const formats = { plain: 1, atomic: 2, freed: 3 } as const
 const stateStart = '["state",'
 const lineEnd = 0x0a
 
+/** What a call has thrown, for a caller that repeats it with its key. */
+export interface SavedError {
+  readonly index: number
+  readonly atMs: number
+  readonly command: string
+  readonly error: { readonly message: string; readonly name?: string; readonly code?: string | number }
+}
+
 export type StateSize = Pick<MachineUsage, 'stateBytes' | 'entries'>
 
 /**
  * The text of this moment, in portions. Taking a portion throws when a snapshot cannot hold the state. `onSize` is
  * called at the end of the state, or at its limit.
  */
-export function writeContents(contents: Contents | null, onSize?: (size: StateSize) => void): Generator<string> {
-  return portionsOf(contents && noteAll(contents, measured(new Tape(contents.state), onSize)))
+export function writeContents(
+  contents: Contents | null,
+  errors: readonly SavedError[] = [],
+  onSize?: (size: StateSize) => void,
+): Generator<string> {
+  return portionsOf(contents && noteAll(contents, measured(new Tape(contents.state), onSize)), errors)
 }
 
 function* measured(tape: Tape, onSize?: (size: StateSize) => void): Generator<string> {
@@ -52,6 +67,10 @@ function* measured(tape: Tape, onSize?: (size: StateSize) => void): Generator<st
 
 export function stateBytesIn(snapshot: Buffer): number {
   return snapshot.subarray(snapshot.lastIndexOf(lineEnd, -2) + 1 + stateStart.length, -2).length
+}
+
+export function errorsIn(snapshot: Buffer): readonly SavedError[] {
+  return JSON.parse(snapshot.toString('utf8', 0, snapshot.indexOf(lineEnd))).errors ?? []
 }
 
 /** The text that the digest hashes. An atomic state is known to be fit, so a walk takes the place of its text. */
@@ -77,9 +96,9 @@ function noteAll({ isAtomic, version, names, draws, timers, outboxes, firstCount
 
 type Notes = ReturnType<typeof noteAll>
 
-function* portionsOf(notes: Notes | null): Generator<string> {
+function* portionsOf(notes: Notes | null, errors: readonly SavedError[] = []): Generator<string> {
   if (notes === null) return yield `{"machine":${formats.plain}}\n`
-  let text = `${JSON.stringify(notes.head)}\n`
+  let text = `${JSON.stringify({ ...notes.head, ...(errors.length > 0 && { errors }) })}\n`
   for (const row of rowsOf(notes)) {
     text += `${JSON.stringify(row)}\n`
     if (text.length < portionLength) continue

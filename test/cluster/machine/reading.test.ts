@@ -35,7 +35,7 @@ describe('watch', () => {
 
   it('yields the state that a repair restores', async () => {
     const other = await stage.deploy('n2', notebook)
-    await other.read(({ notes }) => (notes as string[]).push('wrong'), patiently)
+    await other.read(({ notes }) => Reflect.set(notes, notes.length, 'wrong'), patiently)
     const values = other.watch(lastNote)
     assert.equal((await values.next()).value, 'wrong')
     const next = values.next()
