@@ -1,5 +1,5 @@
 // Remembers what commands and timers have thrown, for their callers and for the node's status. A result cannot carry
-// the message, because that differs between releases of Node. So snapshots carry the errors of recent calls.
+// the message, because that differs between releases of Node. So snapshots carry the codes of recent errors.
 
 import type { CommandMeta } from '../client/hooks.ts'
 import { type FailedCommand, type Failures, type MachineReport, reportLimits } from '../protocol/machine-report.ts'
@@ -45,30 +45,30 @@ export class FailureLog {
       this.#report(timerError(command, timer, error))
       return
     }
-    this.#keep({ index, atMs, command: failed.value.command, error: { message, ...labelsOf(error) } }, error)
+    this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
+    this.#keep({ index, atMs, error: labelsOf(error) }, error)
     // Each call of this library has a key. Any other caller gets only the code of the error.
     if (key === null && atMs >= this.#startedMs)
       this.#report(new Error(`The command ${command} at index ${index} has failed: ${message}`, { cause: error }))
   }
 
-  /** A message may quote data that was deleted since, so it leaves the snapshots when its key normally expires. */
+  /** Messages are left out, because they may quote data that an erasure must remove from all snapshots. */
   save(): readonly SavedError[] {
-    return Array.from(this.#byIndex.values(), ({ saved }) => saved).filter(isRecent)
+    return Array.from(this.#byIndex.values(), ({ saved }) => saved).filter(
+      (saved) => isRecent(saved) && Object.keys(saved.error).length > 0,
+    )
   }
 
   restore(errors: readonly SavedError[]): void {
     for (const saved of errors) {
-      const { message, ...labels } = saved.error
+      const { name, code = name } = saved.error
       if (this.#byIndex.get(saved.index)?.saved.atMs !== saved.atMs)
-        this.#keep(saved, Object.assign(new Error(message), labels))
+        this.#keep(saved, Object.assign(new Error(`${code} (the message was not saved)`), saved.error))
     }
   }
 
   #keep(saved: SavedError, error: unknown): void {
-    const { index, command, atMs } = saved
-    const failed = { value: { index, command, message: saved.error.message }, atMs }
-    this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
-    this.#byIndex.set(index, { error, saved })
+    this.#byIndex.set(saved.index, { error, saved })
     if (this.#byIndex.size > maxKeptErrors) this.#byIndex.delete(this.#oldest.next().value as number)
   }
 
@@ -90,7 +90,7 @@ function isRecent({ atMs }: { readonly atMs: number }): boolean {
   return Date.now() - atMs < reportForMs
 }
 
-function labelsOf(error: unknown): Omit<SavedError['error'], 'message'> {
+function labelsOf(error: unknown): SavedError['error'] {
   const isShort = (text: unknown) => typeof text === 'string' && text.length <= reportLimits.nameLength
   try {
     const { name, code } = Object(error)

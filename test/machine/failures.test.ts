@@ -15,7 +15,14 @@ it('any thrown value is saved as JSON', () => {
   const odd = [null, 'no', { message: 'big', code: 1n }, { code: 402 }, new Proxy({}, { get: () => assert.fail() })]
   const saved = logOf(odd).save()
   assert.deepEqual(JSON.parse(JSON.stringify(saved)), saved)
-  assert.deepEqual([saved[1].error, saved[2].error, saved[3].error.code], [{ message: 'no' }, { message: 'big' }, 402])
+  assert.deepEqual(
+    saved.map(({ error }) => error),
+    [{ code: 402 }],
+  )
+})
+
+it('no message is saved, because it would outlast an erasure', () => {
+  assert.deepEqual(logOf([new RangeError('account 7 is closed')]).save()[0].error, { name: 'RangeError' })
 })
 
 it('a restore keeps the original of an error', () => {
@@ -26,5 +33,5 @@ it('a restore keeps the original of an error', () => {
 })
 
 it('an error is not saved for more than a day', () => {
-  assert.deepEqual(logOf([new Error('old')], Date.now() - 25 * 60 * 60 * 1000).save(), [])
+  assert.deepEqual(logOf([new RangeError('old')], Date.now() - 25 * 60 * 60 * 1000).save(), [])
 })

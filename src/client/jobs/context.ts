@@ -53,8 +53,8 @@ export type ReceivedMessage<Messages> = {
 
 export interface JobContext {
   /**
-   * The `version` of the worker that began the job's first step or wait, or 1 if that worker had none. It stays the same
-   * until the job starts over. Write `if (version >= 2) await step(…)` for a step that version 2 has added.
+   * The `version` of the worker that began the job's first step or wait, or 1 if that worker had none. It stays
+   * the same until the job starts over. Write `if (version >= 2) await step(…)` for a step that version 2 has added.
    */
   readonly version: number
   /**

@@ -35,8 +35,7 @@ const lineEnd = 0x0a
 export interface SavedError {
   readonly index: number
   readonly atMs: number
-  readonly command: string
-  readonly error: { readonly message: string; readonly name?: string; readonly code?: string | number }
+  readonly error: { readonly name?: string; readonly code?: string | number }
 }
 
 export type StateSize = Pick<MachineUsage, 'stateBytes' | 'entries'>

@@ -35,11 +35,11 @@ it('a late use of a draft or of the context is reported with its command, and is
   assert.match(stage.errors.join(), /Cannot call addJob after the command deposit has ended/)
 })
 
-it('a repeated refusal keeps its name, message and code through snapshots and restarts', async () => {
+it('a repeated refusal keeps its name and code through snapshots and restarts', async () => {
   for (let start = 0; start < 3; start++) {
     const instance = await stage.deploy('n1', bank)
     const { cause } = await instance.withdraw(5, { ...patiently, key: 'request-7' }).catch((error) => error)
-    assert.deepEqual([cause?.name, cause?.message, cause?.code], ['RangeError', 'insufficient funds', 'too-low'])
+    assert.deepEqual([cause?.name, cause?.code], ['RangeError', 'too-low'])
     await instance.expire(undefined, patiently)
     await stage.client().snapshot()
   }
