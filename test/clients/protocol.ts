@@ -76,7 +76,7 @@
 //   progress  [value invalid]
 //   snooze    duration
 //   saved     name                → true or false
-//   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {}
+//   step      name [attempts minBackoff maxBackoff]  → its result. Scope: {}, which may call `step` too
 //   sleep     name duration
 //   waitFor   name timeout        → {received value}
 //   waitForAny  name messages timeout  → {received name value}

@@ -1,4 +1,4 @@
-// Workflows through an upgrade from releases 0.5 and 0.6, on one node. Workers of both releases share one queue.
+// Workflows through an upgrade from releases 0.5 to 0.7, on one node. Workers of both releases share one queue.
 
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
@@ -117,6 +117,90 @@ test('workflows that began under release 0.6 finish without a warning, with old 
   await choices.retry('a')
   assert.deepEqual(await choices.result('a'), { name: 'paid', value: 990 })
 })
+
+test('workflows that began under release 0.7 finish with version 1, whichever version their worker has', {
+  skip: releaseOf(versionOfRelease['0.7.0']) === '' && 'needs release 0.7.0 in the history',
+}, async (t) => {
+  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.7.0'])
+  const versions = { none: {}, first: { version: 1 }, second: { version: 2 } }
+  // An open wait may be all that shows that a job has begun.
+  const ids = ['sleep', 'message', 'backoff', 'children'].flatMap((wait) => [wait, `charged ${wait}`])
+  const works: string[] = []
+  const errors: unknown[] = []
+  let isUpgraded = false
+
+  async function handle({ queue, id }: Job, { step, sleep, waitFor, children, version }: JobContext): Promise<number> {
+    const work = (name: string) => step(name, () => works.push(`${name} ${queue} ${id}`))
+    if (version >= 2) await work('check-stock')
+    if (id.startsWith('charged')) await work('charge')
+    if (id.endsWith('sleep')) await sleep('cool-off', '1h')
+    if (id.endsWith('message')) await waitFor('paid', { timeout: '1h' })
+    if (id.endsWith('backoff')) await step('book', () => assert(isUpgraded), { attempts: 2, minBackoff: '1h' })
+    if (id.endsWith('children')) await children('parts', [{ queue: 'parts' }])
+    await sleep('review', 1)
+    await work('ship')
+    return version
+  }
+
+  for (const name of Object.keys(versions)) {
+    const queue = clients.old.queue(name)
+    for (const id of ids) await queue.add(null, { id, attempts: 1 })
+    const worker = queue.work(handle)
+    await until('all orders to wait', async () => {
+      const { delayed, blocked = 0 } = await queue.info()
+      return delayed + blocked === ids.length
+    })
+    await worker.stop()
+  }
+  await t.test('this client pins and holds jobs on a node of release 0.7', () => holdOnOldNode(clients.new))
+  await upgrade()
+  isUpgraded = true
+
+  assert.equal((await clients.new.queue('early').info()).oldestVersion, 2)
+  clients.new.queue('parts').work(() => {})
+  for (const [name, options] of Object.entries(versions)) {
+    const queue = clients.new.queue(name)
+    assert.equal((await queue.info()).oldestVersion, 1)
+    for (const id of ids) {
+      if (id.endsWith('message')) await queue.send(id, 'paid')
+      else if (!id.endsWith('children')) await queue.update(id, { delay: 0 })
+    }
+    queue.work(handle, { ...options, onError: (error) => errors.push(error) })
+    await until('all orders to end', async () => errors.length > 0 || (await queue.info()).done === ids.length)
+    assert.deepEqual(errors, [])
+    for (const id of ids) assert.equal(await queue.result(id), 1, `${name} ${id}`)
+  }
+  const all = Object.keys(versions).flatMap((name) => ids.map((id) => `${name} ${id}`))
+  const charges = all.filter((order) => order.includes('charged')).map((order) => `charge ${order}`)
+  assert.deepEqual(works.sort(), [...charges, ...all.map((order) => `ship ${order}`)].sort())
+})
+
+/** That release knows no hold, so the job only snoozes. It is left in a sleep, with version 2. */
+async function holdOnOldNode(raft: Client): Promise<void> {
+  const queue = raft.queue('early')
+
+  /** Returns the works and the reports of one run. */
+  async function run(version: number, steps: readonly string[]): Promise<string[]> {
+    const seen: string[] = []
+    async function handle(_: Job, context: JobContext): Promise<void> {
+      for (const name of steps) {
+        await context.step(name, () => seen.push(`${name} in version ${context.version}`))
+        await context.sleep(`after-${name}`, '1h')
+      }
+    }
+    await queue.update('a', { delay: 0 })
+    const worker = queue.work(handle, { version, onError: (error) => seen.push(Object(error).code) })
+    await until('the job to wait', async () => (await queue.get('a'))?.state === 'delayed')
+    await worker.stop()
+    return seen
+  }
+
+  await queue.add(null, { id: 'a', attempts: 1, delay: '1h' })
+  assert.deepEqual(await run(2, ['ship']), ['ship in version 2'])
+  assert.deepEqual(await run(1, ['ship', 'bill']), [])
+  assert.deepEqual(await run(2, ['check-stock', 'ship']), ['job-held'])
+  assert.deepEqual(await run(3, ['ship', 'bill']), ['bill in version 2'])
+}
 
 async function startRelease(t: TestContext, clusterVersion: number) {
   const release = await buildPreviousRelease(releaseOf(clusterVersion))

@@ -70,7 +70,12 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
     onFinish: ({ changes = [] }) => onFinish(...changes),
     progress: ({ value, invalid }) => progress(invalid ? cycle() : value),
     snooze: ({ duration = 0 }) => snooze(duration),
-    step: ({ name, ...options }, id) => step(name, (inner) => runScope(id, {}, callsWithin(inner)), defined(options)),
+    step: ({ name, ...options }, id) =>
+      step(
+        name,
+        (inner) => runScope(id, {}, { ...callsWithin(inner), step: known.step as Calls[string] }),
+        defined(options),
+      ),
     sleep: ({ name, duration = 0 }) => sleep(name, duration),
     async waitFor({ name, timeout = 0 }) {
       const value = await waitFor(name, { timeout })

@@ -3,6 +3,7 @@
 import { choices } from './choices.ts'
 import { commands } from './commands.ts'
 import { connections } from './connections.ts'
+import { deployments } from './deployments/deployments.ts'
 import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
 import { messages } from './messages.ts'
@@ -10,9 +11,11 @@ import { replays } from './replays.ts'
 import { room } from './room.ts'
 import { steps } from './steps.ts'
 import { store } from './store.ts'
+import { versions } from './versions.ts'
 import { workers } from './workers.ts'
 
 export const quick = {
+  ...deployments,
   ...connections,
   ...room,
   ...commands,
@@ -20,6 +23,7 @@ export const quick = {
   ...workers,
   ...steps,
   ...replays,
+  ...versions,
   ...messages,
   ...choices,
   ...locks,
