@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { NodeProxy } from '../proxy.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
-import { hour, runStep, suspend } from './steps.ts'
+import { hour, runStep, savedStep, suspend } from './steps.ts'
 
 export const room: Scenarios = {
   async 'an attempt that waits for room gives its slot to the lead, and runs again without spending an attempt'(s) {
@@ -25,6 +25,7 @@ export const room: Scenarios = {
     other.end('rethrow')
     const woken = await worker.next()
     assertHas(woken.given, { id: 'a' })
+    await savedStep(woken, 'large')
     woken.end('return')
     assertHas((await worker.next()).given, { id: 'other', attempt: 1 })
     assert.equal(s.driver.reports.length, 1)
