@@ -99,7 +99,16 @@ const quickJobCases = [
   ...(Object.keys(fullLoads) as (keyof typeof fullLoads)[]),
   ...(['in-a-row', 'idle', 'cold', 'low-rate', 'drain', 'empty'] as const),
 ]
-const jobCases = [...quickJobCases, 'backlog', 'children', 'turns', 'five-steps', 'many-steps', 'messages'] as const
+const jobCases = [
+  ...quickJobCases,
+  'backlog',
+  'children',
+  'turns',
+  'five-steps',
+  'versioned',
+  'many-steps',
+  'messages',
+] as const
 const headlineCases = [...quickJobCases, 'clients', 'every-node'] as const
 const wakeUpsColumn = 'wake-ups: how often the main threads of all nodes wake up for each job or call.'
 const recoveryColumns =
@@ -302,6 +311,12 @@ function measureJobs(systems: readonly System[], name: (typeof jobCases)[number]
   if (name === 'five-steps') {
     const workflows = sidecars.map((system) => workflowsOn(system, Math.max(...clients)))
     return measureQuickCalls([...workflows, ...restate('workflows')], name, { ...turns, clients })
+  }
+  if (name === 'versioned') {
+    const most = Math.max(...clients)
+    const plain = others.length > 0 ? sidecars.slice(1) : [{ ...ours, name: 'no version', profiles: undefined }]
+    const workflows = [workflowsOn(ours, most, 1), ...plain.map((system) => workflowsOn(system, most))]
+    return measureQuickCalls(workflows, name, { ...turns, clients })
   }
   if (name === 'many-steps') return measureLongWorkflow(ours, size ?? 1000, rounds)
   if (name === 'messages') return measureWaiting(ours, size ?? 100_000, slots())

@@ -8,8 +8,9 @@ import { Program } from './program.ts'
 import type { Caller } from './programs/caller.ts'
 import type { System } from './systems.ts'
 
-export function workflowsOn(system: System, slots: number): Contender<Callers> {
+export function workflowsOn(system: System, slots: number, version?: number): Contender<Callers> {
   const { name, checkout = project } = system
+  const options = version === undefined ? [slots] : [slots, version]
   return {
     name,
     async start(own) {
@@ -17,7 +18,7 @@ export function workflowsOn(system: System, slots: number): Contender<Callers> {
       await cluster.leader()
       const instances: Program<Caller>[] = []
       for (const { apiPort } of cluster.nodes)
-        instances.push(own(await Program.start<Caller>('five-steps', [checkout, apiPort, slots], system)))
+        instances.push(own(await Program.start<Caller>('five-steps', [checkout, apiPort, ...options], system)))
       return new Callers(name, instances, cluster)
     },
   }
