@@ -122,7 +122,7 @@ const views = [
   ['schedules', 'At 03:00 (UTC)'],
   ['locks', markup],
   ['keys', markup],
-  ['cluster', 'Set the schedule nightly'],
+  ['cluster?actions=all', 'Set the schedule nightly'],
 ] as const
 
 async function open(t: TestContext, address: string, role: Role = 'application', base = `${url}/`): Promise<Page> {

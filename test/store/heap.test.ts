@@ -128,6 +128,7 @@ const rows = {
     driven.configure({ expiresMs: 1 })
     add(driven, { json: `"${text(2)}"` })
   },
+  'failed jobs with their history': (driven, text) => run(driven, undefined, { ...failure(text(10)), retryInMs: null }),
   'jobs that `onFailure` has added': (driven, text) => {
     driven.configure({ onFailure: { queue: 'dead' } })
     run(driven, undefined, { ...failure(text(10)), retryInMs: null, deletes: true })
