@@ -4,8 +4,9 @@
 import type { QueueInfo } from '../client/answers.ts'
 import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { pause } from '../client/calls/waiting.ts'
-import { type Client, createClient, type QueueSettings } from '../client/client.ts'
+import { type Client, createClient, type JobInfo, type QueueSettings } from '../client/client.ts'
 import { nowMs } from '../client/clock.ts'
+import { HeldJobs } from './held-jobs.ts'
 import { SkippedTime } from './skipped-time.ts'
 
 export interface DrainOptions {
@@ -19,7 +20,7 @@ export interface DrainOptions {
 
 export class DrainError extends Error {
   override readonly name = 'DrainError'
-  readonly code: 'no-workers' | 'paused' | 'endless' | 'timeout'
+  readonly code: 'no-workers' | 'paused' | 'endless' | 'held' | 'timeout'
 
   constructor(code: DrainError['code'], reason: string) {
     super(`Cannot drain: ${reason}`)
@@ -65,7 +66,8 @@ async function runAll(
   lifted: Map<string, QueueSettings>,
 ): Promise<void> {
   const time = new SkippedTime(client)
-  const endMs = nowMs() + timeoutMs
+  const holds = new HeldJobs(client)
+  const beganMs = nowMs()
   let seen = { counts: '', sinceMs: nowMs() }
   const unservedSinceMs = new Map<string, number>()
   for (; ; await pause(pollMs)) {
@@ -74,12 +76,16 @@ async function runAll(
     const all = await client.queues()
     const open = all.filter((queue) => (names?.includes(queue.name) ?? true) && countsOf(queue) !== '')
     if (open.length === 0) return
-    if (askedMs > endMs) throw timeoutError(open, timeoutMs)
+    if (askedMs > beganMs + timeoutMs) throw timeoutError(open, timeoutMs)
     if (until === 'ended' && (await liftRates(client, open, lifted))) continue
 
     const counts = JSON.stringify(open.map((queue) => [queue.name, countsOf(queue), queue.done, queue.failed]))
     if (counts !== seen.counts) seen = { counts, sinceMs: nowMs() }
     const quietMs = askedMs - seen.sinceMs
+    const { isPausing, refused } = await holds.offer(open, quietMs > workerGraceMs)
+    if (refused && askedMs - beganMs > Math.min(workerGraceMs, timeoutMs / 2)) throw heldError(refused)
+    // No time is skipped meanwhile, because a held job may be about to send the message that another job waits for.
+    if (isPausing) continue
     const isRunning = open.some(({ running }) => running > 0)
     const unserved = open.find((queue) => queue.waiting > 0 && !isServed(queue))
     if (unserved === undefined) unservedSinceMs.clear()
@@ -96,6 +102,8 @@ async function runAll(
     if (until === 'idle') {
       if (isRunning || isStarting) continue
       if (unserved !== undefined) throw unservedError(unserved)
+      const [limited] = await holds.find(open, 'waiting')
+      if (limited !== undefined) throw heldError(limited)
       return
     }
     const delayed = open.filter((queue) => queue.delayed > 0).map(({ name }) => name)
@@ -121,13 +129,13 @@ function isServed({ slots, takers = 0, settings }: QueueInfo): boolean {
 /** Whether a job waits for nothing but a slot. After a failed attempt, a slot pauses for up to a second. */
 async function hasFreeJob(client: Client, open: readonly QueueInfo[]): Promise<boolean> {
   for (const { name, waiting } of open.filter((queue) => queue.waiting > 0 && isServed(queue) && !queue.limitedForMs)) {
-    let held = 0
+    let behind = 0
     for await (const { waitsFor } of client.queue(name).list({ state: 'waiting' })) {
       if (waitsFor === null) return true
-      held++
+      behind++
     }
     // A job has started since the queues were read.
-    if (held !== waiting) return true
+    if (behind !== waiting) return true
   }
   return false
 }
@@ -167,10 +175,20 @@ function unservedError(queue: QueueInfo): DrainError {
     : new DrainError('no-workers', `${subject} has no worker. Start one with a client of this sidecar, ${otherwise}`)
 }
 
+function heldError({ id, queue, held }: JobInfo): DrainError {
+  const job = `the job ${JSON.stringify(id)} of the queue ${queue}`
+  const step = held?.step === undefined ? '' : ` at the step ${JSON.stringify(held.step)}`
+  const advice = held?.forNewerWorker ? 'Start a worker with its version' : 'Correct the handler'
+  return new DrainError(
+    'held',
+    `${job} is held${step}: ${held?.reason.replace(/\.$/, '')}. ${advice}, or remove the job`,
+  )
+}
+
 function timeoutError(open: readonly QueueInfo[], timeoutMs: number): DrainError {
   const left = open.map((queue) => {
     const note = queue.settings.paused ? '; paused' : queue.workers === 0 ? '; no worker' : ''
-    return `${queue.name} (${countsOf(queue)}${note})`
+    return `${queue.name} (${countsOf(queue)}${queue.held ? `; ${queue.held} held` : ''}${note})`
   })
   const causes = 'A handler may hang or wait for a fake timer, or jobs or schedules may keep adding jobs'
   return new DrainError(

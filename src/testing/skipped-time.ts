@@ -51,6 +51,8 @@ export class SkippedTime {
     const found: Delayed[] = []
     for (const name of queues)
       for await (const job of this.#client.queue(name).list({ state: 'delayed' })) found.push(this.#note(job))
+    // It was held a moment ago. See held-jobs.ts.
+    if (found.some(({ job }) => job.held)) return null
     const all = found.filter(({ job }) => (job.addedAt ?? '') >= addedFrom).sort((a, b) => a.next.dueMs - b.next.dueMs)
     const others = all.filter(({ snoozes }) => snoozes < pollingAfter)
     if (others.length > 0) for (const one of all) one.snoozes = Math.min(one.snoozes, pollingAfter)
