@@ -37,6 +37,11 @@ type attempt struct {
 	job *RawJob
 	// openWaits is nil before cluster version 10, and for a job without meta and children.
 	openWaits []wait
+	// isLast says that a failure would be final. The sidecar says so only for a job with meta.
+	isLast bool
+	// pin is as it was at the start of the attempt.
+	pin     pin
+	version int
 	// runEnd is when maxRun is over. It is zero if the sidecar has not said so.
 	runEnd time.Time
 	// worker and ctx are nil while the job has no slot.
@@ -102,7 +107,9 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 		return suspension
 	}
 	if err != nil {
-		a.report(err)
+		if reported := a.steps.reportedMistake.Load(); reported == nil || !is(err, *reported) {
+			a.report(err)
+		}
 		return a.failureOf(err)
 	}
 	own.warnIfUnsaved()

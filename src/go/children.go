@@ -55,7 +55,7 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 	if err != nil {
 		return nil, err
 	}
-	defer func() { own.leave(err) }()
+	defer func() { err = own.leave(err) }()
 	if err := own.claim("Children", name); err != nil {
 		return nil, err
 	}
@@ -82,8 +82,8 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 }
 
 // completeChildren adds those that are missing. It returns all if they have ended, and otherwise the error of a wait.
-func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob) ([]ChildInfo, error) {
-	a, what := s.attempt, fmt.Sprintf("the children %q", step)
+func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []AddJob) ([]ChildInfo, error) {
+	a, what := c.attempt, fmt.Sprintf("the children %q", step)
 	list, problem := childListOf(jobs)
 	if problem != nil {
 		return nil, problem.after("Cannot add " + what + ": ").asMistake()
@@ -91,7 +91,7 @@ func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob
 	// A worker of another deployment may still make the right list, so only the attempt fails.
 	otherList := func(earlier string) error {
 		const format = "Cannot wait for %s: an earlier attempt had %s. Make the list from the job's data or from a step"
-		return s.noteUnsaved(step, invalid(format, what, earlier))
+		return c.mistaken(c.noteUnsaved(step, invalid(format, what, earlier)))
 	}
 	earlier, waiting := a.recordOf(childListPrefix, step), wait{Kind: WaitChildren, Name: step}
 	switch {
@@ -101,8 +101,10 @@ func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob
 	// Each language has its own hash, because each writes JSON in its own way.
 	case strings.HasPrefix(earlier.List, "go:") && earlier.List != list.List:
 		return nil, otherList("another list, or another order")
-	case a.isOpen(waiting):
-		return nil, s.addWait(waiting)
+	}
+	c.made("children", step)
+	if earlier != nil && a.isOpen(waiting) {
+		return nil, c.addWait(waiting)
 	}
 	if len(jobs) == 0 {
 		return nil, nil
@@ -123,21 +125,30 @@ func (s *scope) completeChildren(ctx context.Context, step string, jobs []AddJob
 		isKnown[child.Position] = true
 		isOpen = isOpen || !child.State.HasEnded() && child.State != "deleted"
 	}
+	// Before cluster version 10, the store does not say when the children have ended.
+	hasEnded := a.recordOf(childrenEndPrefix, step) != nil || !isOpen && a.openWaits == nil
+	if !hasEnded {
+		if err := c.admit(step); err != nil {
+			return nil, err
+		}
+	}
 	if earlier == nil {
+		if a.worker.version > 0 {
+			c.mark(list)
+		}
 		var changes changeList
 		changes.addObject(a.metaChange(childListPrefix+step, list))
 		if err := a.write(what, changes.transactionOf(a.isRunning())); err != nil {
 			return nil, err
 		}
 	}
-	// Before cluster version 10, the store does not say when the children have ended.
-	if a.recordOf(childrenEndPrefix, step) != nil || !isOpen && a.openWaits == nil {
+	if hasEnded {
 		return found, nil
 	}
 	if err := a.addChildren(step, jobs, isKnown, a.all.transactions.traceOf(ctx)); err != nil {
 		return nil, err
 	}
-	return nil, s.addWait(waiting)
+	return nil, c.addWait(waiting)
 }
 
 // childListOf returns what a later run compares its list with.

@@ -44,6 +44,7 @@ const (
 	ErrInvalidArgument  Code = "invalid-argument"
 	ErrJobCancelled     Code = "job-cancelled"
 	ErrJobFailed        Code = "job-failed"
+	ErrJobHeld          Code = "job-held" // The handler has left the path of a job with a version.
 	ErrJobPending       Code = "job-pending"
 	ErrJobSuspended     Code = "job-suspended"
 	ErrJobTimedOut      Code = "job-timed-out"

@@ -122,7 +122,7 @@ func (around Around) wrap(handler RawHandler) RawHandler {
 			return around(outer, job, func(ctx context.Context) error {
 				once.Do(func() {
 					err = isolate(func() (err error) {
-						result, err = handler(ctx, job)
+						result, err = callHandler(ctx, handler, job)
 						return err
 					})
 				})

@@ -49,6 +49,8 @@ type outcome struct {
 
 	// forOlderCluster is what to send instead to a cluster that does not know the fields of this outcome.
 	forOlderCluster *outcome
+	// plain replaces a suspension that is refused for another reason. Without it, the job fails.
+	plain *outcome
 }
 
 // finishChanges are those that OnFinish has collected for a job or a step.
@@ -138,6 +140,8 @@ func (o *outcome) replacement(refusal *Error) *outcome {
 		return nil
 	case o.kind == outcomeDone:
 		return unstorable("the sidecar refused its outcome (change 1 is the result): " + refusal.Message)
+	case o.plain != nil:
+		return o.plain
 	case o.kind == outcomeSuspended:
 		return failureOf(Permanent(fmt.Errorf("The sidecar refused %s: %w", o.what, refusal)))
 	case o.retryIn != "" && strings.Contains(refusal.Message, "`retryIn`"):

@@ -1,4 +1,4 @@
-// Warns when a handler with parallel calls passes by a step that an earlier run has saved. The job continues.
+// Warns when a handler without a version passes by a step that an earlier run has saved. The job continues.
 //
 // Unchanged code skips some saved steps too: those within a saved step, and the fallback for an error that was not
 // saved. So only records with the mark `sure` count.
@@ -22,36 +22,20 @@ const (
 
 // runPath is what one run of a handler has met. The mutex of the steps guards it.
 type runPath struct {
-	// hasBranches is for Together, which runs each branch to its end. A wait or a failure may stop other goroutines early.
-	hasBranches, hasGoroutines bool
-	hasSavedFailure            bool
+	// direct has the goroutines whose calls are direct, and directCalls counts their steps and waits in progress.
+	direct      map[string]*directGoroutine
+	directCalls int
+	// sureWaits has the sleeps and the waits for messages, the oldest first.
+	sureWaits       []string
+	branchesOfWaits map[string]string
+	// hasGoroutines is for forked calls. A wait or a failure may stop their goroutines early.
+	hasGoroutines, hasRaced bool
+	hasSavedFailure         bool
 	// mayDiffer says that the next run of the same code may reach other steps, as after an error that is not saved.
 	mayDiffer bool
 }
 
-// isOfHandler says whether the caller is certain to be outside all steps, whichever context it has passed.
-func (s *scope) isOfHandler() bool {
-	owner, doubted := s.ownerOfChanges()
-	return owner.step == "" && doubted == "" && !s.mayBeInStep
-}
-
-// isSure says whether every later run of the same code makes this call too.
-func (s *scope) isSure() bool {
-	steps, isOfHandler := &s.attempt.steps, s.isOfHandler()
-	steps.mutex.Lock()
-	defer steps.mutex.Unlock()
-	return isOfHandler && !steps.path.mayDiffer
-}
-
-// noteGoroutine needs the mutex. A first run has nothing to pass by.
-func (s *scope) noteGoroutine() {
-	if a := s.attempt; len(a.job.Meta) > 0 && s.step == "" && !a.steps.path.hasGoroutines {
-		own := goroutineID()
-		a.steps.path.hasGoroutines, s.goroutine = s.goroutine != "" && s.goroutine != own, own
-	}
-}
-
-// isComparable says whether a run with parallel calls has reached all steps that its code leads to.
+// isComparable says whether a run has reached all steps that its code leads to.
 func (p runPath) isComparable(result *outcome) bool {
 	if p.mayDiffer {
 		return false
@@ -59,13 +43,13 @@ func (p runPath) isComparable(result *outcome) bool {
 	if p.hasGoroutines {
 		return result.kind == outcomeDone && !p.hasSavedFailure
 	}
-	return p.hasBranches && (result.kind == outcomeDone || result.kind == outcomeSuspended || result.retryIn == retryInText(Never))
+	return result.kind == outcomeDone || result.kind == outcomeSuspended || result.retryIn == retryInText(Never)
 }
 
 func (a *attempt) passedSteps(result *outcome) (passed []string) {
 	a.steps.mutex.Lock()
 	defer a.steps.mutex.Unlock()
-	if !a.steps.path.isComparable(result) {
+	if len(a.job.Meta) == 0 || a.worker == nil || a.worker.version > 0 || a.version > 1 || !a.steps.path.isComparable(result) {
 		return nil
 	}
 	called := map[string]bool{}

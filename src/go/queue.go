@@ -77,6 +77,10 @@ type JobInfo[Data, Result any] struct {
 	Error string `json:"error"`
 	// FailedStep is the step of that error.
 	FailedStep string `json:"failedStep,omitempty"`
+	// WorkflowVersion is the version that a workflow keeps once it has begun.
+	WorkflowVersion int `json:"workflowVersion,omitempty"`
+	// Held is set while its last attempt has ended with a hold.
+	Held *Hold `json:"held,omitempty"`
 	// Waits has what it waits for now, the earliest first.
 	Waits    []WaitInfo    `json:"waits,omitempty"`
 	Messages []MessageInfo `json:"messages,omitempty"`

@@ -50,6 +50,10 @@ type QueueInfo struct {
 	IsBeingDeleted     bool          `json:"isBeingDeleted,omitempty"`
 	IsPausedByRestore  bool          `json:"isPausedByRestore,omitempty"`
 	Settings           ShownSettings `json:"settings"`
+	// Held counts the workflows that their workers could not continue.
+	Held int `json:"held,omitempty"`
+	// OldestVersion is the lowest version of a workflow that has begun, and is open or failed.
+	OldestVersion int `json:"oldestVersion,omitempty"`
 }
 
 // ShownSettings are those of a queue as the sidecar shows them, with texts such as "1h30m". A zero limit is none.

@@ -19,6 +19,7 @@ const (
 	childListPrefix   = "kids#"
 	childrenEndPrefix = "kids!"
 	messagePrefix     = "sent!"
+	pinEntry          = "path!"
 	// The name of an entry of the meta has at most 200 characters.
 	maxStepNameLength = 195
 )
@@ -29,6 +30,8 @@ type record struct {
 	Ms       []int64         `json:"ms,omitempty"`
 	Attempts int             `json:"attempts,omitempty"`
 	Sure     bool            `json:"sure,omitempty"`
+	Forked   bool            `json:"forked,omitempty"` // see sure_calls.go
+	Branch   string          `json:"branch,omitempty"` // see directGoroutine
 	Result   json.RawMessage `json:"result,omitempty"`
 	Error    *errorRecord    `json:"error,omitempty"`
 	Until    string          `json:"until,omitempty"`

@@ -24,8 +24,8 @@ type scope struct {
 	// branch ends when this branch of Together begins to wait. `outer` is the scope that has called Together.
 	branch *abortable
 	outer  *scope
-	// mayBeInStep is for a branch whose Together got an outer context while a step ran.
-	mayBeInStep bool
+	// enclosingWork is the work of a step that this scope is or belongs to, also if Together got an outer context.
+	enclosingWork *scope
 
 	// The mutex of the steps guards these:
 	changes *finishChanges
@@ -34,8 +34,26 @@ type scope struct {
 	waiting *Error
 	// unsavedStep is the last step whose error was not saved.
 	unsavedStep string
-	// goroutine has made the last call.
-	goroutine string
+	// isSpoiled is for a work that has made a wrong call.
+	isSpoiled bool
+	// These show a race, which sure_calls.go explains. The numbers count calls in progress.
+	hasForked                   bool
+	forkedCalls, callsAfterFork int
+}
+
+// stepCall is one call of Step, Together or a wait, from enterScope to `leave`.
+type stepCall struct {
+	*scope
+	ctx context.Context
+	// name is empty unless it is valid.
+	name   string
+	origin origin
+	// direct is set for a direct call, and work for a nested one.
+	direct *directGoroutine
+	work   *scope
+	// isRepeated says that later runs get as far as this call.
+	isRepeated              bool
+	isTogether, followsFork bool
 }
 
 // steps is what the scopes of one attempt share.
@@ -45,6 +63,13 @@ type steps struct {
 	waits   []wait
 	running []runningWork
 	path    runPath
+	missing missingCalls
+	// holdError is what calls get once the job is held.
+	holdError       *Error
+	reportedMistake atomic.Pointer[error]
+	// pinning guards savedPin. Take it before the mutex.
+	pinning  sync.Mutex
+	savedPin pin
 	// lastNumber is 0 until the first outcome needs a number.
 	lastNumber int64
 	unsaved    []unsavedError
@@ -53,8 +78,8 @@ type steps struct {
 	undoable map[string][]string
 	// unsavable refuses later calls. The work of a step has happened, and they must not undo it as if it had failed.
 	unsavable error
-	// inProgress counts the calls that work or write.
-	inProgress int
+	// inProgress counts the calls that work or write. `working` leaves out those of Together.
+	inProgress, working int
 	// idle is set when the handler has returned before them.
 	idle              chan struct{}
 	suspension        *outcome
@@ -69,22 +94,32 @@ func scopeOf(ctx context.Context) *scope {
 }
 
 // enterScope counts the call as in progress, until `leave`.
-func enterScope(ctx context.Context, call string) (*scope, error) {
+func enterScope(ctx context.Context, call string) (*stepCall, error) {
 	own := scopeOf(ctx)
 	if own == nil {
 		return nil, invalid("Cannot call %s outside a job: give it the context of the handler", call)
 	}
-	steps := &own.attempt.steps
+	steps, goroutine := &own.attempt.steps, goroutineID()
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
-	own.noteGoroutine()
+	c := own.newCall(ctx, goroutine)
+	c.isTogether = call == "Together"
 	if own.changes.isClosed {
 		return nil, invalid("Cannot call %s after the handler or the step has returned: wait for its goroutines", call)
 	}
-	for _, one := range []context.Context{own.attempt.ctx, ctx} {
-		if err := Reason(one); err != nil {
-			return nil, err
+	if err := Reason(own.attempt.ctx); err != nil {
+		return nil, err
+	}
+	// The work of a step that still runs may call further steps.
+	if steps.holdError != nil && (c.work == nil || c.work.isSpoiled) {
+		return nil, steps.holdError
+	}
+	if err := Reason(ctx); err != nil {
+		steps.path.mayDiffer = steps.path.mayDiffer || !allowsWait(err)
+		if own.branch != nil && c.origin == originDirect {
+			own.attempt.noteCancellation(ctx)
 		}
+		return nil, err
 	}
 	if own.waiting != nil {
 		return nil, own.waiting
@@ -92,38 +127,52 @@ func enterScope(ctx context.Context, call string) (*scope, error) {
 	if steps.unsavable != nil {
 		return nil, steps.unsavable
 	}
-	steps.inProgress++
-	return own, nil
+	c.count(1)
+	return c, nil
 }
 
 // leave begins no wait after a failure, because the handler may want to fail the attempt with it.
-func (s *scope) leave(err error) {
-	steps := &s.attempt.steps
+// It returns the error for the caller.
+func (c *stepCall) leave(err error) error {
+	// A refused save is wrapped, and is not a wrong call.
+	if own, _ := err.(*Error); own != nil && own.isMistake {
+		err = c.mistaken(err)
+	}
+	steps := &c.attempt.steps
 	mayWait := allowsWait(err)
-	isSaved := !mayWait && s.attempt.finalFailureIn(err) != nil
+	isSaved := !mayWait && c.attempt.finalFailureIn(err) != nil
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
-	if isSaved {
-		steps.path.hasSavedFailure = true
-	} else if !mayWait {
+	// A failure in a goroutine may stop the others, in each run at another call.
+	if !mayWait && (!isSaved || c.origin == originForked) {
 		steps.path.mayDiffer = true
 	}
-	if steps.inProgress--; steps.inProgress > 0 {
-		return
+	steps.path.hasSavedFailure = steps.path.hasSavedFailure || isSaved
+	c.count(-1)
+	c.attempt.abortIfHeld()
+	if steps.inProgress > 0 {
+		return err
 	}
 	if steps.idle != nil {
 		close(steps.idle)
 		steps.idle = nil
 	} else if mayWait {
-		s.beginWaits()
+		c.beginWaits()
 	}
+	return err
 }
 
 func allowsWait(err error) bool { return err == nil || is(err, ErrJobSuspended) }
 
 // addWait returns the error that the handler must pass on.
-func (s *scope) addWait(one wait) error {
-	steps := &s.attempt.steps
+func (c *stepCall) addWait(one wait) error {
+	// Together does this for its branches, because one may wait for the end of another.
+	if c.branch == nil || c.origin == originForked {
+		if err := c.awaitMissing(one.Name); err != nil {
+			return err
+		}
+	}
+	steps := &c.attempt.steps
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
 	if one.duration > longestWait {
@@ -135,10 +184,10 @@ func (s *scope) addWait(one wait) error {
 	one.duration = clamp(one.duration, 0, longestWait)
 	steps.waits = append(steps.waits, one)
 	err := suspendedError(one.what())
-	if s.branch != nil {
-		s.branch.abort(err)
+	if c.branch != nil {
+		c.branch.abort(err)
 	}
-	for waiting := s; waiting != nil; waiting = waiting.outer {
+	for waiting := c.scope; waiting != nil; waiting = waiting.outer {
 		waiting.waiting = err
 	}
 	return err
@@ -150,18 +199,20 @@ func suspendedError(what string) *Error {
 
 // beginWaits needs the mutex.
 func (s *scope) beginWaits() {
-	if a := s.attempt; len(a.steps.waits) > 0 && a.ctx.Err() == nil {
-		s.suspend(suspensionFor(a.steps.waits, a.takeNumber()))
+	if a := s.attempt; len(a.steps.waits) > 0 && a.endError() == nil && !a.steps.missing.exist() {
+		a.suspend(suspensionFor(a.steps.waits, a.takeNumber(), a.metaOfSuspension()))
 	}
 }
 
 // suspend needs the mutex.
-func (s *scope) suspend(suspension *outcome) {
-	a, what := s.attempt, suspension.what
+func (a *attempt) suspend(suspension *outcome) {
+	what := suspension.what
 	if a.ctx.Err() != nil {
 		return
 	}
-	a.steps.suspension = suspension
+	if a.steps.holdError == nil {
+		a.steps.suspension = suspension
+	}
 	a.steps.warning = time.AfterFunc(lingersAfter, func() {
 		const format = "The handler still runs, so %s cannot begin: return when the context ends"
 		a.report(newError(ErrHandlerLingers, format, what))
@@ -176,6 +227,7 @@ func (s *scope) closeAttempt(err error) *outcome {
 	mayWait := allowsWait(err)
 	steps.mutex.Lock()
 	s.changes.isClosed = true
+	s.attempt.awaitMissingAtEnd(err)
 	if steps.inProgress > 0 {
 		idle := make(chan struct{})
 		steps.idle, steps.path.mayDiffer = idle, true
@@ -209,55 +261,6 @@ func Snooze(ctx context.Context, duration time.Duration) error {
 	defer own.attempt.steps.mutex.Unlock()
 	own.attempt.steps.path.mayDiffer = true
 	write := func(o *object) { o.string("snooze", durationText(clamp(duration, 0, Never))) }
-	own.suspend(&outcome{kind: outcomeSuspended, what: "the snooze", write: write})
+	own.attempt.suspend(&outcome{kind: outcomeSuspended, what: "the snooze", write: write})
 	return Reason(own.attempt.ctx)
-}
-
-// Together runs the branches side by side, and waits for all. Their steps are saved and their children are added before
-// a wait ends the attempt. Each wait has its own time. It returns the first failure, or that of a wait.
-func Together(ctx context.Context, branches ...func(context.Context) error) (err error) {
-	own, err := enterScope(ctx, "Together")
-	if err != nil {
-		return err
-	}
-	defer func() { own.leave(err) }()
-	own.warnIfUnsaved()
-	mutex, isOfHandler := &own.attempt.steps.mutex, own.isOfHandler()
-	errs, places, scopes := make([]error, len(branches)), make([]int, len(branches)), make([]*scope, len(branches))
-	for at := range places {
-		places[at] = at
-		scopes[at] = &scope{attempt: own.attempt, step: own.step, branch: newAbortable(ctx), outer: own, mayBeInStep: !isOfHandler, changes: own.changes}
-	}
-	inParallel(places, func(at int) {
-		inner := scopes[at]
-		defer inner.branch.cancel()
-		errs[at] = isolate(func() error { return branches[at](context.WithValue(inner.branch, scopeKey{}, inner)) })
-	})
-	mutex.Lock()
-	if isOfHandler && len(branches) > 1 {
-		own.attempt.steps.path.hasBranches = true
-	}
-	for at, inner := range scopes {
-		// Nothing that a branch does after its wait counts.
-		if inner.waiting != nil {
-			errs[at] = inner.waiting
-		}
-		if inner.unsavedStep != "" {
-			own.unsavedStep = inner.unsavedStep
-		}
-	}
-	mutex.Unlock()
-	for _, one := range errs {
-		if !allowsWait(one) {
-			// The caller may deal with the failure in further steps.
-			mutex.Lock()
-			defer mutex.Unlock()
-			own.waiting = nil
-			return one
-		}
-		if err == nil {
-			err = one
-		}
-	}
-	return err
 }

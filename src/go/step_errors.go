@@ -169,7 +169,7 @@ func contains(list []string, wanted string) bool {
 	return false
 }
 
-// failureOf also names the step that has caused the error. No step is in progress any more.
+// failureOf also names the step that has caused the error. It needs the mutex while a step is in progress.
 func (a *attempt) failureOf(err error) *outcome {
 	failure, final, undoable := failureOf(err), a.finalFailureIn(err), a.steps.undoable[""]
 	if final != nil {

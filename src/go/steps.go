@@ -65,7 +65,7 @@ func StepWith[Value any](ctx context.Context, name string, options StepOptions, 
 		if err == errPanicked {
 			own.noteUnsaved(name, err)
 		}
-		own.leave(err)
+		err = own.leave(err)
 	}()
 	result, err := own.runStep(ctx, name, options, func(ctx context.Context) (any, error) { return work(ctx) })
 	if err == nil {
@@ -74,9 +74,9 @@ func StepWith[Value any](ctx context.Context, name string, options StepOptions, 
 	return value, err
 }
 
-func (s *scope) runStep(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
-	a := s.attempt
-	if err := s.claim("Step", name); err != nil {
+func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
+	a := c.attempt
+	if err := c.claim("Step", name); err != nil {
 		return nil, err
 	}
 	hasIdlePauses := options.Attempts == 0 && options != StepOptions{}
@@ -84,26 +84,31 @@ func (s *scope) runStep(ctx context.Context, name string, options StepOptions, w
 		return nil, mistake("Cannot run the step %q: give it at least 1 attempt, and pauses of at most ten years", name)
 	}
 	// Its pause and the outer step would wait for each other.
-	if options.Attempts > 1 && s.step != "" {
-		return nil, mistake("Cannot repeat the step %q within the step %q: give the attempts to the outer step", name, s.step)
+	if options.Attempts > 1 && c.step != "" {
+		return nil, mistake("Cannot repeat the step %q within the step %q: give the attempts to the outer step", name, c.step)
 	}
 	name = a.nameFor("step", name)
+	c.made("step", name)
 	if saved := a.recordOf(successPrefix, name); saved != nil {
 		return saved.Result, nil
 	}
 	if saved := a.recordOf(failurePrefix, name); saved != nil {
-		return nil, s.finalError(name, saved.Error)
+		return nil, c.finalError(name, saved.Error)
 	}
 	if pause := (wait{Kind: WaitBackoff, Name: name}); a.isOpen(pause) {
-		return nil, s.addWait(pause)
+		return nil, c.addWait(pause)
 	}
-	return s.try(ctx, name, options, work)
+	if err := c.admit(name); err != nil {
+		return nil, err
+	}
+	return c.try(ctx, name, options, work)
 }
 
 // try runs the work once, and saves what has come of it.
-func (s *scope) try(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
-	a, start, isSure := s.attempt, time.Now(), s.isSure()
+func (c *stepCall) try(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
+	a, start := c.attempt, time.Now()
 	inner := &scope{attempt: a, step: name, changes: &finishChanges{}}
+	inner.enclosingWork = inner
 	var result any
 	run := func() (err error) {
 		result, err = inner.runWork(ctx, work)
@@ -115,8 +120,11 @@ func (s *scope) try(ctx context.Context, name string, options StepOptions, work 
 	} else {
 		err = run()
 	}
+	if err := c.errorIfSpoiled(inner); err != nil {
+		return nil, err
+	}
 	own := historyOf(a.recordOf(triesPrefix, name), start)
-	own.Sure = isSure
+	c.mark(&own)
 	isPermanent := err != nil && (retryInOf(err) == Never || a.finalFailureIn(err) != nil)
 	switch {
 	case err == nil:
@@ -127,26 +135,26 @@ func (s *scope) try(ctx context.Context, name string, options StepOptions, work 
 		if own.Attempts == 1 {
 			own.Attempts = 0
 		}
-		return own.Result, s.saveStep(successPrefix, name, &own, &inner.changes.list)
+		return own.Result, c.saveStep(successPrefix, name, &own, &inner.changes.list)
 	// The end of the attempt or of the call may be the cause of the error, and says nothing about the step.
 	// A connection may notice the deadline of maxRun before the context does.
 	case a.ctx.Err() != nil || a.endsWithin(0) || ctx.Err() == context.Canceled || is(err, ErrJobSuspended) || isMistake(err):
 		return nil, err
 	case options.Attempts == 0 && !isPermanent:
-		return nil, s.noteUnsaved(name, err)
+		return nil, c.noteUnsaved(name, err)
 	}
 	own.Error = errorRecordOf(err)
 	if own.Attempts < options.Attempts && !isPermanent {
-		own.Sure = false
-		if err := s.saveStep(triesPrefix, name, &own, &changeList{}); err != nil {
+		own.Sure = own.Sure && a.worker.version > 0
+		if err := c.saveStep(triesPrefix, name, &own, &changeList{}); err != nil {
 			return nil, err
 		}
-		return nil, s.addWait(wait{Kind: WaitBackoff, Name: name, duration: options.pauseAfter(own.Attempts, err)})
+		return nil, c.addWait(wait{Kind: WaitBackoff, Name: name, duration: options.pauseAfter(own.Attempts, err)})
 	}
-	if err := s.saveStep(failurePrefix, name, &own, &changeList{}); err != nil {
+	if err := c.saveStep(failurePrefix, name, &own, &changeList{}); err != nil {
 		return nil, err
 	}
-	return nil, s.finalError(name, own.Error)
+	return nil, c.finalError(name, own.Error)
 }
 
 func (s *scope) saveStep(prefix, name string, own *record, further *changeList) error {
@@ -193,16 +201,17 @@ func checkStepName(cannot, name string) error {
 	return nil
 }
 
-func (s *scope) claim(call, name string) error {
-	steps, cannot := &s.attempt.steps, fmt.Sprintf("Cannot call %s with the name %.200q", call, name)
+func (c *stepCall) claim(call, name string) error {
+	steps, cannot := &c.attempt.steps, fmt.Sprintf("Cannot call %s with the name %.200q", call, name)
 	if err := checkStepName(cannot, name); err != nil {
 		return err
 	}
+	c.name = name
 	// A later attempt would skip the work of the step, and the wait with it.
-	if call != "Step" && s.step != "" {
-		return mistake("%s within the step %q: call it before or after the step", cannot, s.step)
+	if call != "Step" && c.step != "" {
+		return mistake("%s within the step %q: call it before or after the step", cannot, c.step)
 	}
-	s.warnIfUnsaved()
+	c.warnIfUnsaved()
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
 	if steps.names[name] {
@@ -212,7 +221,7 @@ func (s *scope) claim(call, name string) error {
 		steps.names, steps.undoable = map[string]bool{}, map[string][]string{}
 	}
 	steps.names[name] = true
-	delete(steps.undoable, s.step)
+	delete(steps.undoable, c.step)
 	return nil
 }
 

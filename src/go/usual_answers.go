@@ -106,7 +106,8 @@ func parseTransaction(text []byte) (TransactionResult, *Error) {
 // assignment is the event `job` of a session.
 type assignment struct {
 	RawJob
-	Waits []wait
+	Waits       []wait
+	LastAttempt bool
 	// RunLeftMs is nil while the default of maxRun applies.
 	RunLeftMs *int64
 }

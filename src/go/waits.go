@@ -67,11 +67,13 @@ func Sleep(ctx context.Context, name string, duration time.Duration) (err error)
 	if err != nil {
 		return err
 	}
-	defer func() { own.leave(err) }()
+	defer func() { err = own.leave(err) }()
 	if err := own.claim("Sleep", name); err != nil {
 		return err
 	}
-	if name = own.attempt.nameFor("sleep", name); own.attempt.recordOf(successPrefix, name) != nil {
+	name = own.attempt.nameFor("sleep", name)
+	own.made("wait", name)
+	if own.attempt.recordOf(successPrefix, name) != nil {
 		return nil
 	}
 	return own.addWait(wait{Kind: WaitSleep, Name: name, duration: duration})
@@ -84,10 +86,11 @@ func WaitFor[Value any](ctx context.Context, name string, timeout time.Duration)
 	if err != nil {
 		return value, false, err
 	}
-	defer func() { own.leave(err) }()
+	defer func() { err = own.leave(err) }()
 	if err := own.claim("WaitFor", name); err != nil {
 		return value, false, err
 	}
+	own.made("wait", name)
 	end, message := own.attempt.recordOf(waitEndPrefix, name), own.attempt.recordOf(messagePrefix, name)
 	if end == nil {
 		return value, false, own.addWait(wait{Kind: WaitMessage, Name: name, duration: timeout})
@@ -111,7 +114,7 @@ func WaitForAny[Value any](ctx context.Context, name string, messages []string, 
 	if err != nil {
 		return message, false, err
 	}
-	defer func() { own.leave(err) }()
+	defer func() { err = own.leave(err) }()
 	if err := own.claim("WaitForAny", name); err != nil {
 		return message, false, err
 	}
@@ -119,6 +122,7 @@ func WaitForAny[Value any](ctx context.Context, name string, messages []string, 
 	if err != nil {
 		return message, false, err
 	}
+	own.made("wait", name)
 	end := own.attempt.recordOf(anyEndPrefix, name)
 	if end == nil {
 		return message, false, own.addWait(wait{Kind: WaitMessage, Name: name, duration: timeout, messages: listed})
@@ -143,8 +147,8 @@ func quoteMessages(names []string) (quoted [][]byte, _ error) {
 	return quoted, nil
 }
 
-func suspensionFor(waits []wait, nextOutcome int64) *outcome {
-	return &outcome{kind: outcomeSuspended, what: waits[0].what(), forOlderCluster: suspensionForOlderCluster(waits), write: func(o *object) {
+func suspensionFor(waits []wait, nextOutcome int64, meta map[string]any) *outcome {
+	return &outcome{kind: outcomeSuspended, what: waits[0].what(), forOlderCluster: suspensionForOlderCluster(waits, meta), write: func(o *object) {
 		texts := make([][]byte, len(waits))
 		for at, one := range waits {
 			var fields object
@@ -160,24 +164,28 @@ func suspensionFor(waits []wait, nextOutcome int64) *outcome {
 		}
 		o.int("nextOutcome", nextOutcome)
 		o.list("waits", texts)
+		writeMeta(o, meta, nil)
 	}}
 }
 
 // suspensionForOlderCluster lets all sleeps last as long as the longest. The next attempt waits for open children.
-func suspensionForOlderCluster(waits []wait) *outcome {
+func suspensionForOlderCluster(waits []wait, meta map[string]any) *outcome {
 	for _, one := range waits {
 		if one.messages != nil {
 			return &outcome{kind: outcomeFailed, error: "Cannot call WaitForAny before cluster version 11: upgrade all nodes"}
 		}
 	}
-	longest, sleeps := waits[0], map[string]any{}
+	longest, entries := waits[0], map[string]any{}
+	for name, value := range meta {
+		entries[name] = value
+	}
 	end := &record{}
 	for _, one := range waits {
 		switch one.Kind {
 		case WaitMessage:
 			return &outcome{kind: outcomeFailed, error: "Cannot wait for a message before cluster version 10: upgrade all nodes"}
 		case WaitSleep:
-			sleeps[successPrefix+one.Name] = end
+			entries[successPrefix+one.Name] = end
 		}
 		if longest.Kind == WaitChildren || one.duration > longest.duration {
 			longest = one
@@ -187,10 +195,11 @@ func suspensionForOlderCluster(waits []wait) *outcome {
 	return &outcome{kind: outcomeSuspended, what: longest.what(), write: func(o *object) {
 		if longest.Kind == WaitChildren {
 			o.bool("waitForChildren", true)
+			writeMeta(o, meta, nil)
 			return
 		}
 		o.string("snooze", durationText(longest.duration))
 		o.bool("leaveGroup", true)
-		writeMeta(o, sleeps, nil)
+		writeMeta(o, entries, nil)
 	}}
 }

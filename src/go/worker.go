@@ -24,6 +24,9 @@ type WorkOptions struct {
 	// OnError replaces that of the client for the errors of these jobs.
 	OnError OnError
 	Around  Around
+	// Version is that of a workflow, from 1. Raise it whenever the steps or waits change. Each job keeps the version with
+	// which it began, and is held if the handler leaves its path. By default there is none, and no job is held.
+	Version int
 }
 
 type workerState int
@@ -44,6 +47,9 @@ type Worker struct {
 	report  OnError
 	slots   int
 	grace   time.Duration
+	// version is 0 if the worker has none.
+	version  int
+	patience patience
 
 	state    workerState
 	wasReady bool
@@ -68,6 +74,7 @@ func (q Queue[Data, Result]) Start(ctx context.Context, options WorkOptions, han
 	w := &Worker{all: all, values: valuesOf{ctx}, report: q.client.caller.report, slots: options.Slots, grace: options.Grace}
 	w.handler, w.stopped = options.Around.wrap(Raw(handler)), make(chan struct{})
 	w.running, w.unfinished = map[*attempt]bool{}, map[*attempt]bool{}
+	w.version = options.Version
 	if options.OnError != nil {
 		w.report = reporterOf(options.OnError, q.client.caller.logger)
 	}
@@ -93,6 +100,8 @@ func (w *Worker) enter(ctx context.Context, queue string, hasHandler bool) *Erro
 		w.refusal = invalid("Cannot work without a handler: give a function")
 	case w.slots < 1 || w.slots > maxSlots:
 		w.refusal = invalid("Cannot work with %d slots: give a number from 1 to %d", w.slots, maxSlots)
+	case w.version < 0 || int64(w.version) > maxVersion:
+		w.refusal = invalid("Cannot work with the version %d: give a whole number from 1", w.version)
 	case all.isClosed:
 		w.refusal = closedError()
 	case ctx.Err() == nil:

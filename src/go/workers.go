@@ -88,6 +88,7 @@ func (ws *workers) take(text []byte) *Error {
 		return err
 	}
 	a := &attempt{all: ws, job: &job.RawJob, openWaits: job.Waits, key: attemptKey{job.Queue, job.ID, job.Token}}
+	a.isLast, a.pin = job.LastAttempt, pinIn(a.job)
 	if job.RunLeftMs != nil {
 		a.runEnd = time.Now().Add(time.Duration(*job.RunLeftMs) * time.Millisecond)
 	}
@@ -187,11 +188,9 @@ func passedOnError() *Error { return newError(ErrJobPassedOn, "The job was cance
 
 // start returns false if no worker has a free slot.
 func (ws *workers) start(queue *localQueue, a *attempt) bool {
-	most := 0
-	for w := range queue.workers {
-		if free := w.slots - len(w.running); w.state < workerStopping && free > most {
-			a.worker, most = w, free
-		}
+	// The cluster sees one worker for each process, so it cannot choose among the versions within one.
+	if a.worker = queue.freest(a.pin.Version); a.worker == nil {
+		a.worker = queue.freest(1)
 	}
 	if a.worker == nil {
 		return false
@@ -204,6 +203,16 @@ func (ws *workers) start(queue *localQueue, a *attempt) bool {
 	a.worker.running[a], a.worker.unfinished[a] = true, true
 	go ws.run(a)
 	return true
+}
+
+func (q *localQueue) freest(leastVersion int) (freest *Worker) {
+	most := 0
+	for w := range q.workers {
+		if free := w.slots - len(w.running); w.state < workerStopping && free > most && w.highestVersion() >= leastVersion {
+			freest, most = w, free
+		}
+	}
+	return freest
 }
 
 // growStack enlarges the stack of a new goroutine while it is empty. Growing it step by step, inside the decoder of
@@ -221,13 +230,18 @@ func (ws *workers) run(a *attempt) {
 		ws.complete(a, nil)
 		return
 	}
+	if a.version = a.chooseVersion(); a.version > a.worker.highestVersion() {
+		ws.complete(a, a.forNewerWorker())
+		return
+	}
+	a.findMissingCalls()
 	own := &scope{attempt: a, changes: &finishChanges{}}
 	var result any
 	var err error = errGoexit
 	// A deferred call also runs after runtime.Goexit, and costs less than a goroutine for the handler.
 	defer func() { ws.complete(a, a.outcomeOf(own, result, err)) }()
 	err = protect(func() (err error) {
-		result, err = a.worker.handler(context.WithValue(a.ctx, scopeKey{}, own), a.job)
+		result, err = callHandler(context.WithValue(a.ctx, scopeKey{}, own), a.worker.handler, a.job)
 		return err
 	})
 }

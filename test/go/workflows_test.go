@@ -169,7 +169,7 @@ func TestWorkflows(t *testing.T) {
 		equal(t, strings.Contains(warning.Error(), `"doubted"`), true)
 	})
 
-	run("a run with parallel calls marks only the steps that unchanged code would have called", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+	run("a run marks only the steps that unchanged code would have called", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
 		named := func(name string) workflow {
 			return func(ctx context.Context) error { return step(ctx, name, 0, failing(nil)) }
 		}
@@ -206,7 +206,7 @@ func TestWorkflows(t *testing.T) {
 					passed += entry.Name
 				}
 			}
-			equal(t, manner+passed, manner+map[string]string{"together": "removed", "goroutine": "removed"}[manner])
+			equal(t, manner+passed, manner+"removed")
 		}
 	})
 

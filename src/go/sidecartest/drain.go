@@ -19,6 +19,7 @@ const (
 	ErrNoWorkers raftsidecar.Code = "no-workers"
 	ErrPaused    raftsidecar.Code = "paused"
 	ErrEndless   raftsidecar.Code = "endless"
+	ErrHeld      raftsidecar.Code = "held"
 	ErrTimeout   raftsidecar.Code = "timeout"
 )
 
@@ -88,6 +89,9 @@ type drain struct {
 	// lifted has the settings to restore.
 	lifted map[string]raftsidecar.QueueSettings
 	time   skippedTime
+	began  time.Time
+	// heldRuns counts the runs of each held job, by heldKey.
+	heldRuns map[string]int
 
 	counts        string
 	countsSince   time.Time
@@ -100,7 +104,8 @@ func queueOf(client *raftsidecar.Client, name string) raftsidecar.Queue[any, any
 
 func (d *drain) runAll(ctx context.Context) error {
 	d.time = skippedTime{client: d.client, known: map[[2]string]*delayedJob{}}
-	for end := time.Now().Add(d.timeout); !errors.Is(ctx.Err(), context.Canceled); time.Sleep(pollEvery) {
+	d.began = time.Now()
+	for end := d.began.Add(d.timeout); !errors.Is(ctx.Err(), context.Canceled); time.Sleep(pollEvery) {
 		asked := time.Now()
 		open, err := d.openQueues()
 		if err != nil || len(open) == 0 {
@@ -157,6 +162,13 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) (isIdle b
 		d.counts, d.countsSince = counts, time.Now()
 	}
 	quiet, isRunning := asked.Sub(d.countsSince), len(running) > 0
+	// No time is skipped during a hold, because the job may be about to send the message that another job waits for.
+	if isPausing, refused, err := d.offerHeld(open, quiet > workerGrace); isPausing || err != nil {
+		if age := asked.Sub(d.began); refused != nil && (age > workerGrace || age > d.timeout/2) {
+			return false, heldError(*refused)
+		}
+		return false, err
+	}
 	if d.mayGetWorker(unserved, asked) || (isRunning || mayBeTaken) && quiet < handlerGrace {
 		return false, nil
 	}
@@ -167,8 +179,15 @@ func (d *drain) advance(open []raftsidecar.QueueInfo, asked time.Time) (isIdle b
 			return false, err
 		}
 	}
-	if d.untilIdle && (isRunning || isStarting || unserved == nil) {
-		return !isRunning && !isStarting, nil
+	if d.untilIdle && (isRunning || isStarting) {
+		return false, nil
+	}
+	if d.untilIdle && unserved == nil {
+		limited, err := d.findHeld(raftsidecar.Waiting, open...)
+		if len(limited) > 0 {
+			return false, heldError(limited[0])
+		}
+		return true, err
 	}
 	var endless *job
 	if len(delayed) > 0 && !d.untilIdle {

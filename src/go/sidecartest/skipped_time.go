@@ -68,6 +68,9 @@ func (s *skippedTime) skip(queues []string, addedFrom time.Time, mayTimeOut bool
 	found, err := jobsIn(s.client, queues, raftsidecar.Delayed)
 	var all, others []*delayedJob
 	for _, one := range found {
+		if one.Held != nil { // It was held a moment ago.
+			return nil, nil
+		}
 		if noted := s.note(one); one.AddedAt == nil || !one.AddedAt.Before(addedFrom) {
 			all = append(all, noted)
 		}

@@ -151,7 +151,7 @@ func connect(a args) (err error) {
 func work(queue raftsidecar.Queue[any, any], r request) error {
 	handlerOf := func(name string) raftsidecar.Handler[any, any] {
 		return func(ctx context.Context, job *raftsidecar.Job[any]) (any, error) {
-			given := fields{"id": job.ID, "name": job.Name, "data": job.Data, "attempt": job.Attempt, "handler": name}
+			given := fields{"id": job.ID, "name": job.Name, "data": job.Data, "attempt": job.Attempt, "version": raftsidecar.Version(ctx), "handler": name}
 			given["addedAt"] = job.AddedAt
 			return runScope(ctx, r.ID, given)
 		}
@@ -164,7 +164,7 @@ func work(queue raftsidecar.Queue[any, any], r request) error {
 		handler = raftsidecar.ByName(named)
 	}
 	mutex.Lock()
-	worker := queue.Start(stopping, raftsidecar.WorkOptions{Slots: r.Args.Slots, Grace: time.Duration(r.Args.Grace)}, handler)
+	worker := queue.Start(stopping, raftsidecar.WorkOptions{Slots: r.Args.Slots, Version: r.Args.Version, Grace: time.Duration(r.Args.Grace)}, handler)
 	workers[""], workers[queue.Name()] = append(workers[""], worker), append(workers[queue.Name()], worker)
 	mutex.Unlock()
 	return worker.Wait()

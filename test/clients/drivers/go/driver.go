@@ -145,10 +145,15 @@ func callWithin(ctx context.Context, r request) (any, error) {
 	case "waitForAny":
 		message, received, err := raftsidecar.WaitForAny[any](ctx, a.Name, a.Messages, time.Duration(a.Timeout))
 		return fields{"received": received, "name": message.Name, "value": message.Value}, err
+	case "saved":
+		return raftsidecar.Saved(ctx, a.Name), nil
+	case "branch":
+		return runScope(ctx, r.ID, fields{"name": a.Name})
 	case "together":
 		values, branches := make([]any, len(a.Calls)), make([]func(context.Context) error, len(a.Calls))
 		for at := range branches {
 			at := at
+			a.Calls[at].ID = r.ID
 			branches[at] = func(ctx context.Context) (err error) {
 				values[at], err = callWithin(ctx, a.Calls[at])
 				return err

@@ -1,0 +1,105 @@
+// A hold pauses a job that this release of the handler cannot run safely. It is a snooze, so it spends no attempt.
+
+package raftsidecar
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+)
+
+const (
+	holdTime           = 30 * time.Second
+	maxHoldReasonBytes = 500
+)
+
+// Hold says why a worker could not continue a workflow. The job runs again every 30 s, and spends no attempt.
+type Hold struct {
+	Reason string `json:"reason"`
+	Step   string `json:"step,omitempty"`
+	// ForNewerWorker says that the job has a higher version than that worker.
+	ForNewerWorker bool `json:"forNewerWorker,omitempty"`
+}
+
+func (h Hold) suspension() *outcome {
+	h.Reason = strings.Join(strings.FieldsFunc(cut(h.Reason, maxHoldReasonBytes), unicode.IsControl), " ")
+	plain := &outcome{kind: outcomeSuspended, what: "the hold", write: func(o *object) { o.string("snooze", durationText(holdTime)) }}
+	return &outcome{kind: outcomeSuspended, what: plain.what, forOlderCluster: plain, plain: plain, write: func(o *object) {
+		plain.write(o)
+		o.value("held", h)
+	}}
+}
+
+func (a *attempt) forNewerWorker() *outcome {
+	reason := fmt.Sprintf("it has version %d, and the worker only version %d", a.version, a.worker.highestVersion())
+	return Hold{Reason: reason, ForNewerWorker: true}.suspension()
+}
+
+// hold refuses further calls. It needs the mutex, and releases it meanwhile.
+func (a *attempt) hold(hold Hold, advice string) {
+	steps := &a.steps
+	if a.endError() != nil {
+		return
+	}
+	steps.suspension = hold.suspension()
+	steps.holdError = suspendedError(steps.suspension.what)
+	steps.missing.clear()
+	a.abortIfHeld()
+	steps.mutex.Unlock()
+	defer steps.mutex.Lock()
+	a.report(newError(ErrJobHeld, "The job is held, because %s. %s", hold.Reason, advice))
+}
+
+// abortIfHeld first lets the running steps be saved. Otherwise each hold would repeat their work. It needs the mutex.
+func (a *attempt) abortIfHeld() {
+	if a.steps.holdError != nil && a.steps.working == 0 {
+		a.suspend(a.steps.suspension)
+	}
+}
+
+// endError is nil while the run may continue. It needs the mutex.
+func (a *attempt) endError() error {
+	if err := Reason(a.ctx); err != nil {
+		return err
+	}
+	return a.steps.holdError.orNil()
+}
+
+// mistaken returns the error of a wrong call. The handler could take it for a failed step, and undo other steps.
+func (c *stepCall) mistaken(err error) error {
+	a := c.attempt
+	if a.worker.version == 0 {
+		if a.steps.reportedMistake.CompareAndSwap(nil, &err) {
+			a.report(err)
+		}
+		return err
+	}
+	a.steps.mutex.Lock()
+	defer a.steps.mutex.Unlock()
+	hold := Hold{Reason: "the handler has made a wrong call. " + err.Error(), Step: c.name}
+	if c.work != nil && hold.Step == "" {
+		hold.Step = c.work.step
+	}
+	c.spoilWork()
+	a.hold(hold, "The job continues when a corrected release runs it")
+	return a.endError()
+}
+
+// spoilWork keeps the work that makes this call from being saved, even if it ignores the error. It needs the mutex.
+func (c *stepCall) spoilWork() {
+	if c.work != nil {
+		c.work.isSpoiled = true
+	}
+}
+
+// errorIfSpoiled is for when the work of this step has returned.
+func (c *stepCall) errorIfSpoiled(work *scope) error {
+	c.attempt.steps.mutex.Lock()
+	defer c.attempt.steps.mutex.Unlock()
+	if !work.isSpoiled {
+		return nil
+	}
+	c.spoilWork()
+	return c.attempt.endError()
+}

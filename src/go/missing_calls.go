@@ -1,0 +1,267 @@
+// Keeps a job with a version on its path: a run may do nothing new until it has repeated the calls of earlier runs.
+//
+// Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
+// reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
+// Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
+//
+// They cannot come if the waiting branch has a lock or a semaphore that the other branch needs. So a run is not held
+// while each missing call belongs to a branch that is still active. After a while, the other branches overtake those.
+
+package raftsidecar
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// callKey has a kind, because a step that takes the name of a wait is another call.
+type callKey struct{ kind, name string }
+
+var kindsOfRecords = map[string]string{successPrefix: "step", failurePrefix: "step", triesPrefix: "step", childListPrefix: "children"}
+
+// missingCalls is guarded by the mutex of the steps.
+type missingCalls struct {
+	// sure has the id of the branch that has made each call.
+	sure map[callKey]string
+	// No single forked call must be repeated, but a run must reach its goroutines again. So any such call stands for all.
+	forked map[callKey]string
+	// isDoubtful is explained at doubtMarks.
+	isDoubtful bool
+	// over is closed and becomes nil when no call is missing any more.
+	over chan struct{}
+	// watcher has room for the one blocked call that measures the time.
+	watcher chan struct{}
+	// moves counts the starts and ends of calls.
+	moves int
+	// blocked counts the calls that wait here, other than Together.
+	blocked int
+	// active has the branch ids of the direct goroutines that neither wait here nor for their branches.
+	active       map[string]bool
+	hasOvertaken bool
+}
+
+// findMissingCalls runs before the handler.
+func (a *attempt) findMissingCalls() {
+	a.steps.savedPin = a.pin
+	if a.worker.version == 0 || !a.hasSavedAny() {
+		return
+	}
+	m := &a.steps.missing
+	m.sure, m.forked, m.isDoubtful = map[callKey]string{}, map[callKey]string{}, a.pin.Version == 0 || a.pin.Raced
+	m.over, m.watcher, m.active = make(chan struct{}), make(chan struct{}, 1), map[string]bool{"": true}
+	for prefix, kind := range kindsOfRecords {
+		for entry := range a.job.Meta {
+			name := strings.TrimPrefix(entry, prefix)
+			if name == entry || a.job.Meta[passedPrefix+name] != nil {
+				continue
+			}
+			if saved := a.recordOf(prefix, name); saved.Sure {
+				m.sure[callKey{kind, name}] = saved.Branch
+			} else if saved.Forked && !m.isDoubtful {
+				m.forked[callKey{kind, name}] = ""
+			}
+		}
+	}
+	for _, name := range a.pin.Waits {
+		// Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+		if a.hasSaved(name) {
+			m.sure[callKey{"wait", name}] = a.pin.Branches[name]
+		}
+	}
+	m.releaseIfNone()
+}
+
+func (m *missingCalls) exist() bool { return m.over != nil }
+
+func (m *missingCalls) releaseIfNone() {
+	if m.exist() && len(m.sure)+len(m.forked) == 0 {
+		close(m.over)
+		m.over = nil
+	}
+}
+
+func (m *missingCalls) dropForked() {
+	m.forked = nil
+	m.releaseIfNone()
+}
+
+func (m *missingCalls) clear() {
+	m.sure = nil
+	m.dropForked()
+}
+
+// setActive needs the mutex.
+func (c *stepCall) setActive(branchID string, isActive bool) {
+	switch m := &c.attempt.steps.missing; {
+	case c.origin != originDirect || !m.exist():
+	case isActive:
+		m.active[branchID] = true
+	default:
+		delete(m.active, branchID)
+	}
+}
+
+func (m *missingCalls) belongToActiveBranches() bool {
+	if len(m.active) == 0 || m.active[""] {
+		return false
+	}
+	for _, id := range m.sure {
+		// An outer branch may not have reached its Together yet.
+		for !m.active[id] && strings.Contains(id, "/") {
+			id = id[:strings.LastIndex(id, "/")]
+		}
+		if !m.active[id] && !m.isDoubtful {
+			return false
+		}
+	}
+	return true
+}
+
+// first is the same in each run, and prefers a step to a wait.
+func (m *missingCalls) first() (first callKey) {
+	calls := m.sure
+	if len(calls) == 0 {
+		calls = m.forked
+	}
+	for key := range calls {
+		if first.kind == "" || key.kind < first.kind || key.kind == first.kind && key.name < first.name {
+			first = key
+		}
+	}
+	return first
+}
+
+// made is for a call whose arguments are right.
+func (c *stepCall) made(kind, name string) {
+	steps, key := &c.attempt.steps, callKey{kind, name}
+	steps.mutex.Lock()
+	defer steps.mutex.Unlock()
+	if kind == "wait" && c.isSure() {
+		steps.path.sureWaits = append(steps.path.sureWaits, name)
+		if steps.path.branchesOfWaits == nil {
+			steps.path.branchesOfWaits = map[string]string{}
+		}
+		steps.path.branchesOfWaits[name] = c.branchID()
+	}
+	delete(steps.missing.sure, key)
+	if _, isForked := steps.missing.forked[key]; isForked {
+		steps.missing.dropForked()
+	}
+	steps.missing.releaseIfNone()
+}
+
+// admit returns nil when new work may begin.
+func (c *stepCall) admit(name string) error {
+	a := c.attempt
+	if a.worker.version == 0 || c.origin == originNested {
+		return nil
+	}
+	if err := c.awaitMissing(name); err != nil {
+		return err
+	}
+	if err := a.savePin(); err != nil {
+		return err
+	}
+	a.steps.mutex.Lock()
+	defer a.steps.mutex.Unlock()
+	return a.endError()
+}
+
+// awaitMissing returns nil when the call may continue.
+func (c *stepCall) awaitMissing(name string) error {
+	a, m := c.attempt, &c.attempt.steps.missing
+	a.steps.mutex.Lock()
+	defer a.steps.mutex.Unlock()
+	if !m.exist() {
+		return a.steps.holdError.orNil()
+	}
+	// The error of a short deadline would look like a failure of the step. But an errgroup must be able to cancel.
+	ctx := c.ctx
+	if c.origin == originDirect {
+		ctx = a.ctx
+	}
+	c.setActive(c.branchID(), false)
+	defer c.setActive(c.branchID(), true)
+	if !c.isTogether {
+		m.blocked++
+		defer func() { m.blocked-- }()
+	}
+	a.holdIfStalled(ctx, fmt.Sprintf("reached %q", name), "")
+	if err := a.endError(); err != nil {
+		return err
+	}
+	if c.changes.isClosed {
+		return invalid("Cannot begin %q after the handler has returned: wait for its goroutines", name)
+	}
+	return Reason(c.ctx)
+}
+
+// awaitMissingAtEnd is for a handler that has returned. A failure that leaves attempts is an ordinary one.
+// It needs the mutex, and releases it meanwhile.
+func (a *attempt) awaitMissingAtEnd(err error) {
+	m := &a.steps.missing
+	if m.dropForked(); !m.exist() {
+		return
+	}
+	delete(m.active, "")
+	if allowsWait(err) {
+		a.holdIfStalled(a.ctx, "returned", "")
+	} else if failure := a.failureOf(err); a.isLast || failure.retryIn == retryInText(Never) || failure.failedStep != "" {
+		a.holdIfStalled(a.ctx, "failed", " ("+failure.error+")")
+	}
+	m.clear()
+}
+
+// holdIfStalled returns when the caller may continue, the job is held, or a context has ended.
+// It needs the mutex, and releases it meanwhile.
+func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
+	m, patience := &a.steps.missing, &a.worker.patience
+	await := func(turn chan<- struct{}, tick <-chan time.Time) bool {
+		over := m.over
+		a.steps.mutex.Unlock()
+		defer a.steps.mutex.Lock()
+		select {
+		case turn <- struct{}{}:
+			return true
+		case <-tick:
+			return true
+		case <-over:
+		case <-ctx.Done():
+		case <-a.ctx.Done():
+		}
+		return false
+	}
+	if !await(m.watcher, nil) {
+		return
+	}
+	defer func() { <-m.watcher }()
+	for ticks := 0; m.exist(); {
+		if (m.hasOvertaken || ticks >= activeTicks) && m.belongToActiveBranches() {
+			m.hasOvertaken = true
+			// The records of a job without a pin name no branches, so later runs must doubt them too.
+			a.doubtMarks()
+			return
+		}
+		moves, key := m.moves, m.first()
+		place := placeOf(action, key)
+		hasTicked := await(nil, time.After(patienceTick))
+		if ticks > 0 && m.first() != key && a.steps.holdError == nil {
+			patience.callHasCome(place)
+		}
+		if !hasTicked || !m.exist() {
+			return
+		}
+		if ticks++; m.moves != moves || a.steps.working > m.blocked {
+			ticks = 0
+		} else if !m.belongToActiveBranches() && patience.isOver(place, ticks, len(m.active) > 0) {
+			reason := fmt.Sprintf("the handler has %s without calling %q, which an earlier run has called%s", action, key.name, detail)
+			advice := "Raise the worker's `Version`, and keep the old steps for jobs of the old version"
+			if len(m.active) > 0 {
+				advice += ". If the code is unchanged, move slow calls into the work of steps"
+			}
+			a.hold(Hold{Reason: reason, Step: key.name}, advice)
+		}
+	}
+}
