@@ -43,6 +43,9 @@ export function awaitedMessages(job: Job): readonly string[] {
 
 /** Such as "waits for paid, 2 days left". A job may have 2,000 waits, so the later ones are only counted. */
 export function waitTexts(job: Job): readonly string[] {
+  const { held } = job
+  if (held?.forNewerWorker) return ['waits for a newer worker']
+  if (held) return [held.step === undefined ? 'is held' : `is held at ${held.step}`]
   const waits = waitsOf(job)
   const named = waits.slice(0, maxNamed).map((wait) => waitText(job, wait))
   return waits.length > maxNamed ? [...named, `has ${plural(waits.length - maxNamed, 'more wait')}`] : named

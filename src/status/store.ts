@@ -63,6 +63,15 @@ export const QueueStatus = Type.Object({
   refusedAttempts: Type.Optional(
     Type.Integer({ description: 'Running jobs whose worker keeps a step or an outcome until the store has room' }),
   ),
+  held: Type.Optional(
+    Type.Object(
+      { count: Type.Integer(), step: Type.Optional(Type.String()), forNewerWorker: Type.Optional(Type.Boolean()) },
+      {
+        description:
+          'Workflows that are held, or have found no newer worker for 5 minutes, and the cause for one of them',
+      },
+    ),
+  ),
   childrenStuckIn: added(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
   failedChildrenOf: Type.Optional(
     Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),

@@ -50,6 +50,11 @@ const queueGauges: Readings<QueueStatus> = [
     'Running jobs whose worker keeps a step or an outcome until the store has room.',
     (queue) => queue.refusedAttempts ?? 0,
   ],
+  [
+    'queue_held_jobs',
+    'Workflows that are held, or have found no newer worker for 5 minutes.',
+    (queue) => queue.held?.count ?? 0,
+  ],
   ['queue_paused', '1 while the queue is paused.', (queue) => Number(queue.paused)],
 ]
 

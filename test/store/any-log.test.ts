@@ -69,7 +69,7 @@ test('sweeps do all that is due, and a job that may start leads its group and ha
         const runs = (job: Job) =>
           job.group !== null && open.some((each) => each.group === job.group && each.state === 'running')
         const ready = open.filter((job) => job.state === 'waiting' && isFirst(job) && isFree(job) && !runs(job))
-        const offered = [false, true].flatMap((ofSuspects) => jobs.next(ofSuspects)?.job ?? [])
+        const offered = [jobs.next(false)?.job, jobs.next(true)?.job, jobs.nextHeld].flatMap((job) => job ?? [])
         assert.ok(offered.every((job) => ready.includes(job)))
         assert.equal(
           Math.max(...offered.map(({ priority }) => priority)),

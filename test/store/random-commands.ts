@@ -256,6 +256,11 @@ function finishOf(random: Random, store: StoreView, queue: string, { id, runs, d
     ...(store.version >= since.finishOptions &&
       random.pick([{}, {}, ...places, { deletes: true }, { trim: { count: 1, ageMs: 100 } }])),
   }
+  if (store.version >= since.workflowVersions && random.chance(0.2)) {
+    const held = { reason: random.pick(names), step: maybe(random, steps), forNewerWorker: random.chance(0.5) }
+    const pin = random.pick(['{"version":2}', '{"version":3}', '1', null])
+    return { ...finish, outcome: 'snoozed', held, meta: [['path!', pin]] }
+  }
   if (store.version >= since.workflows && random.chance(0.4))
     return { ...finish, outcome: 'snoozed', ...waitsOf(random) }
   if (store.version >= since.workflows && finish.outcome === 'failed') return { ...finish, step: maybe(random, steps) }

@@ -80,9 +80,10 @@ function recordOf(job: JobResponse): string {
     Job: `${job.id} of ${job.queue}`,
     Name: job.name ?? null,
     State: `${state} ${state === 'delayed' ? 'until' : 'since'} ${job.at}`,
+    Version: job.workflowVersion ?? null,
     Now: waitsText(job, Date.now()),
     'Failed step': job.failedStep ?? null,
-    Reason: job.expired ? job.error : null,
+    Reason: job.expired ? job.error : job.state === 'running' ? null : (job.held?.reason ?? null),
     Added: job.addedAt ?? null,
     Group: job.group,
     Unique: job.unique ?? null,
@@ -103,7 +104,7 @@ function recordOf(job: JobResponse): string {
 
 /** The timeline shows the records of a workflow. A node of an earlier release has none. */
 function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (readonly string[])[] {
-  const hidden = (timeline ?? messages) === undefined ? [] : Object.values(prefixes)
+  const hidden = (timeline ?? messages) === undefined ? [prefixes.pin] : Object.values(prefixes)
   return Object.entries(meta)
     .filter(([name]) => name !== 'progress' && !hidden.some((prefix) => name.startsWith(prefix)))
     .map(([name, value]) => ['Meta', name, jsonOf(value)])

@@ -56,6 +56,8 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
   const summary = fieldLines({
     Queue: `${name}, ${stateOf(info)}`,
     Jobs: jobCounts(info),
+    Held: info.held ?? null,
+    Versions: info.oldestVersion ? `${info.oldestVersion} is the oldest that is open or failed` : null,
     'Kept ids': info.keptIds || null,
     Memory: memoryOf(info),
     Oldest: oldestOf(info),

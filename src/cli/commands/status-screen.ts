@@ -159,6 +159,7 @@ function queueState(queue: Queue): string {
   if (waitReason === 'being-deleted') return reason
   if (waitReason === 'no-room' || queue.refusedAttempts) return 'NO ROOM'
   if (fullAt) return 'FULL'
+  if (queue.held) return 'HELD JOBS'
   if (childrenStuckIn) return 'CHILDREN STUCK'
   if (hasBlockedGroup) return 'GROUP FAILING'
   if (isFailing) return 'JOBS FAIL'

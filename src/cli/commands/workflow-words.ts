@@ -13,7 +13,9 @@ const headings = { step: 'Step', sleep: 'Sleep', message: 'Wait', children: 'Chi
 const maxWaitsShown = 2
 
 /** Such as `waits for paid, 2 days left`. Null for a job that has no waits. */
-export function waitsText({ waits = [], state }: JobResponse, nowMs: number): string | null {
+export function waitsText({ waits = [], state, held }: JobResponse, nowMs: number): string | null {
+  if (held && state !== 'running')
+    return held.forNewerWorker ? 'waits for a newer worker' : `held${held.step === undefined ? '' : ` at ${held.step}`}`
   if (waits.length === 0 || state === 'running') return null
   const shown = waits.slice(0, maxWaitsShown).map((wait) => waitText(wait, nowMs))
   return [...shown, ...(waits.length > maxWaitsShown ? [`${waits.length - maxWaitsShown} more`] : [])].join('; ')
@@ -27,13 +29,15 @@ function timeLeft(ms: number): string {
   return ms <= 0 ? 'due now' : `${timeLeftText(ms)} left`
 }
 
-/** The error of the job, or of a step that it tries again, with the name of the step. */
+/** The error of the job, or of a step that it tries again, with the name of the step. Or why it is held. */
 export function errorText({
   error,
   failedStep,
   waits,
   meta,
-}: Pick<JobResponse, 'error' | 'failedStep' | 'waits' | 'meta'>): string | null {
+  held,
+}: Pick<JobResponse, 'error' | 'failedStep' | 'waits' | 'meta' | 'held'>): string | null {
+  if (held) return held.reason
   if (error !== null) return failedStep === undefined ? error : `step ${failedStep}: ${error}`
   const step = waits?.find(({ kind }) => kind === 'backoff')?.name
   const { message } = Object(Object(meta?.[prefixes.tries + step]).error)
@@ -73,10 +77,11 @@ export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
   return [...items, ...messages]
 }
 
-function outcomeText({ meta }: JobResponse, item: TimelineItem) {
+function outcomeText(job: JobResponse, item: TimelineItem) {
   const { kind, name, state, until, attempts = 1, error, children, message, messages, passedBy } = item
-  const { result } = Object(meta?.[prefixes.success + name])
+  const { result } = Object(job.meta?.[prefixes.success + name])
   const parts = [
+    job.held?.step === name && job.state !== 'running' && 'the job is held here',
     passedBy && 'passed by in a later run',
     message === undefined ? messages?.join(' or ') : `got ${message}`,
     attempts > 1 && `${attempts} attempts`,

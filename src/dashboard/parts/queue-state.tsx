@@ -37,6 +37,7 @@ function stateOf(queue: QueueStatus): readonly [tone: string, words: string] {
   if (waitReason === 'being-deleted') return ['quiet', waitWords[waitReason]]
   if (waitReason === 'no-room' || queue.refusedAttempts) return ['warning', waitWords['no-room']]
   if (fullAt) return ['warning', `full: at its ${fullAt}`]
+  if (queue.held) return ['warning', 'has held jobs']
   if (queue.childrenStuckIn) return ['warning', `children are stuck in ${queue.childrenStuckIn}`]
   if (hasBlockedGroup) return ['warning', waitWords['group-failing']]
   if (isFailing) return ['warning', 'a job keeps failing']

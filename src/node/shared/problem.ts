@@ -59,6 +59,7 @@ export const problemNames = [
   'queue-paused',
   'queue-full',
   'group-blocked',
+  'jobs-held',
   'queue-behind',
   'time-ahead',
   'schedule-overdue',

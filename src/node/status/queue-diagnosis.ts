@@ -2,6 +2,7 @@
 // that need a token may give them.
 
 import type { Families } from '../../store/jobs/families.ts'
+import { reasonOf } from '../../store/jobs/holds.ts'
 import { hasEnded, isPausing, type Job, lastEndOf, type Wait } from '../../store/jobs/job.ts'
 import { phaseOf } from '../../store/jobs/life.ts'
 import { type Meta, signalPrefix } from '../../store/jobs/meta.ts'
@@ -90,6 +91,8 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
     return { reason: 'children', isStuck: false, why: `It waits for ${plural(open, 'child', 'children')}.` }
   }
   if (job.state === 'delayed') {
+    const { held } = job.runs
+    if (held) return { reason: 'sleeping', isStuck: held.isStuck, why: `It is held: ${reasonOf(held)}` }
     const isSnoozed = lastEndOf(job.runs)?.outcome === 'snoozed'
     const reason = isPausing(job) ? 'backoff' : isSnoozed ? 'sleeping' : 'not-due'
     return { reason, isStuck: false, why: sentences[reason] }

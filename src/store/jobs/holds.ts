@@ -3,14 +3,39 @@
 // repeat must not grow the job. assignment.ts keeps held jobs from crowding out others, and finds them another worker.
 
 import type { AskedHold } from '../commands/job-changes.ts'
+import { Ordered } from '../ordered.ts'
 import { type Attempt, type Hold, type Job, maxHistory, type Runs, unrecorded } from './job.ts'
 
 /** A rolling deployment gives jobs back too, but a newer worker takes them within this time. */
 const deploymentMs = 5 * 60_000
 
-/** Unix time from which the hold is unlikely to end without a person. */
-export function stuckFromMs({ sinceMs, forNewerWorker }: Hold): number {
-  return forNewerWorker ? sinceMs + deploymentMs : sinceMs
+/** A run that holds its job again is much shorter. */
+const rerunMs = 30_000
+
+/** The held jobs of one queue, also while they run again. The store decides nothing by them. */
+export class HeldJobs {
+  size = 0
+  /** The stuck ones that do not run, and those that do. */
+  readonly #resting = new Ordered<Job>((a, b) => a.sequence - b.sequence)
+  readonly #running = new Ordered<Job, Pick<Job, 'atMs' | 'sequence'>>(
+    (a, b) => a.atMs - b.atMs || a.sequence - b.sequence,
+  )
+
+  /** `sign` is 1 to add the job, and -1 to take it away. */
+  count(job: Job, sign: 1 | -1): void {
+    const { held } = job.runs
+    if (held === undefined) return
+    this.size += sign
+    const stuck = job.state === 'running' ? this.#running : this.#resting
+    if (held.isStuck) stuck[sign === 1 ? 'add' : 'remove'](job)
+  }
+
+  /** The number of stuck jobs, and the hold of one. A job that has run for long has found the right code. */
+  stuckAt(unixMs: number): { readonly count: number; readonly example: Hold } | undefined {
+    const recent = { atMs: unixMs - rerunMs, sequence: 0 }
+    const example = (this.#resting.first ?? this.#running.firstFrom(recent))?.runs.held
+    return example && { count: this.#resting.size + this.#running.size - this.#running.countBefore(recent), example }
+  }
 }
 
 /** `stopped` are the runs after the end of the job's running attempt. */
@@ -26,7 +51,15 @@ export function heldRuns(
   // The store never refuses a hold. So new texts could use up the room that the jobs need to end.
   const texts = store.isShort ? same : asked
   const sinceMs = same?.sinceMs ?? attempt.endedMs
-  const held = { reason: texts?.reason, step: texts?.step, forNewerWorker, sinceMs, worker: attempt.worker ?? 0 }
+  const isStuck = !forNewerWorker || before?.isStuck === true || attempt.endedMs - sinceMs >= deploymentMs
+  const held = {
+    reason: texts?.reason,
+    step: texts?.step,
+    forNewerWorker,
+    sinceMs,
+    isStuck,
+    worker: attempt.worker ?? 0,
+  }
   const kept = before !== undefined && history.at(-1)?.outcome === 'snoozed' ? history.slice(0, -1) : history
   if (store.isFull || kept.length === maxHistory) return { held, ...unrecorded(job, stopped) }
   return { held, ...stopped, history: kept.concat(attempt) }

@@ -7,8 +7,8 @@ import type { Size } from '../size.ts'
 import { Begun } from './begun.ts'
 import { expiryMsOf, hasOwnExpiry, isExempt } from './expiry.ts'
 import { Groups, type Turn } from './groups.ts'
-import { byDueTime, isHeld, stuckFromMs } from './holds.ts'
-import { countJob, type Hold, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
+import { byDueTime, HeldJobs, isHeld } from './holds.ts'
+import { countJob, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
 import { JobIndex } from './job-index.ts'
 import { KeptData } from './kept-data.ts'
 import { isLarge, type Meta } from './meta.ts'
@@ -46,10 +46,7 @@ export class JobTable {
   readonly failures = new Ordered<Job, JobPlace>(byTime)
   /** The meta of each unfinished job for which it `isLarge`, by the id of the job. Only the status reads it. */
   readonly largeMeta = new Map<string, Meta>()
-  /** Held jobs, also while they run again. The store decides nothing by these, or by the versions. */
-  readonly held = new Ordered<Job>(
-    (a, b) => stuckFromMs(a.runs.held as Hold) - stuckFromMs(b.runs.held as Hold) || a.sequence - b.sequence,
-  )
+  readonly held = new HeldJobs()
   readonly versions = new OpenVersions()
   readonly keptData: KeptData
   readonly begun: Begun
@@ -144,7 +141,7 @@ export class JobTable {
       this.begun.count(old, -1)
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
-      if (isHeld(old)) this.held.remove(old)
+      this.held.count(old, -1)
       if (old.details.meta !== null && isLarge(old.details.meta)) this.largeMeta.delete(old.id)
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
@@ -158,7 +155,7 @@ export class JobTable {
       this.begun.count(next, 1)
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
-      if (isHeld(next)) this.held.add(next)
+      this.held.count(next, 1)
       const { meta } = next.details
       if (meta !== null && isLarge(meta) && !hasEnded(next)) this.largeMeta.set(next.id, meta)
     }

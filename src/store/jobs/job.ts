@@ -37,6 +37,8 @@ const Hold = object({
   forNewerWorker: optional(oneOf(true)),
   /** When the first of these holds in a row began. */
   sinceMs: unixMs,
+  /** It is unlikely to end without a person. */
+  isStuck: flag,
   /** Number of the session that has held the job last. */
   worker: isIndex,
 })

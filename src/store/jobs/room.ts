@@ -22,7 +22,6 @@ import { isPlainName, name } from '../commands/fields.ts'
 import { object, optional, type ValueOf } from '../shape.ts'
 import { hasBegun, rootOf } from './begun.ts'
 import type { Families } from './families.ts'
-import { stuckFromMs } from './holds.ts'
 import { hasEnded, type Job } from './job.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { type RefusedAttempt, RefusedAttempts } from './refused.ts'
@@ -187,10 +186,9 @@ export class Room {
     if (this.#refused.size > 0 && old.state === 'running' && next?.state !== 'running')
       this.#refused.delete({ queue, id: old.id })
     if (this.#lead?.id === old.id && this.#lead.queue === queue && (next === null || !mayLead(next))) this.#lead = null
-    if (old.state !== 'running' || next?.runs.held === undefined || next.state === 'running') return
+    if (old.state !== 'running' || !next?.runs.held?.isStuck || next.state === 'running') return
     // A family that waits for a deployment would keep all others waiting for room.
-    if (stuckFromMs(next.runs.held) <= this.#store.now.timestampMs && this.isOfLead({ queue, job: next }))
-      this.#lead = null
+    if (this.isOfLead({ queue, job: next })) this.#lead = null
   }
 
   get #isIdle(): boolean {

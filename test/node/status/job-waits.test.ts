@@ -208,3 +208,27 @@ test('a step that has failed three times is a problem among many waiting jobs, u
   kit.finish('a', 'snoozed', { meta: [['step#secret', null]], waits: [{ kind: 'sleep', name: 's', durationMs: 1 }] })
   assert.equal(said(kit), 'null')
 })
+
+test('a held job is a problem also during its short runs, and no longer during a long one', () => {
+  const kit = working(1)
+  kit.add('secret')
+  kit.finish('secret', 'snoozed', { retryInMs: minuteMs, held: { reason: 'secret', step: 'ship' } })
+  for (const state of ['delayed', 'running']) {
+    assert.equal(kit.job('secret').state, state)
+    assert.match(said(kit), /^null jobs-held: The queue q has 1 held job.* "ship".*corrected handler/)
+    assert.match(storeMetrics(storeOf(kit)), /^raft_sidecar_queue_held_jobs\{queue="q"\} 1$/m)
+    kit.pass(minuteMs)
+  }
+  assert.equal(said(kit), 'null')
+})
+
+test('a job that is given back for a newer worker is a problem only when that goes on for five minutes', () => {
+  const kit = working(1)
+  kit.add('a')
+  for (let minutes = 0; minutes <= 5; minutes++) {
+    assert.equal(said(kit), 'null')
+    kit.finish('a', 'snoozed', { retryInMs: minuteMs, held: { reason: '', forNewerWorker: true } })
+    kit.pass(minuteMs)
+  }
+  assert.match(said(kit), /^null jobs-held: .*higher version/)
+})

@@ -66,6 +66,13 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('expires: job expires after a start', expiry, 'null || hasStarted(job) ? never', 'null ? never'),
   ]),
 
+  ...inStoreTest('holds', 'starting over deletes the pin', [
+    bug('holds: pin survives starting over', 'store/jobs/meta.ts', ', prefixes.pin])', '])'),
+  ]),
+  ...inStoreTest('holds', 'each old worker gives back only one job', [
+    bug('holds: job returns to an old worker after a wait', 'store/jobs/assignment.ts', 'Number(isTooOld)', '0'),
+  ]),
+
   ...inStoreTest('on-failure', 'adds one job in the same entry', [
     bug(
       'onFailure: no job after a lost worker or a time-out',

@@ -40,11 +40,13 @@ export function rowsOf(job: Job, nowMs: number): readonly Row[] {
       isUnfinished && !isOpen && kind !== 'children'
         ? ['quiet', 'was open when the job failed']
         : stateOf(item, { isAhead, isSent: sentAt !== undefined })
+    const isHeldHere = job.held?.step === name && job.state !== 'running'
+    const remark = isHeldHere ? 'the job is held here' : item.passedBy && 'a later run passed it by'
     return {
       ...item,
       key: `${state === 'unread' ? state : item.messages ? 'any' : kind} ${name}`,
-      tone: item.passedBy ? 'delayed' : tone,
-      words: item.passedBy ? `${words}, but a later run passed it by` : words,
+      tone: remark ? 'delayed' : tone,
+      words: remark ? `${words}, but ${remark}` : words,
       isCurrent: job.state === 'failed' ? state === 'failed' && name === job.failedStep : isOpen,
       span: spanOf(item, isOpen ? Math.min(nowMs, Date.parse(until ?? '') || nowMs) : Date.parse(job.at)),
       untilMs: isAhead ? Date.parse(until) : null,

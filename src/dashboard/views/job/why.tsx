@@ -52,6 +52,10 @@ type Sentences = readonly [what: string, next: string]
 function sentencesOf(job: Job, wait: JobDiagnosis | undefined): Sentences | null {
   if (job.state === 'failed') return failureOf(job)
   if (job.expired) return [job.error ?? '', `It was cancelled ${relative(job.at)}, and its data is gone.`]
+  if (job.held && job.state !== 'running') {
+    const worker = job.held.forNewerWorker ? 'a newer worker' : 'a corrected release'
+    return [`Held: ${job.held.reason}`, `It uses no attempt, and continues when ${worker} runs it.`]
+  }
   // The diagnosis may be older than the job, and a running job can wait only for room.
   return wait?.why && (job.state !== 'running' || wait.reason === 'no-room') ? delayOf(job, wait) : null
 }

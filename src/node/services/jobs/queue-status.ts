@@ -35,7 +35,7 @@ export function describeQueues(
 
 function rankOf(queue: QueueStatus): number {
   const { isStuck, hasBlockedGroup, isFailing, failed, fullAt, childrenStuckIn, waiting, running, blocked } = queue
-  if (isStuck || queue.refusedAttempts !== undefined) return 0
+  if (isStuck || queue.refusedAttempts !== undefined || queue.held !== undefined) return 0
   if (hasBlockedGroup || isFailing || failed > 0 || fullAt !== null || childrenStuckIn !== null) return 1
   return waiting + running + blocked > 0 ? 2 : 3
 }
@@ -76,6 +76,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     isFailing: !isBeingDeleted && failures >= failingAfterAttempts,
     fullAt: reachedLimit(queue),
     ...(refusedAttempts > 0 && { refusedAttempts }),
+    ...describeHeld(queue, unixMs),
     childrenStuckIn: null,
     ...(parent && { failedChildrenOf: parent.queue }),
     totals: { ...totals },
@@ -85,6 +86,15 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
         ageMs: Math.max(Math.round(unixMs - queue.droppedFailed.lastMs), 0),
       },
     }),
+  }
+}
+
+function describeHeld({ jobs, isBeingDeleted }: Queue, unixMs: number): Pick<QueueStatus, 'held'> {
+  const stuck = jobs.held.stuckAt(unixMs)
+  if (stuck === undefined || isBeingDeleted) return {}
+  const { step, forNewerWorker } = stuck.example
+  return {
+    held: { count: stuck.count, ...(step !== undefined && { step }), ...(forNewerWorker && { forNewerWorker }) },
   }
 }
 

@@ -140,6 +140,7 @@ export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: bo
   )
   return [
     ...stuck,
+    ...oneProblem(queues, ({ held }) => held !== undefined, heldJobs),
     ...oneProblem(queues, ({ fullAt }) => fullAt !== null, fullQueue),
     ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, withParents(blockedGroup)),
     ...oneProblem(queues, (queue) => queue.failed > 0 && queue.waitReason !== 'being-deleted', failed),
@@ -198,6 +199,17 @@ function failedJobs({ name, failed, failedChildrenOf: parents }: QueueStatus, is
     `The queue ${name} has ${plural(failed, 'failed job', 'failed jobs')}.`,
     `To see why, run \`raft-sidecar jobs ${name} --state failed\`. ${isAfterRestore ? beforeRetrying : retry}`,
   )
+}
+
+function heldJobs({ name, held }: QueueStatus): FoundProblem {
+  const { count = 0, step, forNewerWorker } = held ?? {}
+  const which = `The queue ${name} has ${plural(count, 'held job', 'held jobs')}. ${count === 1 ? 'It' : 'One'}`
+  const where = step === undefined ? '' : ` at the step ${JSON.stringify(step)}`
+  const [cause, remedy] = forNewerWorker
+    ? ['has a higher version than the workers that got it', 'Start a worker with that version.']
+    : [`does not fit its handler${where}`, 'Deploy a corrected handler.']
+  const next = `${remedy} Held jobs then continue. To see why, run \`raft-sidecar jobs ${name} --state delayed\`.`
+  return warning('jobs-held', `${which} ${cause}.`, next)
 }
 
 function failingJobs({ name }: QueueStatus): FoundProblem {
