@@ -3,11 +3,18 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
-import { reasonOf } from '../../store/jobs/holds.ts'
-import { addedMsOf, dataOf, hasEnded, type Job, jobVersion, outcomes, resultOf } from '../../store/jobs/job.ts'
-import { causeOf, errorOf, failedStepOf } from '../../store/jobs/job-error.ts'
+import {
+  addedMsOf,
+  dataOf,
+  hasEnded,
+  type Job,
+  jobVersion,
+  outcomes,
+  resultOf,
+  workflowVersionOf,
+} from '../../store/jobs/job.ts'
+import { causeOf, errorOf, failedStepOf, reasonOfHold } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
-import { workflowVersionOf } from '../../store/jobs/versions.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { timeText } from '../http/fields.ts'
@@ -158,7 +165,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     ...(workflowVersion !== undefined && { workflowVersion }),
     ...(held && {
       held: {
-        reason: reasonOf(held),
+        reason: reasonOfHold(held),
         ...(held.step !== undefined && { step: held.step }),
         ...(held.forNewerWorker && { forNewerWorker: true }),
       },

@@ -2,8 +2,8 @@
 // that need a token may give them.
 
 import type { Families } from '../../store/jobs/families.ts'
-import { reasonOf } from '../../store/jobs/holds.ts'
 import { hasEnded, isPausing, type Job, lastEndOf, type Wait } from '../../store/jobs/job.ts'
+import { reasonOfHold } from '../../store/jobs/job-error.ts'
 import { phaseOf } from '../../store/jobs/life.ts'
 import { type Meta, signalPrefix } from '../../store/jobs/meta.ts'
 import { namesOf } from '../../store/jobs/meta-entries.ts'
@@ -92,7 +92,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
   }
   if (job.state === 'delayed') {
     const { held } = job.runs
-    if (held) return { reason: 'sleeping', isStuck: held.isStuck, why: `It is held: ${reasonOf(held)}` }
+    if (held) return { reason: 'sleeping', isStuck: held.isStuck, why: `It is held: ${reasonOfHold(held)}` }
     const isSnoozed = lastEndOf(job.runs)?.outcome === 'snoozed'
     const reason = isPausing(job) ? 'backoff' : isSnoozed ? 'sleeping' : 'not-due'
     return { reason, isStuck: false, why: sentences[reason] }

@@ -4,11 +4,10 @@
 import { since } from '../../base/cluster-version.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Turn } from './groups.ts'
-import { hasStarted, isSuspect, type Job } from './job.ts'
+import { hasStarted, isSuspect, type Job, workflowVersionOf } from './job.ts'
 import { isBefore, type JobTable } from './job-table.ts'
 import type { OpenQueue } from './open-queue.ts'
 import { byPriority } from './places.ts'
-import { workflowVersionOf } from './versions.ts'
 import type { Workers } from './workers.ts'
 
 export interface Assignment {

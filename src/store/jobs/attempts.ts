@@ -4,12 +4,20 @@ import { since } from '../../base/cluster-version.ts'
 import type { AskedHold, FinishJob } from '../commands/job-changes.ts'
 import type { Budget } from '../entry-context.ts'
 import { heldRuns } from './holds.ts'
-import { type Attempt, type Details, isSuspect, type Job, maxHistory, type Runs, unrecorded } from './job.ts'
+import {
+  type Attempt,
+  type Details,
+  isSuspect,
+  type Job,
+  maxHistory,
+  type Runs,
+  unrecorded,
+  workflowVersionOf,
+} from './job.ts'
 import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { withRequestedPlace } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
-import { workflowVersionOf } from './versions.ts'
 import { suspends, wakeMsOf, withWaits } from './waits.ts'
 import { doubled, maxPauseMs } from './workers.ts'
 

@@ -73,10 +73,6 @@ export function isHeld({ runs }: Job): boolean {
   return runs.held !== undefined
 }
 
-export function reasonOf({ reason }: Hold): string {
-  return reason ?? 'the store was too full to keep the reason'
-}
-
 /** The order in which held jobs start. By their sequences, the oldest ones would take every turn. */
 export function byDueTime(a: Job, b: Job): number {
   return b.priority - a.priority || a.atMs - b.atMs || a.sequence - b.sequence

@@ -1,6 +1,6 @@
 // The error of a job in words, as its record and its parent see it.
 
-import type { Attempt, Job } from './job.ts'
+import type { Attempt, Hold, Job } from './job.ts'
 
 const causes: Readonly<Record<string, string>> = {
   lost: 'The worker died, or lost its connection to the cluster',
@@ -31,6 +31,10 @@ export function errorOf(job: Job): string | null {
 /** The step in which its error has happened. */
 export function failedStepOf(job: Job): string | undefined {
   return failedAttemptOf(job)?.step ?? job.details.failedStep
+}
+
+export function reasonOfHold({ reason }: Hold): string {
+  return reason ?? 'the store was too full to keep the reason'
 }
 
 export function causeOf({ outcome, error }: Attempt): string | null {

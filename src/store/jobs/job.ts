@@ -213,6 +213,11 @@ export function hasStarted({ runs }: Job): boolean {
   return runs !== noRuns
 }
 
+/** Undefined for a plain job, and for a workflow that has not begun. */
+export function workflowVersionOf({ details: { meta, waits } }: Job): number | undefined {
+  return meta?.pinnedVersion ?? (waits !== undefined || (meta !== null && meta.records > 0) ? 1 : undefined)
+}
+
 /** A job that was lost twice may be the cause: it may crash the process that runs it. */
 export function isSuspect({ runs: { history } }: Job): boolean {
   return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2

@@ -1,12 +1,7 @@
 // The versions of the workflows in one queue that may still run, which tell users when an old branch can be deleted.
 
 import { Ordered } from '../ordered.ts'
-import type { Job } from './job.ts'
-
-/** Undefined for a plain job, and for a workflow that has not begun. */
-export function workflowVersionOf({ details: { meta, waits } }: Job): number | undefined {
-  return meta?.pinnedVersion ?? (waits !== undefined || (meta !== null && meta.records > 0) ? 1 : undefined)
-}
+import { type Job, workflowVersionOf } from './job.ts'
 
 export class OpenVersions {
   readonly #counts = new Ordered<{ readonly version: number; jobs: number }, { readonly version: number }>(
