@@ -26,6 +26,8 @@ var (
 	raft *raftsidecar.Client
 	// stopping ends with SIGTERM.
 	stopping context.Context
+	// output is separate, because Start reports a refusal while the mutex is held.
+	output sync.Mutex
 
 	mutex   sync.Mutex
 	inboxes = map[int]chan request{}
@@ -68,8 +70,8 @@ func workersOf(queue string) []*raftsidecar.Worker {
 }
 
 func send(message fields) {
-	mutex.Lock()
-	defer mutex.Unlock()
+	output.Lock()
+	defer output.Unlock()
 	if err := json.NewEncoder(os.Stdout).Encode(message); err != nil {
 		panic(err)
 	}
