@@ -137,8 +137,6 @@ const folders: Readonly<Record<string, Folder>> = {
       'config/size.ts',
       'store/jobs/failure-mark.ts',
       'store/jobs/fixed-outcomes.ts',
-      'store/jobs/holds.ts',
-      'store/jobs/versions.ts',
       'store/jobs/job-error.ts',
       'store/jobs/job.ts',
       'store/jobs/meta-entries.ts',
