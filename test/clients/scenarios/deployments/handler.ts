@@ -1,7 +1,6 @@
 // Steers a handler of a driver through a program, and notes the effects of its steps.
 
 import type { Driver, Scope } from '../../protocol.ts'
-import { hour } from '../steps.ts'
 import type { Action, Block, Part } from './programs.ts'
 
 export interface Effect {
@@ -12,6 +11,7 @@ export interface Effect {
 
 export interface Run {
   readonly driver: Driver
+  readonly sleepMs: number
   readonly childOf: (name: string) => object
   /** Called within the work of a step. */
   readonly onEffect: (effect: Effect) => void
@@ -42,11 +42,11 @@ async function succeeds(scope: Scope, part: Part, run: Run): Promise<boolean> {
   return (await run.driver.until(`the end of ${part.kind}`, () => call.end)).error === undefined
 }
 
-function argsOf(part: Exclude<Part, Block>, { childOf }: Run) {
+function argsOf(part: Exclude<Part, Block>, { childOf, sleepMs }: Run) {
   if (part.kind === 'together')
     return { calls: part.branches.map(({ undo }) => ({ call: 'branch', args: { name: undo } })) }
   const { name } = part
-  return part.kind === 'sleep' ? { name, duration: hour } : { name, jobs: [childOf(name)] }
+  return part.kind === 'sleep' ? { name, duration: sleepMs } : { name, jobs: [childOf(name)] }
 }
 
 async function stepSucceeds(scope: Scope, { name, fails }: Action, { driver, onEffect }: Run): Promise<boolean> {

@@ -7,6 +7,7 @@ import { type Client, createClient, type Queue } from '../../../../src/client/cl
 import type { Random } from '../../../random.ts'
 import type { Driver, Scope } from '../../protocol.ts'
 import type { Scene } from '../../scene.ts'
+import { hour } from '../steps.ts'
 import { type Effect, steer } from './handler.ts'
 import { type Block, order, type Program, randomProgram, repaired } from './programs.ts'
 
@@ -147,6 +148,8 @@ export class Site {
     const trial = this.#trial(id)
     await steer(scope, await codeOf(trial, release, scope), {
       driver,
+      // No deployment follows the last release, so its sleeps need not outlast the round.
+      sleepMs: release === 3 ? 1 : hour,
       childOf: (name) => ({ queue: this.#name, data: { id, name } }),
       onEffect: (effect) => {
         if (this.#killed.has(driver)) return
