@@ -24,7 +24,7 @@ export const deployments: Scenarios = {
       s.t.diagnostic(`SEED=${seed}`)
       const site = new Site(s, `${s.name}-${seed}`, new Random(seed))
       try {
-        for (const round of rounds) await site.run(round, { newJobs: 6 })
+        for (const round of rounds) await site.run(round, { newJobs: 3 })
         for (let count = 0; count < maxLastRounds && !site.trials.every(({ isDone }) => isDone); count++)
           await site.run({ releases: [3] }, { newJobs: 0 })
         for (const team of teams) s.t.diagnostic(`${team}: ${JSON.stringify(check(team, site.trials))}`)

@@ -5,7 +5,7 @@ import type { Action, Block, Part } from './programs.ts'
 
 export interface Effect {
   readonly name: string
-  /** The worker has crashed during the step, so the step may not be saved. */
+  /** The worker has crashed or lost its session during the step, so the step may not be saved. */
   isInDoubt: boolean
 }
 
@@ -36,7 +36,10 @@ async function succeeds(scope: Scope, part: Part, run: Run): Promise<boolean> {
     await Promise.all(
       part.branches.map(async (block) => {
         const find = () => call.scopes.find(({ given }) => given.name === block.undo)
-        await steer(await run.driver.until('a branch', find), block, run)
+        // A pool of threads drops a branch that has not begun when another one fails.
+        await run.driver.until('a branch', () => find() ?? call.end)
+        const branch = find()
+        if (branch !== undefined) await steer(branch, block, run)
       }),
     )
   return (await run.driver.until(`the end of ${part.kind}`, () => call.end)).error === undefined
@@ -58,6 +61,6 @@ async function stepSucceeds(scope: Scope, { name, fails }: Action, { driver, onE
   if (fails) work?.end('fail', { message: 'sold out', retryIn: 'never' })
   else work?.end('return')
   const { error } = await driver.until(`the end of the step ${name}`, () => call.end)
-  effect.isInDoubt = false
+  effect.isInDoubt = (Object(error).code ?? 'job-suspended') !== 'job-suspended'
   return error === undefined
 }

@@ -65,8 +65,9 @@ export class Site {
   async run({ releases, crashes }: Round, { newJobs }: { readonly newJobs: number }): Promise<void> {
     await this.#eachQueue((queue) => queue.configure({ paused: true, attempts: 10, minBackoff: 0, keepResults: '1h' }))
     await this.#endWaits()
-    await this.#add(Array.from({ length: newJobs }, (_, at) => (at === 0 ? order : randomProgram(this.#random))))
-    this.#worksUntilCrash = crashes ? 1 + this.#random.integer(20) : 0
+    if (this.trials.length === 0) await this.#add([order])
+    await this.#add(Array.from({ length: newJobs }, () => randomProgram(this.#random)))
+    this.#worksUntilCrash = crashes ? 1 + this.#random.integer(8) : 0
     await this.#work(releases)
     await this.#eachQueue(async (queue) => {
       for await (const { id, state, held } of queue.list()) {
@@ -99,7 +100,7 @@ export class Site {
     await this.#eachQueue((queue) => queue.runAllNow({ state: 'delayed' }))
     const children = this.#raft.queue<{ id: string; name: string }>(this.#name)
     for await (const { data } of children.list({ state: 'waiting' }))
-      this.#trial(data.id).effects.push({ name: data.name, isInDoubt: false })
+      if (data !== undefined) this.#trial(data.id).effects.push({ name: data.name, isInDoubt: false })
     const worker = children.work(() => {}, { slots, stopOnSignals: false })
     await until('the children to end', () => isIdle(children))
     await worker.stop()
@@ -122,23 +123,24 @@ export class Site {
     this.#wasSlow = false
     await this.#eachQueue((queue) => queue.configure({ paused: false }))
     const errors: unknown[] = []
-    const runs: Promise<unknown>[] = []
+    let running = 0
     const untilIdle = async () => {
       await until('every job to wait', async () => {
         for (const { driver, release, call } of workers)
-          for (const scope of call.scopes.splice(0))
-            runs.push(
-              this.#handle(scope, driver, release).catch((error) => this.#killed.has(driver) || errors.push(error)),
-            )
+          for (const scope of call.scopes.splice(0)) {
+            running++
+            void this.#handle(scope, driver, release)
+              .catch((error) => this.#killed.has(driver) || errors.push(error))
+              .then(() => running--)
+          }
         if (errors.length > 0) throw errors[0]
-        return (await this.#eachQueue(isIdle)).every(Boolean)
+        return running === 0 && (await this.#eachQueue(isIdle)).every(Boolean)
       })
     }
     await untilIdle()
     // A hold or a backoff may end at any time, and its job would then keep the worker from stopping.
     await this.#eachQueue((queue) => queue.configure({ paused: true }))
     await untilIdle()
-    await Promise.all(runs)
     await Promise.all(workers.map(({ driver, queue }) => this.#killed.has(driver) || driver.call('stop', { queue })))
     await this.#hasSlots(0)
   }
