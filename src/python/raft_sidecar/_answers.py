@@ -54,6 +54,8 @@ class JobInfo(Answer):
     attempts: int
     error: str | None
     failed_step: str | None
+    held: Answer | None
+    workflow_version: int | None
     waits: list[Answer] | None
     messages: list[Answer] | None
     timeline: list[Answer] | None
@@ -64,6 +66,13 @@ class JobInfo(Answer):
     meta: dict[str, Any] | None
     data: Any
     result: Any
+
+
+class QueueInfo(Answer):
+    """The counts and settings of a queue. `oldest_version` is the lowest one among its open and failed workflows."""
+
+    held: int | None
+    oldest_version: int | None
 
 
 class Message(Answer):

@@ -168,6 +168,12 @@ class Within:
         message = await done(self.owner.wait_for_any(name, messages, timeout=timeout))
         return {"received": message is not None, **(message or {})}
 
+    def saved(self, _, name):
+        return self.owner.saved(name)
+
+    def branch(self, call_id, name):
+        return run_scope(call_id, {"name": name}, self.owner)
+
     async def together(self, call_id, calls):
         async def make(one):
             return await done(getattr(self, snake(one["call"]))(call_id, **pythonic(one["args"])))
@@ -252,7 +258,7 @@ class Calls:
         def handler_of(handler):
             async def handle(job):
                 given = {"id": job.id, "name": job.name, "data": job.data, "attempt": job.attempt, "handler": handler}
-                return await run_scope(call_id, {**given, "addedAt": job.added_at}, job)
+                return await run_scope(call_id, {**given, "addedAt": job.added_at, "version": job.version}, job)
 
             return function_of(handle)
 

@@ -28,17 +28,23 @@ class Replays(Case):
     def prepare(self, loop):
         pass
 
-    def run_jobs(self, handle, items):
+    def run_jobs(self, handle, items, **options):
         async def main():
             self.prepare(asyncio.get_running_loop())
             async with AsyncSidecar(node().url, on_error=lambda error, _: self.reports.append(error)) as raft:
                 queue = raft.queue(self.name)
-                async with queue.start(handle, slots=25):
+                async with queue.start(handle, slots=25, **options):
                     return [await queue.result(job.id) for job in await queue.add_many(items, attempts=1)]
 
         return asyncio.run(main())
 
     def test_every_run_of_a_random_handler_sees_the_same_past(self):
+        self.run_random_handlers()
+
+    def test_no_random_handler_with_a_version_is_held(self):
+        self.run_random_handlers(version=1)
+
+    def run_random_handlers(self, **options):
         seeds = range(int(os.environ.get("SEEDS", 25)))
         runs, lucks = {seed: [] for seed in seeds}, {seed: random.Random(seed) for seed in seeds}
 
@@ -86,7 +92,7 @@ class Replays(Case):
             await run(*tree_of(random.Random(job.data)))
             await job.sleep("replay", 0)
 
-        self.run_jobs(handle, list(seeds))
+        self.run_jobs(handle, list(seeds), **options)
         for seed, (*earlier, last) in runs.items():
             for seen in earlier:
                 self.assertEqual(seen, last[: len(seen)], f"seed {seed}")

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, NoReturn, ParamSpec, TypeVar, overload
 
 from .._answers import Message
+from .._errors import JobSuspended, WrongTypeError
 from .._jobs.attempt import Attempt
 from .._jobs.delivery import mark_tasks
 from .._jobs.job import BaseJob
@@ -41,15 +42,22 @@ class AsyncJob(BaseJob[Data]):
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
         """
         steps = self._attempt.steps
-        own = Work(name)
+        own = Work(name, work)
         try:
             if (saved := await steps.begin(own)) is None:
                 with steps.running(own):
                     result = work(*args, **kwargs)
                     own.result = await result if inspect.isawaitable(result) else result
-                steps.check_result(own, work)
+                steps.check_result(own)
                 saved = await steps.save(own)
-            return steps.result_of(own, work, saved)
+            return steps.result_of(own, saved)
+        except asyncio.CancelledError:
+            steps.branches.has_cancelled_call = True
+            raise
+        except JobSuspended:
+            steps.end(own)
+            await steps.ending.spare_other_steps()
+            raise
         finally:
             steps.end(own)
 
@@ -67,7 +75,11 @@ class AsyncJob(BaseJob[Data]):
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""
-        return await self._attempt.steps.children(name, self._checked_children(jobs))
+        try:
+            listed = self._checked_children(jobs)
+        except WrongTypeError as error:
+            await self._attempt.steps.ending.mistaken(name, error)
+        return await self._attempt.steps.children(name, listed)
 
     async def snooze(self, duration: Duration) -> NoReturn:
         """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""

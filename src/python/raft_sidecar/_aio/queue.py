@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Generic, Literal, TypeAlias
 from uuid import UUID
 
-from .._answers import AddedJob, Answer, Event, JobCount, JobInfo, SentMessage
+from .._answers import AddedJob, Answer, Event, JobCount, JobInfo, QueueInfo, SentMessage
 from .._calls.caller import TIMEOUT
 from .._calls.connection import Request
 from .._calls.event_stream import subscribe
@@ -128,6 +128,7 @@ class AsyncQueue(Generic[Data, Result]):
         handler: AsyncHandler[Data, Result] | Mapping[str, AsyncHandler[Data, Result]],
         *,
         slots: int = 1,
+        version: int | None = None,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
         around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,
@@ -136,6 +137,8 @@ class AsyncQueue(Generic[Data, Result]):
         """Starts a worker on the running event loop. A dict has a handler for each name of a job.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
+        with which it began, and is held if the handler leaves its path.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         """
 
@@ -146,7 +149,9 @@ class AsyncQueue(Generic[Data, Result]):
                 result = chosen(job)
                 return self._checked_result(await result if inspect.isawaitable(result) else result)
 
-        worker = AsyncWorker(self._cores(), self.name, handler_of(handler, run), slots, grace, on_error)
+        worker = AsyncWorker(
+            self._cores(), self.name, handler_of(handler, run), slots, grace, on_error, version=version
+        )
         if stop_on_signals:
             signals.delay_sigterm()
             sigterm.include(worker.stop, worker._local.stopped)
@@ -157,6 +162,7 @@ class AsyncQueue(Generic[Data, Result]):
         handler: AsyncHandler[Data, Result] | Mapping[str, AsyncHandler[Data, Result]],
         *,
         slots: int = 1,
+        version: int | None = None,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
         around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,
@@ -166,7 +172,13 @@ class AsyncQueue(Generic[Data, Result]):
         stop = StopBySignal(self._cores())
         with signals.stop_on_signals(stop, stop_on_signals):
             async with self.start(
-                handler, slots=slots, grace=grace, on_error=on_error, around=around, stop_on_signals=stop_on_signals
+                handler,
+                slots=slots,
+                version=version,
+                grace=grace,
+                on_error=on_error,
+                around=around,
+                stop_on_signals=stop_on_signals,
             ) as worker:
                 await stop.wait(worker)
 
@@ -284,8 +296,8 @@ class AsyncQueue(Generic[Data, Result]):
         """Like `remove`, for all jobs that match. It needs a filter."""
         return await self._change_all("remove_all", Request("DELETE", self._jobs), filters, timeout)
 
-    async def info(self, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT) -> Answer:
-        return Answer(await self._cores().caller.call(read_of(self._settings, consistency), timeout))
+    async def info(self, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT) -> QueueInfo:
+        return QueueInfo(await self._cores().caller.call(read_of(self._settings, consistency), timeout))
 
     async def configure(self, /, *, timeout: Duration = TIMEOUT, **settings: Any) -> Answer:
         """Settings that are not named stay as they are. None removes a limit."""

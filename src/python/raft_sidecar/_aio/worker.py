@@ -19,11 +19,19 @@ class AsyncWorker:
     """The end of an `async with` block stops it."""
 
     def __init__(
-        self, core: Core, queue: str, handler: Handler, slots: int, grace: Duration, on_error: OnError | None
+        self,
+        core: Core,
+        queue: str,
+        handler: Handler,
+        slots: int,
+        grace: Duration,
+        on_error: OnError | None,
+        *,
+        version: int | None = None,
     ) -> None:
         self._workers = core.workers
         on_error = on_error or core.caller.on_error
-        self._local = LocalWorker(queue, handler, slots, seconds(grace), on_error, contextvars.copy_context())
+        self._local = LocalWorker(queue, handler, slots, seconds(grace), on_error, contextvars.copy_context(), version)
         core.workers.start(self._local)
 
     async def __aenter__(self) -> AsyncWorker:

@@ -20,6 +20,7 @@ from .._reports import OnError, report, text_of
 from .._traces import Trace, current_trace, has_tracer, in_span, traced
 from .._values import Fields, api_fields
 from .callers import enter_handler
+from .ending import Stop
 from .outcomes import (
     FIRST_PAUSE,
     LONGEST_PAUSE,
@@ -33,8 +34,10 @@ from .outcomes import (
     replacement_of,
     unstorable,
 )
+from .patience import Patience
 from .step_errors import StepErrors
 from .steps import Steps
+from .versions import has_saved_any, hold_for, version_of
 
 Handler: TypeAlias = Callable[["Attempt"], Awaitable[Any]]
 State: TypeAlias = Literal["open", "aborted", "finishing", "cancelled", "over"]
@@ -43,6 +46,9 @@ way. `cancelled`: the cluster wants no outcome, but keeps the place of the job u
 
 
 class Attempt:
+    patience: Patience
+    """That of its worker."""
+
     def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
         self.job, self.caller, self.transactions = job, caller, transactions
         self.key = key_of(job)
@@ -53,6 +59,9 @@ class Attempt:
         self.on_error: OnError | None = caller.on_error
         self.warned: set[str] = set()
         """The warnings that its worker has given."""
+        self.version = 1
+        self.worker_version: int | None = None
+        """Only a worker that declares a version pins and holds its jobs."""
         self.has_returned = False
         self.mark: object | None = None
         """The mark of the handler's tasks, with asyncio."""
@@ -109,6 +118,10 @@ class Attempt:
         self._changes += changes
 
     async def run(self, handler: Handler) -> Outcome:
+        self.version = version_of(self.job, of_worker := self.worker_version or 1)
+        if self.version > of_worker:
+            reason = f"it has version {self.version}, and the worker only version {of_worker}"
+            return hold_for(reason, forNewerWorker=True)
         enter_handler(self)
         outcome = None
         try:
@@ -137,15 +150,17 @@ class Attempt:
             raised = error
         self.has_returned = True
         self.abort_if_exiting(raised)
-        if self._steps is not None:
-            await self._steps.close()
+        # A handler that has made no call may have left its path too.
+        if self._steps is not None or has_saved_any(self.job):
+            await self.steps.close(self._end_of(raised))
         if self.state != "open" or _is_shutdown(raised):
             return released()
-        if self._steps is not None and self._steps.suspension is not None:
-            return self._steps.suspension
+        if self._steps is not None and self._steps.ending.suspension is not None:
+            return self._steps.ending.suspension
         if raised is not None:
             self._error = raised
-            self.report(raised)
+            if self._steps is None or raised is not self._steps.ending.reported_mistake:
+                self.report(raised)
             return failure_of(raised) if self._errors is None else self._errors.failure_of(raised)
         if self._steps is not None:
             self._steps.errors.go_on(self._steps.errors.handler)
@@ -158,6 +173,16 @@ class Attempt:
             self._error = TypeError(failure.fields["error"])
             self.report(self._error)
             return failure
+
+    def _end_of(self, raised: BaseException | None) -> Stop | None:
+        """None if the job continues in any case."""
+        if self.worker_version is None or self.reason is not None or _is_shutdown(raised):
+            return None
+        if raised is None:
+            return Stop("returned")
+        fields = self.errors.failure_of(raised).fields
+        is_last = fields.get("retryIn") == "never" or self.job.get("lastAttempt")
+        return Stop("failed", f" ({fields['error']})") if is_last else None
 
     async def finish(self, outcome: Outcome) -> None:
         """Sends the outcome until the cluster has it, or no longer wants it."""

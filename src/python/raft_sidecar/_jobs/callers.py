@@ -67,6 +67,14 @@ class Callers:
                 del self._running[work]
                 self._of_handler.discard(work)
 
+    def note_refusal(self) -> None:
+        """A hold refuses the call. That concerns all steps within which the caller is."""
+        with self._lock:
+            for work in self._of_handler if self.is_in_pool else [self.work]:
+                outer = work
+                while outer is not None:
+                    outer.is_refused, outer = True, self._running.get(outer)
+
     def add_to_step(self, changes: Sequence[Fields]) -> bool:
         """False if the changes belong to the handler. Any thread may call it."""
         attempt, work = _caller.get() or (None, None)

@@ -67,6 +67,11 @@ class Delivery:
             place.given.cancel()
             self._give_next()
 
+    @property
+    def is_reacting(self) -> bool:
+        """Whether the handler's tasks still react to an outcome, as they will in every run."""
+        return self._iterations_left > 0
+
     async def catch_up(self) -> None:
         """New work waits for the replay. Otherwise the cancelled loser of a race would begin again in every run."""
         if self.delivered < self._highest:

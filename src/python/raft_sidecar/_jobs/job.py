@@ -12,6 +12,7 @@ from .._type_variables import Data
 from .._values import Fields
 from .attempt import Attempt
 from .children import MAX_CHILDREN
+from .versions import has_saved
 
 
 class BaseJob(Generic[Data]):
@@ -29,6 +30,8 @@ class BaseJob(Generic[Data]):
         self.data: Data = job.get("data", None)
         self.meta: dict[str, Any] = job.get("meta", {})
         self.parent: Answer | None = Answer(job["parent"]) if "parent" in job else None
+        self.version: int = attempt.version
+        """The `version` of the worker that began the first step or wait, or 1. It stays until the job starts over."""
         self._attempt = attempt
 
     def __repr__(self) -> str:
@@ -38,6 +41,13 @@ class BaseJob(Generic[Data]):
     def reason(self) -> SidecarError | None:
         """Why the outcome of the handler no longer counts. Its code is such as `job-cancelled` or `job-timed-out`."""
         return self._attempt.reason
+
+    def saved(self, name: str) -> bool:
+        """Whether an earlier run has saved this step or a failed try of it, or has begun this wait or these children.
+
+        It repairs a release that forgot to raise its version: `if job.version >= 2 or job.saved("check-stock")`.
+        """
+        return has_saved(self._attempt.job, name)
 
     def on_finish(self, *changes: Fields) -> None:
         """These changes take effect in one step with the result. Within the work of a step, they belong to that."""

@@ -144,6 +144,8 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
         return None
     if outcome.kind == "done":
         return unstorable(f"the sidecar refused its outcome (change 1 is the result): {refusal}")
+    if "held" in fields:
+        return outcome.for_older_cluster
     if outcome.kind == "suspended":
         return for_good(f"The sidecar refused the wait: {refusal}")
     if "retryIn" in fields and "`retryIn`" in str(refusal):

@@ -1,7 +1,7 @@
-"""Warns when a handler with parallel calls passes by a step that an earlier run has saved. The job continues.
+"""Warns when a handler without a version passes by a step that an earlier run has saved. The job continues.
 
 Unchanged code skips some saved steps too: those within a saved step, and the fallback for an error that was not saved.
-So only records with the mark `sure` count.
+So only records with a mark count.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import contextlib
 from .._errors import SidecarError
 from .._values import dumps
 from .outcomes import Outcome
-from .records import PASSED, Records
+from .records import FAILURE, PASSED, SUCCESS, Records, number_of
 from .step_errors import StepErrors
 from .writes import Owner, Writes
 
@@ -27,6 +27,7 @@ class Path:
         self.steps: set[str] = set()
         """The steps that this run has called, by the names of their records."""
         self._passed: list[str] = []
+        self._has_passed_thread = False
 
     @property
     def is_repeatable(self) -> bool:
@@ -36,8 +37,11 @@ class Path:
 
     def end(self, below: float) -> None:
         """Only outcomes with a lower number count, because a branch in progress might still reach the others."""
-        if self.is_parallel and self.is_repeatable:
-            self._passed = [name for name in self._records.sure_steps(below) if name not in self.steps]
+        if self._attempt.worker_version is None and self.is_repeatable:
+            for _, name, saved in self._records.marked(SUCCESS, FAILURE):
+                if number_of(saved) < below and name not in self.steps:
+                    self._passed.append(name)
+                    self._has_passed_thread |= not saved.get("sure")
 
     async def report(self, outcome: Outcome, writes: Writes) -> None:
         """The marks keep later runs from warning again. A mark that does not fit must not fail the job."""
@@ -51,7 +55,8 @@ class Path:
 
     def _is_complete(self, outcome: Outcome) -> bool:
         """Whether the run has reached all its steps. A wait or an error of one thread may stop another one early."""
-        if self._attempt.mark is None or outcome.kind == "done":
+        has_threads = self._attempt.mark is None and (self.is_parallel or self._has_passed_thread)
+        if has_threads or outcome.kind == "done":
             return outcome.kind == "done"
         return "waits" in outcome.fields or outcome.fields.get("retryIn") == "never"
 

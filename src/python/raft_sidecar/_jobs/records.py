@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from typing import Any, Literal, TypeAlias
 
 Record: TypeAlias = dict[str, Any]
+Mark: TypeAlias = Literal["sure", "threaded"]
+"""What a record says about later runs. branches.py explains both."""
 
 SUCCESS = "step:"
 FAILURE = "step!"
@@ -18,9 +20,11 @@ PASSED = "pass!"
 CHILD_LIST = "kids#"
 CHILDREN_END = "kids!"
 MESSAGE = "sent!"
+PIN = "path!"
 MAX_NAME_LENGTH = 195
 
 _NUMBERED = (SUCCESS, FAILURE, WAIT_END, ANY_END, CHILDREN_END)
+OF_CALLS = (*_NUMBERED, TRIES, PASSED, CHILD_LIST)
 
 
 class Records:
@@ -40,13 +44,13 @@ class Records:
     def value_of(self, message: str) -> Any:
         return (self.get(MESSAGE, message) or {}).get("value")
 
-    def sure_steps(self, below: float) -> Iterator[str]:
-        """The steps with a lower number that every run of the same code calls, unless a run has passed them by."""
+    def marked(self, *prefixes: str) -> Iterator[tuple[str, str, Record]]:
+        """The prefix, name and record of the calls that have a mark, unless a run has passed them by."""
         for entry, saved in self._meta.items():
-            if entry.startswith((SUCCESS, FAILURE)) and isinstance(saved, dict) and saved.get("sure"):
-                name = entry[len(SUCCESS) :]
-                if number_of(saved) < below and PASSED + name not in self._meta:
-                    yield name
+            if isinstance(saved, dict) and (saved.get("sure") or saved.get("threaded")):
+                for prefix in filter(entry.startswith, prefixes):
+                    if PASSED + (name := entry[len(prefix) :]) not in self._meta:
+                        yield prefix, name, saved
 
     def name_for(self, kind: Literal["step", "sleep"], name: str) -> str:
         """Steps and sleeps share a prefix. After a deployment, one must not take the record of the other."""
@@ -66,10 +70,14 @@ class Records:
         return self.highest
 
 
+def is_name(name: object) -> bool:
+    pattern = rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]{{1,{MAX_NAME_LENGTH}}}"
+    return isinstance(name, str) and re.fullmatch(pattern, name) is not None
+
+
 def require_name(cannot: str, name: object) -> None:
-    most = MAX_NAME_LENGTH
-    if not isinstance(name, str) or not re.fullmatch(rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]{{1,{most}}}", name):
-        raise ValueError(f"{cannot}: give a string of 1 to {most} characters, without control characters")
+    if not is_name(name):
+        raise ValueError(f"{cannot}: give a string of 1 to {MAX_NAME_LENGTH} characters, without control characters")
 
 
 def number_of(record: Record) -> int:

@@ -10,35 +10,37 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, NoReturn
 
 from .._answers import Message
-from .._errors import JobError, SidecarError, WrongTypeError
+from .._errors import JobError, WrongTypeError
 from .._reports import text_of
 from .._tasks import future, settle, spawn, within
-from .._values import Duration, Fields, duration_text, loads
+from .._values import Duration, Fields, dumps, duration_text, loads
 from . import children, records
+from .branches import Branches
 from .callers import Callers
 from .delivery import Delivery
+from .ending import Ending, Stop
+from .missing_calls import MissingCalls
 from .outcomes import Outcome, is_caused_by_exit
 from .path import Path
+from .pin import Pin
 from .progress import PATIENCE, Progress
-from .records import Record, Records, now_ms, number_of
+from .records import Mark, Record, Records, now_ms, number_of
 from .result_type import result_type_of
-from .step_errors import Scope, StepErrors
+from .step_errors import Kind, Scope, StepErrors
 from .waits import MAX_WAITS, Wait, length_of, messages_of, suspension_for
 from .work import Work
 from .writes import Owner, Writes
 
-_LINGERING = 10
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
 
 
 class Steps:
     def __init__(self, attempt: Owner, errors: StepErrors) -> None:
-        self.suspension: Outcome | None = None
         self.errors = errors
         self.callers = Callers(attempt)
         self._attempt, self._job, self._transactions = attempt, attempt.job, attempt.transactions
@@ -46,6 +48,13 @@ class Steps:
         self._records = Records(self._job)
         self._delivery = Delivery(attempt.mark, self._records.highest)
         self._path = Path(attempt, self._records, errors)
+        self.branches = Branches(self.callers)
+        self.ending = Ending(attempt, self._writes, self.callers, self._suspend_soon)
+        self._missing = MissingCalls(attempt, self._records)
+        self._pin = Pin(attempt, self._writes, self.branches)
+        self._blocked: dict[str, None] = {}
+        """New calls that wait for the missing ones."""
+        self._end: Stop | None = None
         self._names: set[str] = set()
         self._waits: dict[Wait, None] = {}
         """In the order of the calls."""
@@ -56,7 +65,6 @@ class Steps:
         """The work of a step has happened, but gave no result. A later step must not undo it, as if it had failed."""
         self._progress: Progress | None = None
         self._suspending: asyncio.Task[None] | None = None
-        self._timer: asyncio.TimerHandle | None = None
 
     def abort(self) -> None:
         settle(self._writes.aborted)
@@ -66,11 +74,13 @@ class Steps:
     async def begin(self, work: Work) -> Record | None:
         """Returns what an earlier attempt has saved, or raises its failure. With None, the work must run."""
         work.caller = await self._claim("step", work.name)
-        with self.errors.noting("mistake"):
+        async with self._checking(work.name):
             work.check(self.callers.work)
+            if self._attempt.worker_version is not None and not callable(work.function):
+                raise TypeError(f'Cannot run the step "{work.name}": give its work as a function')
         name = work.name = self._records.name_for("step", work.name)
         self._path.steps.add(name)
-        work.is_counted, work.is_sure = True, self.callers.is_of_handler and self._path.is_repeatable
+        work.is_counted, work.mark = True, self._made("step", name)
         self._enter()
         if (saved := self._records.get(records.SUCCESS, name)) is not None:
             await self._delivery.deliver(number_of(saved))
@@ -81,8 +91,11 @@ class Steps:
         if self._records.is_open("backoff", name):
             await self._pause(work, 0)
         work.earlier = self._records.get(records.TRIES, name)
+        await self._admit(name)
         await self._delivery.catch_up()
         self._writes.raise_if_aborted()
+        if self.ending.is_held and self._is_over:
+            self.ending.raise_hold()
         work.start_ms = now_ms()
         return None
 
@@ -93,6 +106,8 @@ class Steps:
             with self.callers.running(work):
                 yield
         except Exception as error:
+            if work.is_refused:
+                return
             # The end of the attempt may be the cause of the error, and says nothing about the step.
             if self._attempt.reason is not None or self.errors.has_cause(error, "mistake"):
                 raise
@@ -103,11 +118,11 @@ class Steps:
                 raise
             work.error, work.error_record = error, self.errors.record_of(error)
 
-    def check_result(self, work: Work, function: object) -> None:
+    def check_result(self, work: Work) -> None:
         """Refuses a result that would come back changed. It runs in the thread or task of the handler."""
         try:
-            if work.error is None:
-                self._writes.json.round_trips.check_values(self._type_of(work, function), work.result, "result")
+            if work.error is None and not work.is_refused:
+                self._writes.json.round_trips.check_values(self._type_of(work), work.result, "result")
         except WrongTypeError as cause:
             error = JobError(f'Cannot save the step "{work.name}": {cause}', "never")
             self._unsavable = self.errors.note(error, "mistake", work.name)
@@ -117,9 +132,13 @@ class Steps:
         """Returns the record as later attempts will get it, or raises the failure in that form."""
         self._attempt.abort_if_exiting(work.error)
         self._writes.raise_if_aborted()
+        if work.is_refused:
+            self.ending.raise_hold()
+        work.mark = self.branches.confirmed(work.mark)
         if work.error is None:
             self.errors.go_on(work.scope)
         elif not work.is_final:
+            work.mark = work.mark if self._attempt.worker_version else None
             await self._save_record(work, records.TRIES, {})
             await self._pause(work, work.pause())
         number, prefix = self._records.take_number(), records.SUCCESS if work.error is None else records.FAILURE
@@ -128,10 +147,10 @@ class Steps:
             raise self.errors.final(work.caller, work.name, saved)
         return saved
 
-    def result_of(self, work: Work, function: object, saved: Record) -> Any:
+    def result_of(self, work: Work, saved: Record) -> Any:
         """Every run makes the result from the record, also the first. It runs in the thread or task of the handler."""
         try:
-            return self._writes.json.rebuilder.rebuild(self._type_of(work, function), saved.get("result"), "result")
+            return self._writes.json.rebuilder.rebuild(self._type_of(work), saved.get("result"), "result")
         except Exception as cause:
             # A worker of another deployment may have the right type, so only the attempt fails.
             error = JobError(f'Cannot use the saved result of the step "{work.name}": {text_of(cause)}')
@@ -143,9 +162,9 @@ class Steps:
             work.is_counted = False
             self._leave()
 
-    def _type_of(self, work: Work, function: object) -> Any:
+    def _type_of(self, work: Work) -> Any:
         if work.returns is None:
-            work.returns = result_type_of(function, self._writes.json.rebuilder)
+            work.returns = result_type_of(work.function, self._writes.json.rebuilder)
         return work.returns
 
     async def _save_record(self, work: Work, prefix: str, head: Record) -> Record:
@@ -163,32 +182,34 @@ class Steps:
 
     async def sleep(self, name: str, duration: Duration) -> None:
         await self._claim("sleep", name)
-        with self.errors.noting("mistake"):
+        async with self._checking(name):
             wait = Wait("sleep", self._records.name_for("sleep", name), length_of(duration))
         await self._end_of(records.SUCCESS, wait)
 
     async def wait_for(self, name: str, timeout: Duration) -> Message | None:
         await self._claim("wait_for", name)
-        with self.errors.noting("mistake"):
+        async with self._checking(name):
             wait = Wait("message", name, length_of(timeout))
         is_received = (await self._end_of(records.WAIT_END, wait)).get("received")
         return Message(value=self._records.value_of(name)) if is_received else None
 
     async def wait_for_any(self, name: str, messages: Iterable[str], timeout: Duration) -> Message | None:
         await self._claim("wait_for_any", name)
-        with self.errors.noting("mistake"):
+        async with self._checking(name):
             wait = Wait("message", name, length_of(timeout), messages_of(messages))
         winner = (await self._end_of(records.ANY_END, wait)).get("message")
         return None if winner is None else Message(name=winner, value=self._records.value_of(winner))
 
     async def snooze(self, duration: Duration) -> NoReturn:
         if not self._is_over:
-            with self.errors.noting("mistake"):
+            async with self._checking(None):
                 length = length_of(duration)
-            self._suspend("the snooze", Outcome("suspended", {"snooze": duration_text(length)}))
+            self.ending.suspend("the snooze", Outcome("suspended", {"snooze": duration_text(length)}))
         await self._refuse()
 
     async def _end_of(self, prefix: str, wait: Wait) -> Record:
+        if self._made("wait", wait.name) == "sure":
+            self._pin.sure_waits.append(wait.name)
         if (saved := self._records.get(prefix, wait.name)) is None:
             await self._wait(wait)
         with self._counted():
@@ -197,13 +218,16 @@ class Steps:
 
     async def _wait(self, wait: Wait) -> NoReturn:
         if not self._is_over:
-            with self.errors.noting("mistake"):
+            async with self._checking(wait.name):
                 if len(self._waits) == MAX_WAITS:
                     raise ValueError(f"Cannot wait for more than {MAX_WAITS} things at once: use children")
             self._waits[wait] = None
             self._suspend_soon()
             try:
                 await within(math.inf, self._writes.aborted, self._returned)
+            except asyncio.CancelledError:
+                self.branches.has_cancelled_call |= not self._delivery.is_reacting
+                raise
             finally:
                 del self._waits[wait]
         await self._refuse()
@@ -211,32 +235,83 @@ class Steps:
     def _suspend_soon(self) -> None:
         if self._suspending is not None:
             self._suspending.cancel()
-        self._suspending = spawn(self._suspend_for_waits()) if self._waits and not self._in_progress else None
+        self._suspending = None
+        if self._in_progress:
+            return
+        if self.ending.is_held:
+            self.ending.abort("the hold")
+        elif self._missing:
+            if self._end or self._blocked or self._waits:
+                self._suspending = spawn(self._hold_unless_moved())
+        elif self._waits and not self._blocked:
+            self._suspending = spawn(self._suspend_for_waits())
 
     async def _suspend_for_waits(self) -> None:
         await asyncio.sleep(_NEXT_STEP)
         await self._delivery.deliver(math.inf)
         if self._waits and not self._is_over:
-            self._suspend("the wait", suspension_for(list(self._waits), self._records.highest + 1))
+            suspension = suspension_for(list(self._waits), self._records.highest + 1)
+            self.ending.suspend("the wait", self._pin.add_to(suspension))
 
-    def _suspend(self, what: str, suspension: Outcome) -> None:
-        self.suspension = suspension
-        warning = SidecarError(
-            f"The handler still runs, so {what} cannot begin: let JobSuspended pass", "handler-lingers"
-        )
-        self._timer = asyncio.get_running_loop().call_later(_LINGERING, self._attempt.report, warning)
-        self._attempt.abort(SidecarError(f"The attempt has ended for {what}: let this error pass", "job-suspended"))
+    # The path of a job with a version
+
+    def _made(self, kind: str, name: str) -> Mark | None:
+        """Notes a call, and returns the mark for its record."""
+        if self._missing:
+            self._missing.made(kind, name)
+            if self.branches.has_threads:
+                self._missing.excuse_threads()
+            self._suspend_soon()
+        mark = self.branches.mark_of_call(is_async=self._attempt.mark is not None)
+        return mark if self._path.is_repeatable else None
+
+    async def _admit(self, name: str) -> None:
+        """Returns when this call, which is in progress, may have an effect."""
+        if self._missing:
+            self._blocked[name] = None
+            self._leave()
+            try:
+                await within(math.inf, self._missing.all_made, self._writes.aborted)
+                if self._is_over:
+                    await self._refuse()
+            finally:
+                del self._blocked[name]
+                self._enter()
+        try:
+            await self._pin.save()
+        except JobError as refusal:
+            self._unsavable = self.errors.note(refusal, "mistake", name)
+            raise
+
+    @property
+    def _stop(self) -> Stop | None:
+        name = next(iter(self._blocked), None) or next((wait.name for wait in self._waits), None)
+        return self._end or (None if name is None else Stop(f"reached {dumps(name)}"))
+
+    async def _hold_unless_moved(self) -> None:
+        if self._stop is not None:
+            await self._missing.be_patient(self._stop.action)
+        if self.branches.has_stopped_task:
+            self._missing.excuse_below(self._delivery.delivered)
+        if not self._missing or (stop := self._stop) is None:
+            return self._suspend_soon()
+        skipped = f"{dumps(self._missing.first)}, which an earlier run has called"
+        reason = f"the handler has {stop.action} without calling {skipped}{stop.detail}"
+        advice = "Raise the worker's `version`, and keep the old steps for jobs of the old version"
+        self.ending.hold(reason, self._missing.first, advice)
 
     # Children
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         await self._claim("children", name)
-        with self.errors.noting("mistake"):
+        async with self._checking(name):
             adds = children.adds_of(self._attempt, name, jobs)
             own = children.list_of(adds)
+        if (mark := self._made("children", name)) is not None and self._attempt.worker_version is not None:
+            own[mark] = True
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
             # A worker of another deployment may still make the right list, so only the attempt fails.
-            with self.errors.noting("unsaved", name):
+            async with self._checking(name, "unsaved"):
                 children.refuse_other_list(name, earlier, own)
             if self._records.is_open("children", name):
                 await self._wait(Wait("children", name))
@@ -247,7 +322,9 @@ class Steps:
             if (saved := self._records.get(records.CHILDREN_END, name)) is not None:
                 ended = await self._delivery.deliver(number_of(saved), reading)
             else:
-                adding = children.complete(self._writes, name, adds, await reading, own if earlier is None else None)
+                if len(found := await reading) < len(adds):
+                    await self._admit(name)
+                adding = children.complete(self._writes, name, adds, found, own if earlier is None else None)
                 ended = await self._writes.unless_aborted(adding)
         if ended is None:
             await self._wait(Wait("children", name))
@@ -275,14 +352,24 @@ class Steps:
 
     # What all calls share
 
-    async def close(self) -> None:
-        """Waits for the steps that outlast the handler. So they are saved, and do not run beside the next attempt."""
+    async def close(self, end: Stop | None) -> None:
+        """Waits for the steps that outlast the handler. So they are saved, and do not run beside the next attempt.
+
+        `end` is given if the job would end now. A branch that the handler has left behind may then still replay the
+        missing calls. Otherwise the job is held.
+        """
+        if self._missing:
+            if end is not None:
+                self._end = end
+                self._suspend_soon()
+                await within(math.inf, self._missing.all_made, self._writes.aborted)
+            self._missing.give_up()
+            self._suspend_soon()
         settle(self._returned)
         self._path.end(self._delivery.delivered if self._in_progress else math.inf)
         if self._in_progress:
             await within(math.inf, self._idle)
-        if self._timer is not None:
-            self._timer.cancel()
+        self.ending.close()
         if self._progress is not None:
             await self._progress.close()
 
@@ -291,12 +378,16 @@ class Steps:
 
     @property
     def _is_over(self) -> bool:
-        return self._attempt.reason is not None or (self._attempt.has_returned and self.callers.work is None)
+        if self._attempt.reason is not None:
+            return True
+        if (work := self.callers.work) is not None:  # The work of a step that still runs may call further steps.
+            return work.is_refused
+        return self.ending.is_held or (self._attempt.has_returned and not self._missing)
 
     async def _refuse(self) -> NoReturn:
         """It takes a turn, so that a handler that catches and repeats in a loop does not block the event loop."""
         await asyncio.sleep(0)
-        self._writes.raise_if_aborted()
+        await self.ending.raise_if_ended()
         if self._unsavable is not None:
             raise self._unsavable
         raise RuntimeError("Cannot continue a job whose handler has returned: await each step and wait")
@@ -306,7 +397,7 @@ class Steps:
         if self._is_over or self._unsavable is not None:
             await self._refuse()
         cannot = f"Cannot call {call} with the name {name!r:.200}"
-        with self.errors.noting("mistake"):
+        async with self._checking(name):
             records.require_name(cannot, name)
             if name in self._names:
                 raise ValueError(f"{cannot} twice: give each step and wait its own name, in a loop with a number")
@@ -322,11 +413,21 @@ class Steps:
         self.errors.go_on(scope)
         return scope
 
+    @contextlib.asynccontextmanager
+    async def _checking(self, name: str | None, kind: Kind = "mistake") -> AsyncIterator[None]:
+        try:
+            yield
+        except Exception as error:
+            await self.ending.mistaken(name, self.errors.note(error, kind, None if kind == "mistake" else name))
+
     @contextlib.contextmanager
     def _counted(self) -> Iterator[None]:
         self._enter()
         try:
             yield
+        except asyncio.CancelledError:
+            self.branches.has_cancelled_call = True
+            raise
         finally:
             self._leave()
 

@@ -10,7 +10,7 @@ from .._errors import JobError
 from .._reports import text_of
 from .._values import Duration, Fields, api_fields
 from .outcomes import SHORT_ERROR_LENGTH, retry_in_of
-from .records import FAILURE, TRIES, Record, now_ms
+from .records import FAILURE, TRIES, Mark, Record, now_ms
 from .step_errors import Scope
 from .waits import length_of
 from .writes import Writes
@@ -35,7 +35,8 @@ class Step:
 
 
 class Work:
-    def __init__(self, step: str | Step) -> None:
+    def __init__(self, step: str | Step, function: object) -> None:
+        self.function = function
         self._step = step if isinstance(step, Step) else Step(step)
         self.name, self.returns = self._step.name, self._step.returns
         self.scope, self.caller = Scope(), Scope()
@@ -48,8 +49,9 @@ class Work:
         self.error: Exception | None = None
         self.error_record: Record = {}
         self.is_counted = self.is_final = False
-        self.is_sure = False
-        """Every later run of the same code calls this step too."""
+        self.mark: Mark | None = None
+        self.is_refused = False
+        """A hold has refused a call of the work. Its outcome says nothing then, and is not saved."""
         self.has_attempts = self._step.attempts is not None
         self._min_backoff = self._max_backoff = 0.0
 
@@ -83,8 +85,8 @@ class Work:
     async def save(self, writes: Writes, prefix: str, head: Record) -> Record:
         """Returns the record as later attempts will get it. Raises JobError if the sidecar will never take it."""
         record: Record = {**head, "ms": [(self.earlier or {}).get("ms", [self.start_ms])[0], now_ms()]}
-        if self.is_sure and prefix != TRIES:
-            record["sure"] = True
+        if self.mark is not None:
+            record[self.mark] = True
         if self.tries > 1 or self.error is not None:
             record["attempts"] = self.tries
         if self.error is None:

@@ -22,6 +22,8 @@ from .._tasks import future, settle, spawn, within
 from .._values import segment
 from .attempt import Attempt, Handler, key_of
 from .outcomes import released
+from .patience import Patience
+from .versions import is_version, version_of
 
 # All three together are less than the 30 s that Kubernetes gives a process.
 GRACE = 20
@@ -46,6 +48,7 @@ class LocalWorker:
     on_error: OnError | None
     context: Context
     """Each handler runs in a copy of it."""
+    version: int | None
     state: Literal["starting", "working", "stopping"] = "starting"
     ready: asyncio.Future[SidecarError | None] = field(default_factory=future)
     drained: asyncio.Future[None] = field(default_factory=future)
@@ -56,6 +59,7 @@ class LocalWorker:
     unfinished: set[Attempt] = field(default_factory=set)
     """Attempts that the worker still waits for."""
     warned: set[str] = field(default_factory=set)
+    patience: Patience = field(default_factory=Patience)
 
 
 @dataclass
@@ -93,6 +97,8 @@ class Workers:
     def start(self, worker: LocalWorker) -> None:
         if not isinstance(worker.slots, int) or not 1 <= worker.slots <= _MAX_SLOTS:
             raise ValueError(f"Cannot work with {worker.slots!r} slots: give a whole number from 1 to {_MAX_SLOTS}")
+        if worker.version is not None and not is_version(worker.version):
+            raise ValueError(f"Cannot work with the version {worker.version!r}: give a whole number from 1")
         if self._is_closed:
             raise closed_error()
         self._session.enter()
@@ -165,11 +171,13 @@ class Workers:
     # Jobs
 
     def _begin(self, queue: _Queue, attempt: Attempt) -> bool:
-        """Gives the job to the worker with the most free slots, if there is one."""
-        worker = max(queue.workers, key=_free_slots, default=None)
-        if worker is None or _free_slots(worker) <= 0:
+        """Gives the job to the freest worker, if possible among those whose version suffices."""
+        version, free = version_of(attempt.job), [one for one in queue.workers if _free_slots(one) > 0]
+        worker = max(free, key=lambda one: ((one.version or 1) >= version, _free_slots(one)), default=None)
+        if worker is None:
             return False
         attempt.on_error, attempt.warned = worker.on_error, worker.warned
+        attempt.worker_version, attempt.patience = worker.version, worker.patience
         worker.running.add(attempt)
         worker.unfinished.add(attempt)
         spawn(self._run(queue, worker, attempt), worker.context)

@@ -14,6 +14,7 @@ from .._tasks import future, spawn, within
 from .._traces import Trace
 from .._values import Fields
 from .outcomes import FIRST_PAUSE, LONGEST_PAUSE, is_final, kept_because
+from .patience import Patience
 
 T = TypeVar("T")
 
@@ -28,6 +29,9 @@ class Owner(Protocol):
     has_returned: bool
     mark: object | None
     warned: set[str]
+    version: int
+    worker_version: int | None
+    patience: Patience
     trace: Trace | None
 
     def report(self, error: BaseException) -> None: ...
@@ -49,10 +53,7 @@ class Writes:
             return
         if reason.code != "job-suspended":
             raise changed(reason)
-        if (task := asyncio.current_task()) is not None:
-            task.remove_done_callback(_retrieve_suspension)
-            task.add_done_callback(_retrieve_suspension)
-        raise JobSuspended(str(reason))
+        raise_suspended(reason)
 
     async def unless_aborted(self, work: Coroutine[Any, Any, T]) -> T:
         task = spawn(work)
@@ -103,6 +104,13 @@ class Writes:
         reason = SidecarError("The job was cancelled or passed on", "job-passed-on")
         self._attempt.abort(reason)
         raise changed(reason)
+
+
+def raise_suspended(reason: SidecarError) -> NoReturn:
+    if (task := asyncio.current_task()) is not None:
+        task.remove_done_callback(_retrieve_suspension)
+        task.add_done_callback(_retrieve_suspension)
+    raise JobSuspended(str(reason))
 
 
 def _retrieve_suspension(task: asyncio.Future[Any]) -> None:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NoReturn, ParamSpec, TypeVar
 
 from .._answers import Message
+from .._errors import WrongTypeError
 from .._jobs.attempt import Attempt
 from .._jobs.job import BaseJob
+from .._jobs.steps import Steps
 from .._jobs.work import Step, Work
 from .._type_variables import Data
 from .._values import Duration, Fields
@@ -26,6 +29,8 @@ class Job(BaseJob[Data]):
         super().__init__(attempt)
         self.cancelled = threading.Event()
         self._bridge = bridge
+        self._thread: threading.Thread | None = None
+        """That of the handler."""
         attempt.on_abort = self.cancelled.set
 
     def step(self, name: str | Step, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -34,39 +39,48 @@ class Job(BaseJob[Data]):
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
         """
-        steps = self._bridge.call(lambda: self._attempt.steps)
-        own = Work(name)
-        try:
-            if (saved := self._bridge.run(steps.begin(own))) is None:
-                with steps.running(own):
-                    own.result = refuse_awaitable(work(*args, **kwargs))
-                steps.check_result(own, work)
-                saved = self._bridge.run(steps.save(own))
-            result: T = steps.result_of(own, work, saved)
-            return result
-        finally:
-            self._bridge.post(lambda: steps.end(own))
+        with self._calling() as steps:
+            own = Work(name, work)
+            try:
+                if (saved := self._bridge.run(steps.begin(own))) is None:
+                    with steps.running(own):
+                        own.result = refuse_awaitable(work(*args, **kwargs))
+                    steps.check_result(own)
+                    saved = self._bridge.run(steps.save(own))
+                result: T = steps.result_of(own, saved)
+                return result
+            finally:
+                self._bridge.post(lambda: steps.end(own))
 
     def sleep(self, name: str, duration: Duration) -> None:
         """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
-        self._bridge.run(self._bridge.call(lambda: self._attempt.steps).sleep(name, duration))
+        with self._calling() as steps:
+            self._bridge.run(steps.sleep(name, duration))
 
     def wait_for(self, name: str, *, timeout: Duration) -> Message | None:
         """Waits like `sleep` for the message that `queue.send` gives this name. Returns None after the timeout."""
-        return self._bridge.run(self._bridge.call(lambda: self._attempt.steps).wait_for(name, timeout))
+        with self._calling() as steps:
+            return self._bridge.run(steps.wait_for(name, timeout))
 
     def wait_for_any(self, name: str, messages: Iterable[str], *, timeout: Duration) -> Message | None:
         """Like `wait_for`, for the earliest of these messages. It consumes none, so a later wait gets it too."""
-        return self._bridge.run(self._bridge.call(lambda: self._attempt.steps).wait_for_any(name, messages, timeout))
+        with self._calling() as steps:
+            return self._bridge.run(steps.wait_for_any(name, messages, timeout))
 
     def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""
-        listed = self._checked_children(jobs)
-        return self._bridge.run(self._bridge.call(lambda: self._attempt.steps).children(name, listed))
+        try:
+            listed = self._checked_children(jobs)
+        except WrongTypeError as error:
+            with self._calling() as steps:
+                self._bridge.run(steps.ending.mistaken(name, error))
+        with self._calling() as steps:
+            return self._bridge.run(steps.children(name, listed))
 
     def snooze(self, duration: Duration) -> NoReturn:
         """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
-        self._bridge.run(self._bridge.call(lambda: self._attempt.steps).snooze(duration))
+        with self._calling() as steps:
+            self._bridge.run(steps.snooze(duration))
 
     def progress(self, value: Any) -> None:
         """Call it as often as you like: the newest value is written twice a second."""
@@ -75,6 +89,12 @@ class Job(BaseJob[Data]):
             await self._attempt.steps.progress(value)
 
         self._bridge.run(write())
+
+    @contextlib.contextmanager
+    def _calling(self) -> Iterator[Steps]:
+        steps = self._bridge.call(lambda: self._attempt.steps)
+        with steps.branches.calling(self._thread):
+            yield steps
 
 
 def refuse_awaitable(result: Any) -> Any:

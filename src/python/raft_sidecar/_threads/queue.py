@@ -6,6 +6,7 @@ import builtins
 import contextlib
 import contextvars
 import inspect
+import threading
 import os
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
@@ -101,6 +102,7 @@ class Queue(Generic[Data, Result]):
         handler: Handler[Data, Result] | Mapping[str, Handler[Data, Result]],
         *,
         slots: int = 1,
+        version: int | None = None,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
         around: Callable[[Job[Data]], AbstractContextManager[Any]] | None = None,
@@ -109,6 +111,8 @@ class Queue(Generic[Data, Result]):
         """Starts a worker in the background, with a thread for each slot. A dict has a handler for each name of a job.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
+        with which it began, and is held if the handler leaves its path.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         """
         if any(map(inspect.iscoroutinefunction, handler.values() if isinstance(handler, Mapping) else [handler])):
@@ -124,6 +128,7 @@ class Queue(Generic[Data, Result]):
 
             def in_thread() -> None:
                 outcome: tuple[Any, BaseException | None]
+                job._thread = threading.current_thread()
                 try:
                     job.data = self._inner._data_of(job.data)
                     with contextlib.nullcontext() if around is None else surrounded(around(job)):
@@ -140,7 +145,13 @@ class Queue(Generic[Data, Result]):
 
         def begin() -> Worker:
             inner = AsyncWorker(
-                self._inner._cores(), self.name, handler_of(handler, run), slots, grace, off_loop(on_error)
+                self._inner._cores(),
+                self.name,
+                handler_of(handler, run),
+                slots,
+                grace,
+                off_loop(on_error),
+                version=version,
             )
             if stop_on_signals:
                 sigterm.include(inner.stop, inner._local.stopped)
@@ -153,6 +164,7 @@ class Queue(Generic[Data, Result]):
         handler: Handler[Data, Result] | Mapping[str, Handler[Data, Result]],
         *,
         slots: int = 1,
+        version: int | None = None,
         grace: Duration = GRACE,
         on_error: OnError | None = None,
         around: Callable[[Job[Data]], AbstractContextManager[Any]] | None = None,
@@ -165,7 +177,13 @@ class Queue(Generic[Data, Result]):
         with (
             signals.stop_on_signals(stop, stop_on_signals),
             self.start(
-                handler, slots=slots, grace=grace, on_error=on_error, around=around, stop_on_signals=stop_on_signals
+                handler,
+                slots=slots,
+                version=version,
+                grace=grace,
+                on_error=on_error,
+                around=around,
+                stop_on_signals=stop_on_signals,
             ) as worker,
         ):
             bridge.run(stop.wait(worker._inner))

@@ -1,0 +1,75 @@
+"""Tells which calls every later run of the same code makes too, although threads and timers do not repeat their order.
+
+A call of the handler's own thread is `sure`, if the other threads that have made calls have ended. That is so after
+`with ThreadPoolExecutor()`. Within that block, `as_completed` may choose the call, so it and later ones get no mark.
+
+A call of another thread is never sure, because a small or shared pool may start it only after new work has ended. Its
+mark `threaded` promises less: every later run gets as far as a call of another thread.
+
+Tasks get their outcomes in the saved order, so their calls are sure. But a timeout that cancels a call is not saved.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Iterator
+from contextvars import ContextVar
+from typing import Any
+
+from .callers import Callers
+from .records import Mark
+
+_mark: ContextVar[Mark | None] = ContextVar("raft_sidecar_mark")
+
+
+class Branches:
+    def __init__(self, callers: Callers) -> None:
+        self.has_threads = False
+        """A thread other than the handler's has made a call."""
+        self.has_cancelled_call = False
+        self._callers = callers
+        self._lock = threading.Lock()
+        self._threads: set[threading.Thread] = set()
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._is_handler_in_call = self._is_unordered = False
+
+    @contextlib.contextmanager
+    def calling(self, handler: threading.Thread | None) -> Iterator[None]:
+        """Surrounds a call in the thread that makes it."""
+        thread, is_nested = threading.current_thread(), self._callers.work is not None
+        mark: Mark | None = None
+        with self._lock:
+            if thread is handler and not is_nested:
+                if self._threads and not self._threads.isdisjoint(threading.enumerate()):
+                    self._is_unordered = True
+                self._threads.clear()
+                self._is_handler_in_call, mark = True, "sure"
+            elif not is_nested:
+                self._threads.add(thread)
+                self.has_threads, mark = True, None if self._is_handler_in_call else "threaded"
+        token = _mark.set(mark)
+        try:
+            yield
+        finally:
+            _mark.reset(token)
+            if mark == "sure":
+                self._is_handler_in_call = False
+
+    def mark_of_call(self, is_async: bool) -> Mark | None:
+        if not self._callers.is_of_handler:
+            return None
+        if is_async and (task := asyncio.current_task()) is not None:
+            self._tasks.add(task)
+        return self.confirmed("sure" if is_async else _mark.get(None))
+
+    def confirmed(self, mark: Mark | None) -> Mark | None:
+        """Ask again before the save. After `task.cancel()`, the next call begins before that task learns of it."""
+        return None if self._is_unordered or self.has_cancelled_call else mark
+
+    @property
+    def has_stopped_task(self) -> bool:
+        """A task was cancelled, or has failed. A task group then cancels the others, also before their first call."""
+        # Reading the exception in the public way would keep asyncio from logging it.
+        return any(task.cancelled() or getattr(task, "_exception", None) is not None for task in self._tasks)

@@ -1,0 +1,81 @@
+"""Keeps a job with a version on its path: a run may do nothing new until it has repeated the calls of earlier runs.
+
+Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
+reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
+Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from .._tasks import future, settle
+from . import records
+from .patience import place_of
+from .records import Records, number_of
+from .versions import has_saved
+from .writes import Owner
+
+_KINDS = {records.SUCCESS: "step", records.FAILURE: "step", records.TRIES: "step", records.CHILD_LIST: "children"}
+
+
+class MissingCalls:
+    """It is true while calls are missing. For a worker without a version, none are."""
+
+    def __init__(self, attempt: Owner, saved: Records) -> None:
+        self.all_made = future()
+        self._patience = attempt.patience
+        self._missing: dict[tuple[str, str], int] = {}
+        """The kind and name of each call, with the number of its outcome, or 0."""
+        self._of_threads: list[tuple[str, str]] = []
+        self._awaited: tuple[tuple[str, str], str] | None = None
+        if attempt.worker_version is None:
+            return
+        pin = saved.get(records.PIN, "")
+        for prefix, name, record in saved.marked(*_KINDS):
+            self._missing[_KINDS[prefix], name] = number_of(record)
+            # Release 0.7 wrote no pin, and marked the calls of all threads as sure.
+            if pin is None or not record.get("sure"):
+                self._of_threads.append((_KINDS[prefix], name))
+        waits = (pin or {}).get("waits")
+        for name in waits if isinstance(waits, list) else ():
+            # Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+            if isinstance(name, str) and has_saved(attempt.job, name):
+                ends = (saved.get(prefix, name) for prefix in (records.SUCCESS, records.WAIT_END, records.ANY_END))
+                self._missing["wait", name] = max(number_of(end or {}) for end in ends)
+
+    def __bool__(self) -> bool:
+        return bool(self._missing)
+
+    @property
+    def first(self) -> str:
+        return next(iter(self._missing))[1]
+
+    def made(self, kind: str, name: str) -> None:
+        self._remove([(kind, name)])
+
+    def excuse_threads(self) -> None:
+        """The run has reached its threads, whose calls come in any order."""
+        self._remove(self._of_threads)
+        self._of_threads.clear()
+
+    def excuse_below(self, number: float) -> None:
+        """A replay is quicker than the first run, so it may cancel a task before that has made all its calls."""
+        self._remove([call for call, own in self._missing.items() if own < number])
+
+    def give_up(self) -> None:
+        self._awaited = None
+        self._remove(list(self._missing))
+
+    async def be_patient(self, action: str) -> None:
+        call = next(iter(self._missing))
+        self._awaited = call, place_of(action, *call)
+        await self._patience.wait_at(self._awaited[1])
+
+    def _remove(self, calls: Iterable[tuple[str, str]]) -> None:
+        for call in calls:
+            self._missing.pop(call, None)
+            if self._awaited is not None and self._awaited[0] == call:
+                self._patience.call_has_come(self._awaited[1])
+        if not self._missing:
+            settle(self.all_made)

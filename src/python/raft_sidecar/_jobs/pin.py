@@ -1,0 +1,50 @@
+"""Saves the version of a job before the job has any effect.
+
+A crash between the work of the first step and its save would otherwise let a newer release begin on another path.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+
+from .branches import Branches
+from .outcomes import Outcome
+from .records import PIN
+from .versions import has_saved_any
+from .writes import Owner, Writes
+
+_MAX_LISTED_WAITS = 100
+"""Each suspension repeats the list, so it must stay short in a long loop."""
+
+
+class Pin:
+    def __init__(self, attempt: Owner, writes: Writes, branches: Branches) -> None:
+        self.sure_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
+        self._attempt, self._writes, self._branches = attempt, writes, branches
+        self._is_saved = PIN in attempt.job.get("meta", ())
+        self._saving = asyncio.Lock()
+
+    async def save(self) -> None:
+        if self._is_saved or not self._is_wanted:
+            return
+        async with self._saving:
+            if not self._is_saved:
+                line = self._writes.meta_line(PIN, {"version": self._attempt.version})
+                await self._writes.unless_aborted(self._writes.write("the version", line))
+                self._is_saved = True
+
+    def add_to(self, suspension: Outcome) -> Outcome:
+        """A suspension carries the pin, so that it costs no write of its own."""
+        waits = [] if self._branches.has_cancelled_call else list(self.sure_waits)
+        for one in (suspension, suspension.for_older_cluster) if self._is_wanted else ():
+            if one is not None and one.kind == "suspended":
+                one.fields.setdefault("meta", {})[PIN] = {"version": self._attempt.version, "waits": waits}
+        return suspension
+
+    @property
+    def _is_wanted(self) -> bool:
+        """A job of release 0.7 has version 1 anyway. With a pin, later runs would trust the marks of its threads."""
+        if self._attempt.worker_version is None:
+            return False
+        return self._is_saved or not (self._branches.has_threads and has_saved_any(self._attempt.job))
