@@ -38,5 +38,8 @@ def hold_for(reason: str, **fields: object) -> Outcome:
     plain = Outcome("suspended", {"snooze": f"{HOLD}s"})
     # The sidecar counts the characters of UTF-16.
     kept = re.sub(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", " ", reason).encode("utf-16-le")[: 2 * _MAX_REASON_LENGTH]
-    held: dict[str, object] = {"reason": kept.decode("utf-16-le", "ignore"), **{name: one for name, one in fields.items() if one}}
+    held: dict[str, object] = {
+        "reason": kept.decode("utf-16-le", "ignore"),
+        **{name: one for name, one in fields.items() if one},
+    }
     return Outcome("suspended", {**plain.fields, "held": held}, for_older_cluster=plain)

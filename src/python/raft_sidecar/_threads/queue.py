@@ -6,8 +6,8 @@ import builtins
 import contextlib
 import contextvars
 import inspect
-import threading
 import os
+import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeAlias, TypeVar, cast

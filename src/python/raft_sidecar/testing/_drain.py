@@ -13,6 +13,7 @@ from typing import Any, Literal, TypeAlias
 from .._aio.client import AsyncSidecar
 from .._answers import Answer
 from .._values import Duration, seconds
+from ._held_jobs import HeldJobs
 from ._skipped_time import SkippedTime
 
 Until: TypeAlias = Literal["ended", "idle"]
@@ -26,7 +27,7 @@ nothing has happened for a third of the time-out."""
 
 
 class DrainError(Exception):
-    """`code` is `no-workers`, `paused`, `endless` or `timeout`."""
+    """`code` is `no-workers`, `paused`, `endless`, `held` or `timeout`."""
 
     def __init__(self, code: str, reason: str) -> None:
         super().__init__(f"Cannot drain: {reason}")
@@ -52,6 +53,7 @@ async def _run_all(
     client: AsyncSidecar, names: Sequence[str] | None, until: Until, timeout: float, lifted: dict[str, dict[str, Any]]
 ) -> None:
     time, end = SkippedTime(client), monotonic() + timeout
+    holds, grace_end = HeldJobs(client), monotonic() + min(_WORKER_GRACE, timeout / 2)
     seen: object = None
     since = monotonic()
     unserved_since: dict[str, float] = {}
@@ -72,6 +74,11 @@ async def _run_all(
         if (counts := [(queue.name, _counts_of(queue), queue.done, queue.failed) for queue in left]) != seen:
             seen, since = counts, monotonic()
         quiet = asked - since
+        is_pausing, refused = await holds.offer(left, quiet > _WORKER_GRACE)
+        if refused is not None and asked > grace_end:
+            raise _held_error(refused)
+        if is_pausing:  # No time is skipped, because a held job may be about to send a message.
+            continue
         is_running = any(queue.running for queue in left)
         unserved = next((queue for queue in left if queue.waiting and not _is_served(queue)), None)
         if unserved is None:
@@ -89,6 +96,8 @@ async def _run_all(
                 continue
             if unserved is not None:
                 raise _unserved_error(unserved)
+            if limited := await holds.find(left, "waiting"):
+                raise _held_error(limited[0])
             return
         if delayed := [queue.name for queue in left if queue.delayed]:
             added_from = await _earliest_start(client, left) if is_running and quiet < timeout / 3 else ""
@@ -158,6 +167,14 @@ def _unserved_error(queue: Answer) -> DrainError:
     if queue.settings.paused:
         return DrainError("paused", f"{subject} is paused. Resume it, {otherwise}")
     return DrainError("no-workers", f"{subject} has no worker. Start one with a client of this sidecar, {otherwise}")
+
+
+def _held_error(job: Answer) -> DrainError:
+    held = job["held"]
+    step = f' at the step "{held["step"]}"' if held.get("step") else ""
+    advice = "Start a worker with its version" if held.get("forNewerWorker") else "Correct the handler"
+    subject = f'the job "{job.id}" of the queue {job.queue}'
+    return DrainError("held", f"{subject} is held{step}: {held['reason'].rstrip('.')}. {advice}, or remove the job")
 
 
 def _timeout_error(left: list[Answer], timeout: float) -> DrainError:

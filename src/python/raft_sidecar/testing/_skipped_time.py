@@ -56,6 +56,8 @@ class SkippedTime:
         If all of them snooze endlessly, it returns one instead.
         """
         delayed = [self._note(job) for name in queues async for job in self._client.queue(name).list(state="delayed")]
+        if any(one.job.get("held") for one in delayed):  # It was held a moment ago.
+            return None
         delayed = [one for one in delayed if (one.job.added_at or "") >= added_from]
         if not delayed:
             return None
