@@ -5,6 +5,7 @@ The calls are written once, as coroutines. With threads, each runs in a thread o
 
 import asyncio
 import contextlib
+import contextvars
 import inspect
 import itertools
 import json
@@ -181,7 +182,14 @@ class Within:
         if IS_ASYNC:
             return await asyncio.gather(*map(make, calls))
         with ThreadPoolExecutor(len(calls)) as pool:
-            return list(pool.map(function_of(make), calls))
+            # Without the context, a step of a branch looks as if a running step of another one had called it.
+            contexts = [
+                contextvars.copy_context() if one["call"] == "branch" else contextvars.Context() for one in calls
+            ]
+            futures = [
+                pool.submit(context.run, function_of(make), one) for context, one in zip(contexts, calls, strict=True)
+            ]
+            return [future.result() for future in futures]
 
     def children(self, _, name, jobs):
         return self.owner.children(name, jobs)

@@ -66,6 +66,25 @@ class VersionedThreads(Runs, Case):
 
         self.assertIn("step:b", self.assert_done(handle).meta)
 
+    def test_new_work_may_hold_a_lock_that_a_saved_step_waits_for(self):
+        def handle(job):
+            if not job.saved("a"):
+                fan_out(job, "a")
+                job.snooze(0)
+            with ThreadPoolExecutor(2) as pool:
+                first = pool.submit(job.step, "b", int)
+                pool.submit(lambda: job.step("a", int, first.result())).result()
+
+        self.assert_done(handle)
+
+    def test_a_step_that_is_added_to_a_running_branch_is_held(self):
+        def handle(job):
+            with ThreadPoolExecutor(2) as pool:
+                pool.submit(job.step, "added" if job.saved("a") else "a", int).result()
+                pool.submit(job.sleep, "replay", 0).result()
+
+        self.assert_held(handle, "a")
+
     def test_the_order_in_which_threads_end_may_choose_the_calls_of_the_handler(self):
         def handle(job):
             with ThreadPoolExecutor(2) as pool:
@@ -78,7 +97,7 @@ class VersionedThreads(Runs, Case):
 
     def test_no_run_trusts_the_marks_that_release_0_7_gave_to_threads(self):
         def handle(job):
-            fan_out(job, "bca" if job.saved("b") else "b")
+            fan_out(job, "bca" if job.saved("b") else "ba")
             if not job.saved("b"):
                 job.snooze(0)
 

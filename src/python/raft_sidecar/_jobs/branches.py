@@ -4,7 +4,7 @@ A call of the handler's own thread is `sure`, if the other threads that have mad
 `with ThreadPoolExecutor()`. Within that block, `as_completed` may choose the call, so it and later ones get no mark.
 
 A call of another thread is never sure, because a small or shared pool may start it only after new work has ended. Its
-mark `threaded` promises less: every later run gets as far as a call of another thread.
+mark `threaded` binds a later run only while all branches of that run are free to make their calls.
 
 Tasks get their outcomes in the saved order, so their calls are sure. But a timeout that cancels a call is not saved.
 """
@@ -19,6 +19,7 @@ from contextvars import ContextVar
 from typing import Any
 
 from .callers import Callers
+from .pools import Pools
 from .records import Mark
 
 _mark: ContextVar[Mark | None] = ContextVar("raft_sidecar_mark")
@@ -32,6 +33,8 @@ class Branches:
         self._callers = callers
         self._lock = threading.Lock()
         self._threads: set[threading.Thread] = set()
+        self._in_call: set[threading.Thread] = set()
+        self._pools = Pools()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._is_handler_in_call = self._is_unordered = False
 
@@ -49,13 +52,30 @@ class Branches:
             elif not is_nested:
                 self._threads.add(thread)
                 self.has_threads, mark = True, None if self._is_handler_in_call else "threaded"
+                self._in_call.add(thread)
+            if is_branch := thread is not handler and self._callers.is_of_handler:
+                self._pools.note(thread)
         token = _mark.set(mark)
         try:
             yield
         finally:
             _mark.reset(token)
-            if mark == "sure":
-                self._is_handler_in_call = False
+            with self._lock:
+                self._in_call.discard(thread)
+                if mark == "sure":
+                    self._is_handler_in_call = False
+                elif is_branch:
+                    self._pools.note(thread)
+
+    @property
+    def are_by_chance(self) -> bool:
+        """Whether chance decides which calls the threads of this run reach."""
+        return self._is_unordered or self._pools.are_crowded
+
+    @property
+    def has_busy_thread(self) -> bool:
+        with self._lock:
+            return not self.are_by_chance and self._pools.are_busy(self._in_call)
 
     def mark_of_call(self, is_async: bool) -> Mark | None:
         if not self._callers.is_of_handler:

@@ -55,7 +55,7 @@ class MissingCalls:
         self._remove([(kind, name)])
 
     def excuse_threads(self) -> None:
-        """The run has reached its threads, whose calls come in any order."""
+        """Unchanged code may make their calls only after new work, or never."""
         self._remove(self._of_threads)
         self._of_threads.clear()
 

@@ -35,6 +35,8 @@ from .waits import MAX_WAITS, Wait, length_of, messages_of, suspension_for
 from .work import Work
 from .writes import Owner, Writes
 
+_BUSY_CHECKS = 50
+"""A thread that makes no call within these five seconds may wait for a lock that a new step holds."""
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
 
@@ -259,10 +261,12 @@ class Steps:
         """Notes a call, and returns the mark for its record."""
         if self._missing:
             self._missing.made(kind, name)
-            if self.branches.has_threads:
+            if self.branches.are_by_chance:
                 self._missing.excuse_threads()
             self._suspend_soon()
         mark = self.branches.mark_of_call(is_async=self._attempt.mark is not None)
+        if self._attempt.worker_version is not None and not self.branches.are_by_chance:
+            return mark if self.errors.kinds <= {"final"} else None
         return mark if self._path.is_repeatable else None
 
     async def _admit(self, name: str) -> None:
@@ -291,6 +295,14 @@ class Steps:
     async def _hold_unless_moved(self) -> None:
         if self._stop is not None:
             await self._missing.be_patient(self._stop.action)
+        for _ in range(_BUSY_CHECKS):
+            if not self.branches.has_busy_thread:
+                break
+            await asyncio.sleep(0.1)
+        else:
+            self._missing.excuse_threads()
+        if self.branches.are_by_chance:
+            self._missing.excuse_threads()
         if self.branches.has_stopped_task:
             self._missing.excuse_below(self._delivery.delivered)
         if not self._missing or (stop := self._stop) is None:
