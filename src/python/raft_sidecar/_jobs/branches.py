@@ -84,6 +84,11 @@ class Branches:
             self._tasks.add(task)
         return self.confirmed("sure" if is_async else _mark.get(None))
 
+    def wait_was_cancelled(self, is_repeatable: bool) -> None:
+        """No run has got past this open wait, so its task has made all its calls."""
+        self._tasks -= {asyncio.current_task()}
+        self.has_cancelled_call |= not is_repeatable
+
     def confirmed(self, mark: Mark | None) -> Mark | None:
         """Ask again before the save. After `task.cancel()`, the next call begins before that task learns of it."""
         return None if self._is_unordered or self.has_cancelled_call else mark

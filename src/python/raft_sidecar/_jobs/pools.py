@@ -33,7 +33,7 @@ class Pools:
     def are_busy(self, in_call: Collection[threading.Thread]) -> bool:
         """Whether a branch has not begun, or does something else than a call, such as waiting for a semaphore."""
         frames = sys._current_frames()
-        for pool in filter(None, (reference() for reference in self._threads)):
+        for pool in [alive for reference in self._threads if (alive := reference()) is not None]:
             others = [frames.get(one.ident) for one in tuple(pool._threads) if one.is_alive() and one not in in_call]
             if _queued_in(pool) or any(frame is None or frame.f_code.co_name != "_worker" for frame in others):
                 return True

@@ -228,7 +228,7 @@ class Steps:
             try:
                 await within(math.inf, self._writes.aborted, self._returned)
             except asyncio.CancelledError:
-                self.branches.has_cancelled_call |= not self._delivery.is_reacting
+                self.branches.wait_was_cancelled(is_repeatable=self._delivery.is_reacting)
                 raise
             finally:
                 del self._waits[wait]
