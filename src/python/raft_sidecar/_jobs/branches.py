@@ -26,11 +26,11 @@ _mark: ContextVar[Mark | None] = ContextVar("raft_sidecar_mark")
 
 
 class Branches:
-    def __init__(self, callers: Callers) -> None:
+    def __init__(self, callers: Callers, only_warns: bool) -> None:
         self.has_threads = False
         """A thread other than the handler's has made a call."""
         self.has_cancelled_call = False
-        self._callers = callers
+        self._callers, self._only_warns = callers, only_warns
         self._lock = threading.Lock()
         self._threads: set[threading.Thread] = set()
         self._in_call: set[threading.Thread] = set()
@@ -91,6 +91,8 @@ class Branches:
 
     def confirmed(self, mark: Mark | None) -> Mark | None:
         """Ask again before the save. After `task.cancel()`, the next call begins before that task learns of it."""
+        if self._is_unordered and self._only_warns:
+            return mark and "threaded"
         return None if self._is_unordered or self.has_cancelled_call else mark
 
     @property

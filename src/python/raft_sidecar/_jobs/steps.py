@@ -50,7 +50,7 @@ class Steps:
         self._records = Records(self._job)
         self._delivery = Delivery(attempt.mark, self._records.highest)
         self._path = Path(attempt, self._records, errors)
-        self.branches = Branches(self.callers)
+        self.branches = Branches(self.callers, only_warns=attempt.worker_version is None)
         self.ending = Ending(attempt, self._writes, self.callers, self._suspend_soon)
         self._missing = MissingCalls(attempt, self._records)
         self._pin = Pin(attempt, self._writes, self.branches)
