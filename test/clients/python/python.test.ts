@@ -39,7 +39,9 @@ function whyNot(name: string, python: string | undefined): string | false {
 
 describe('the package for Python', { concurrency: 3, skip: whyNoPython() }, () => {
   for (const file of readdirSync(cwd).filter((name) => /^test_.*\.py$/.test(name))) {
-    for (const [, name = ''] of readFileSync(join(cwd, file), 'utf8').matchAll(/^class (\w+)\((?:(?:Runs, )?Case|Replays)\)/gm)) {
+    for (const [, name = ''] of readFileSync(join(cwd, file), 'utf8').matchAll(
+      /^class (\w+)\((?:(?:Runs, )?Case|Replays)\)/gm,
+    )) {
       const python = modules[name] === undefined ? 'python3' : pythonWith(modules[name])
       it(`passes the tests ${name} in ${file}`, { skip: whyNot(name, python) }, async () => {
         const { stderr } = await run(python as string, ['-m', 'unittest', `${file.slice(0, -3)}.${name}`], { cwd, env })
