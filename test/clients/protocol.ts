@@ -23,7 +23,8 @@
 //   get           queue id                       → JOB or null
 //   result        queue id [timeout]             → the result
 //   list          queue filter [pageSize]        → [JOB]
-//   count, retryAll, cancelAll  queue filter     → the number of jobs
+//   count, cancelAll  queue filter               → the number of jobs
+//   retryAll      queue filter                   → {count [skipped withFailureJob]}
 //   runAllNow     queue filter                   → {count [skipped messageWaits]}
 //   update        queue id [data keepSteps priority delay]
 //   send          queue id name [value]          → {status [unread]}

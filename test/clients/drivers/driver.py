@@ -231,8 +231,8 @@ class Calls:
     def count(self, _, queue, filter):
         return raft.queue(queue).count(**filter)
 
-    async def retry_all(self, _, queue, filter):
-        return (await done(raft.queue(queue).retry_all(**filter))).count
+    def retry_all(self, _, queue, filter):
+        return raft.queue(queue).retry_all(**filter)
 
     async def cancel_all(self, _, queue, filter):
         return (await done(raft.queue(queue).cancel_all(**filter))).count

@@ -117,7 +117,7 @@ const calls: Calls = {
   result: ({ queue, id, timeout }) => raft.queue(queue).result(id, defined({ timeoutMs: timeout })),
   list: ({ queue, filter = {}, pageSize }) => all(raft.queue(queue).list(defined({ ...filter, pageSize }))),
   count: ({ queue, filter }) => raft.queue(queue).count(filter),
-  retryAll: async ({ queue, filter }) => (await raft.queue(queue).retryAll(filter)).count,
+  retryAll: ({ queue, filter }) => raft.queue(queue).retryAll(filter),
   runAllNow: ({ queue, filter = {} }) => raft.queue(queue).runAllNow(filter),
   cancelAll: async ({ queue, filter = {} }) => (await raft.queue(queue).cancelAll(filter)).count,
   update: ({ queue, id, ...update }) => raft.queue(queue).update(id, defined(update)),

@@ -92,14 +92,15 @@ export const jobs: Scenarios = {
   },
 
   async 'retry and retryAll give failed jobs their attempts again'(s) {
-    const { worker, attempt } = await s.running()
+    const { worker, attempt } = await s.running({ onFailure: { queue: `${s.name}-dead` } })
     attempt.end('fail', { message: 'first', retryIn: 'never' })
     await s.jobWhen('a', 'failed')
     assert.match(String((await s.queue('get', { id: 'a' })).error), /first/)
     await s.queue('retry', { id: 'a' })
     ;(await worker.next()).end('fail', { message: 'second', retryIn: 'never' })
     await assert.rejects(s.queue('result', { id: 'a' }), { message: /second/ })
-    assert.equal(await s.queue('retryAll', { filter: {} }), 1)
+    assertHas(await s.queue('retryAll', { filter: { hasFailureJob: false } }), { count: 0 })
+    assertHas(await s.queue('retryAll', { filter: {} }), { count: 1, withFailureJob: 1 })
     ;(await worker.next()).end('return')
     assert.equal(await s.queue('result', { id: 'a' }), null)
   },

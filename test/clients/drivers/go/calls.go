@@ -41,8 +41,7 @@ func call(ctx context.Context, r request) (any, error) {
 	case "count":
 		return queue.Count(ctx, a.Filter)
 	case "retryAll":
-		changed, err := queue.RetryAll(ctx, a.Filter)
-		return changed.Count, err
+		return queue.RetryAll(ctx, a.Filter)
 	case "cancelAll":
 		changed, err := queue.CancelAll(ctx, a.Filter)
 		return changed.Count, err
