@@ -48,7 +48,10 @@ interface Numbered {
 }
 
 interface OfStep extends Numbered {
-  /** Every later run of the same code calls this step. So a run that does not has changed its path. */
+  /**
+   * Every later run of the same code calls this step. So a run that does not has changed its path. Go and Python have
+   * weaker marks of their own for goroutines and threads: see go/sure_calls.go, and _jobs/branches.py.
+   */
   readonly sure?: true
 }
 

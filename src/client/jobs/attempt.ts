@@ -121,7 +121,9 @@ export class Attempt implements JobContext {
     this.#parts = parts
     const ofWorker = parts.version ?? 1
     this.version = versionOf(this.job, ofWorker)
-    if (this.version > ofWorker) return Promise.resolve(forNewerWorker({ ofJob: this.version, ofWorker }))
+    const hold =
+      this.version > ofWorker ? forNewerWorker({ ofJob: this.version, ofWorker }) : parts.spoiledJobs.holdOf(this.#text)
+    if (hold !== undefined) return Promise.resolve(hold)
     if (!hasTracer()) return this.#run(handler, parts)
     const errorOf = (outcome: Outcome | null) => this.#spanErrorOf(outcome)
     return inTrace(this.job, () => this.#run(handler, parts), errorOf)
@@ -153,6 +155,7 @@ export class Attempt implements JobContext {
     const workflow = this.#workflow ?? (hasSavedAny(this.job) ? this.#ownWorkflow() : undefined)
     this.#hasReturned = true
     if (workflow !== undefined) await workflow.close(this.#endOf(workflow, thrown))
+    if (workflow?.hasSpoiledWork && workflow.suspension) parts.spoiledJobs.add(this.#text, workflow.suspension)
     if (this.state !== 'open') return null
     const outcome = this.#outcomeOf(result, thrown, parts)
     if (outcome !== null) this.#marking = this.#workflow?.reportChangedPath(outcome)

@@ -59,7 +59,7 @@ function wrapped(handler: JobHandler, around: Around): JobHandler {
         return await handler(job, context)
       } catch (error) {
         // Logs and metrics must not count a sleep as a failure.
-        if (!hasCode(context.signal.reason, 'job-suspended')) throw error
+        if (!hasCode(context.signal.reason ?? error, 'job-suspended')) throw error
         return undefined
       } finally {
         if (context instanceof Attempt) context.handlerReturned()

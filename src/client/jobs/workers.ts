@@ -21,6 +21,7 @@ import { stopBeforeExit } from './exit-signals.ts'
 import { type Handlers, handlerOf } from './handlers.ts'
 import type { WorkerParts } from './workflow/owner.ts'
 import { Patience } from './workflow/patience.ts'
+import { SpoiledJobs } from './workflow/spoiled-jobs.ts'
 import { versionOf } from './workflow/version.ts'
 
 export interface WorkOptions<Data = unknown> {
@@ -179,6 +180,7 @@ export class Workers {
       slots,
       version,
       patience: new Patience(),
+      spoiledJobs: new SpoiledJobs(),
       ready: deferred(),
       drained: deferred(),
       stopped: deferred(),

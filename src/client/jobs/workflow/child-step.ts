@@ -7,7 +7,9 @@ import { partsOf } from '../../changes.ts'
 import type { Json } from '../../exact-json.ts'
 import { type ChildInfo, isOpenChild, listChildren, missingAdds, resultsOf } from '../children.ts'
 import type { ChildJob } from '../context.ts'
+import { errorTextOf } from '../error-text.ts'
 import { currentTrace } from '../trace.ts'
+import type { Scope } from './errors.ts'
 import { numberOf } from './records.ts'
 import type { Run } from './run.ts'
 import { isOpen, type Next } from './waits.ts'
@@ -19,6 +21,7 @@ export interface ChildrenCall {
   readonly list: string
   /** Every later run must make this call too. */
   readonly isSure: boolean
+  readonly scope: Scope
 }
 
 /** An earlier run has given other children. */
@@ -38,30 +41,34 @@ export function hashOf(json: Json, jobs: readonly ChildJob[]): string {
   return tag + hash.digest('base64url').slice(0, 22)
 }
 
+export function refuseOtherList(run: Run, { name, jobs, list }: ChildrenCall): void {
+  const announced = run.records.get('childList', name)
+  if (announced === undefined) return
+  if (Number(announced.count) !== jobs.length) throw otherList(run, name, otherCount(announced.count, jobs))
+  if (announced.list !== list && String(announced.list).startsWith(tag))
+    throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
+}
+
 export async function children(run: Run, call: ChildrenCall): Promise<Next<unknown[]>> {
   const { records, order, owner } = run
-  const { name, jobs, list } = call
+  const { name, jobs } = call
   const wait = { kind: 'children', name } as const
   const announced = records.get('childList', name)
-  if (announced !== undefined) {
-    if (Number(announced.count) !== jobs.length) throw otherList(run, name, otherCount(announced.count, jobs))
-    if (announced.list !== list && String(announced.list).startsWith(tag))
-      throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
-  }
   if (jobs.length === 0) return { value: [] }
   const end = records.get('childrenEnd', name)
-  if (end !== undefined) return outcomeOf(run, name, await order.add(numberOf(end), read(run, name)))
+  if (end !== undefined) return outcomeOf(run, call, await order.add(numberOf(end), read(run, name)))
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
-  await run.admit(name)
+  // Before cluster version 10, a replay gets here too.
+  if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
   if (found.length < jobs.length)
     await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
   // A cluster before version 10 sends no `waits`, and never writes the end.
   else if (owner.job.waits === undefined && !found.some(isOpenChild))
-    return outcomeOf(run, name, await order.addNew(async () => found))
+    return outcomeOf(run, call, await order.addNew(async () => found))
   return { wait }
 }
 
@@ -95,11 +102,18 @@ async function add({ records }: Run, { name, jobs }: ChildrenCall, adds: ReturnT
   }
 }
 
-function outcomeOf({ errors }: Run, step: string, ended: readonly ChildInfo[]): Next<unknown[]> {
+function outcomeOf(
+  { errors, parts }: Run,
+  { name: step, scope }: ChildrenCall,
+  ended: readonly ChildInfo[],
+): Next<unknown[]> {
   try {
     return { value: resultsOf(step, ended) }
   } catch (error) {
-    throw errors.note(error, { kind: 'children', step })
+    if (parts.version === undefined) throw errors.note(error, { kind: 'children', step })
+    // As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
+    scope.undoable.add(step)
+    throw errors.note(error, { kind: 'final', step, scope, stack: errorTextOf(error).stack })
   }
 }
 

@@ -29,7 +29,8 @@ export class Scope {
 export type Origin =
   /** `stack` is that of the error that the work threw. */
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
-  | { readonly kind: 'unsaved' | 'children'; readonly step: string }
+  /** `inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step. */
+  | { readonly kind: 'unsaved' | 'inner' | 'children'; readonly step: string }
   /** A wrong call, which no other attempt can get right. */
   | { readonly kind: 'mistake'; readonly step: string | undefined }
 
@@ -40,14 +41,14 @@ export class Errors {
   readonly #origins = new Map<unknown, Origin>()
   #areAllFinal = true
 
-  /** False once the run has met an error that a later run may not meet. A retry repeats failed children, too. */
+  /** False once the handler has met an error that a later run may not meet. */
   get areAllFinal(): boolean {
     return this.#areAllFinal
   }
 
   /** Returns the error. One that passes through several steps belongs to the innermost. */
   note<Thrown>(error: Thrown, origin: Origin): Thrown {
-    if (origin.kind !== 'final') this.#areAllFinal = false
+    if (origin.kind !== 'final' && origin.kind !== 'inner') this.#areAllFinal = false
     if (error !== undefined && !this.#origins.has(error)) this.#origins.set(error, origin)
     return error
   }

@@ -69,7 +69,8 @@ export class MissingCalls {
     const { patience } = this.#run.parts
     const [key, step] = this.#missing.entries().next().value as [string, string]
     const place = placeOf(action, key)
-    const patienceMs = patience.msAt(place)
+    // A timeout would spend an attempt.
+    const patienceMs = Math.min(patience.msAt(place), (this.#run.owner.job.runLeftMs ?? Number.POSITIVE_INFINITY) / 4)
     const cancel = inBackgroundAfter(patienceMs, () => {
       patience.waitedInVain(place, patienceMs)
       const skipped = `${JSON.stringify(step)}, which an earlier run has called`

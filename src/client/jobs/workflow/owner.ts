@@ -6,6 +6,7 @@ import type { OnError } from '../../calls/reports.ts'
 import type { SidecarError } from '../../error.ts'
 import type { Transactions } from '../../transactions.ts'
 import type { Patience } from './patience.ts'
+import type { SpoiledJobs } from './spoiled-jobs.ts'
 
 /** What the attempts of one worker share. */
 export interface WorkerParts {
@@ -15,6 +16,7 @@ export interface WorkerParts {
   /** Only a worker that declares a version pins and holds its jobs. */
   readonly version: number | undefined
   readonly patience: Patience
+  readonly spoiledJobs: SpoiledJobs
 }
 
 /** The attempt. */

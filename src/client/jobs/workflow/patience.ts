@@ -2,13 +2,15 @@
 //
 // A run waits for a second, because a branch may await something else before it makes the call. But one forgotten
 // version can hold thousands of jobs, and a second for each would fill all slots. So when a run has waited in vain,
-// the next runs that stop at the same place in the handler are held almost immediately.
+// the next runs that stop at the same place in the handler are held almost immediately. Names that differ between
+// jobs make each place a new one, so after a few vain waits, that applies to unknown places too.
 
 import { nowMs } from '../../clock.ts'
 import { holdMs } from './hold.ts'
 
 const fullMs = 1000
 const shortMs = 5
+const maxVainWaits = 3
 const maxPlaces = 1000
 
 /** Words with digits are left out, because names often contain an id or the number of a round. */
@@ -17,12 +19,16 @@ export function placeOf(reached: string, missing: string): string {
 }
 
 export class Patience {
-  /** For each place: the time until which runs hardly wait there, or that the missing call has once come. */
+  /** For each place: when a run has waited there in vain, or that the missing call has come since. */
   readonly #places = new Map<string, number | 'passable'>()
+  /** When the newest long waits have ended in vain, the newest first. */
+  #vainMs: readonly number[] = []
 
   msAt(place: string): number {
     const known = this.#places.get(place)
-    return typeof known === 'number' && nowMs() < known ? shortMs : fullMs
+    if (known === 'passable') return fullMs
+    const sinceMs = Math.max(known ?? -holdMs, this.#vainMs[maxVainWaits - 1] ?? -holdMs)
+    return nowMs() - sinceMs < holdMs ? shortMs : fullMs
   }
 
   callHasCome(place: string): void {
@@ -30,7 +36,9 @@ export class Patience {
   }
 
   waitedInVain(place: string, waitedMs: number): void {
-    if (waitedMs === fullMs && this.#places.get(place) !== 'passable') this.#set(place, nowMs() + holdMs)
+    if (waitedMs <= shortMs) return
+    this.#vainMs = [nowMs(), ...this.#vainMs].slice(0, maxVainWaits)
+    this.#set(place, nowMs())
   }
 
   #set(place: string, known: number | 'passable'): void {

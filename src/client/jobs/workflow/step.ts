@@ -103,7 +103,7 @@ export class Step {
     }
     await order.addNew(async () => {})
     scope.unsaved ??= name
-    throw errors.note(error, { kind: 'unsaved', step: name })
+    throw errors.note(error, { kind: scope instanceof Work ? 'inner' : 'unsaved', step: name })
   }
 
   /** Resolves with the result as later runs will get it. */

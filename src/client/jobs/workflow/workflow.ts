@@ -18,7 +18,7 @@ import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context
 import { errorTextOf } from '../error-text.ts'
 import { type Changes, type Failure, metaLineOf, type Outcome, type Suspension } from '../outcomes.ts'
 import { Progress } from '../progress.ts'
-import { children, hashOf, OtherListError } from './child-step.ts'
+import { children, hashOf, OtherListError, refuseOtherList } from './child-step.ts'
 import { Errors, Scope } from './errors.ts'
 import { type Hold, suspensionOfHold } from './hold.ts'
 import { MissingCalls, type Stop } from './missing-calls.ts'
@@ -41,6 +41,9 @@ const progressTimeoutMs = 5000
 const lingeringMs = 10_000
 /** A branch that the handler has left behind rejects only after its `finally` blocks. */
 const branchCleanupMs = 1000
+const adviceForPath =
+  "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
+  'Otherwise move the code whose result differs between runs into a step, or cancel the job'
 
 export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */
@@ -94,6 +97,11 @@ export class Workflow {
     return this.#work?.changes
   }
 
+  /** Whether the job is held because the work of a step has made a wrong call. */
+  get hasSpoiledWork(): boolean {
+    return this.#handler.holdError !== undefined
+  }
+
   step(name: string, act: (context: StepContext) => unknown, options?: StepOptions): Promise<unknown> {
     return this.#call('step', name, (scope) => {
       const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
@@ -140,12 +148,14 @@ export class Workflow {
   }
 
   children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
-    return this.#call('children', name, () => {
+    return this.#call('children', name, (scope) => {
       refuseWrongChildren(name, jobs)
       const list = hashOf(this.#run.parts.caller.json, jobs)
       const isSure = this.#missing !== undefined && this.#run.errors.areAllFinal
+      const call = { name, jobs: [...jobs], list, isSure, scope }
+      refuseOtherList(this.#run, call)
       this.#missing?.made('children', name)
-      return children(this.#run, { name, jobs: [...jobs], list, isSure })
+      return children(this.#run, call)
     })
   }
 
@@ -288,9 +298,7 @@ export class Workflow {
     if (!this.#missing?.count) return this.#pin?.save()
     this.#missing.blocked.push(name)
     this.#suspendSoon()
-    // The last missing call gets a turn, because it may give another list of children.
-    const allMade = this.#missing.untilAllMade().then(nextTurn)
-    return allMade.then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
+    return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
   }
 
   /** Returns the code that makes the call. */
@@ -384,8 +392,7 @@ export class Workflow {
     if (this.#inProgress > missing.blocked.length) return
     const name = missing.blocked[0] ?? this.#waits[0]?.wait.name
     const stop = this.#hasReturned || name === undefined ? this.#end : { action: `reached ${JSON.stringify(name)}` }
-    const advice = "Raise the worker's `version`, and keep the old steps for jobs of the old version"
-    if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, advice))
+    if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, adviceForPath))
   }
 
   /** The signal aborts only after the steps that run are saved. Otherwise each hold would repeat their work. */

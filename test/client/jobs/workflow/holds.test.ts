@@ -64,7 +64,12 @@ test('a step beside another list of children does not run', async (t) => {
     Promise.all([sleep('pause', '1h'), children('parts', [{ queue: 'unserved', data: 1 }])]),
   )
   await runOnce(scene, (_, { children, sleep, step }) =>
-    Promise.all([sleep('pause', '1h'), step('new', work), children('parts', [{ queue: 'unserved', data: 2 }])]),
+    Promise.all([
+      sleep('pause', '1h'),
+      step('new', work),
+      children('parts', [{ queue: 'unserved', data: 2 }]),
+      step('newer', work),
+    ]),
   )
   assert.match(scene.reported('job-held').join(), /has added other children/)
   assert.equal(work.mock.callCount(), 0)
@@ -133,13 +138,23 @@ test('only the first of many jobs that stop at one place keeps its slot for a se
   )
 })
 
-test('a run waits for a whole second at other places, and where the missing call has once come', () => {
+test('after three vain waits, a run waits for a whole second only where the missing call has come', () => {
   const patience = new Patience()
-  const [slow, wrong] = [placeOf('mail', 'ship'), placeOf('check', 'ship')]
-  patience.callHasCome(slow)
-  for (const place of [slow, wrong]) patience.waitedInVain(place, patience.msAt(place))
-  assert.deepEqual(
-    [slow, wrong, placeOf('check', 'pack')].map((place) => patience.msAt(place)),
-    [1000, 5, 1000],
-  )
+  patience.callHasCome(placeOf('mail', 'ship'))
+  const waits = ['a', 'a', 'b', 'c', 'd', 'mail', 'mail'].map((reached) => {
+    const place = placeOf(reached, 'ship')
+    const waitedMs = patience.msAt(place)
+    patience.waitedInVain(place, waitedMs)
+    return waitedMs
+  })
+  assert.deepEqual(waits, [1000, 5, 1000, 1000, 5, 1000, 5])
+})
+
+test('a job with a short maxRun is held before it times out', async (t) => {
+  const scene = sceneOf(t)
+  await scene.add({ maxRun: '1s' })
+  await runOnce(scene, shipAndSleep)
+  const waited = t.mock.method(Patience.prototype, 'waitedInVain')
+  await runOnce(scene, () => {})
+  assert.equal(waited.mock.calls[0]?.arguments[1], 250)
 })
