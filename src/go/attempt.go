@@ -35,6 +35,8 @@ type attempt struct {
 	all *workers
 	key attemptKey
 	job *RawJob
+	// givenData is the data of the job before Around could replace it.
+	givenData []byte
 	// openWaits is nil before cluster version 10, and for a job without meta and children.
 	openWaits []wait
 	// isLast says that a failure would be final. The sidecar says so only for a job with meta.

@@ -30,7 +30,8 @@ type ChildInfo struct {
 }
 
 // ChildrenError says that all children have ended, and some are not done. If the handler returns it, also wrapped, the
-// job fails at once. A retry of the job then runs only these children again.
+// job fails at once. A retry of the job then runs only these children again. With a Version, it does not if later
+// steps rely on the failure.
 type ChildrenError struct {
 	Step   string
 	Failed []ChildInfo
@@ -76,6 +77,10 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 		}
 	}
 	if len(failure.Failed) > 0 {
+		// As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
+		if own.attempt.worker.version > 0 {
+			own.noteUndoable(name)
+		}
 		return results, failure
 	}
 	return results, nil

@@ -126,8 +126,8 @@ func (around Around) wrap(handler RawHandler) RawHandler {
 						return err
 					})
 				})
-				// Logs and metrics must not count a sleep as a failure.
-				if errors.Is(Reason(outer), ErrJobSuspended) {
+				// Logs and metrics must not count a sleep as a failure. A hold ends the context only after the other steps.
+				if reason := Reason(outer); errors.Is(reason, ErrJobSuspended) || reason == nil && is(err, ErrJobSuspended) {
 					return nil
 				}
 				return err

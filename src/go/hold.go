@@ -83,6 +83,9 @@ func (c *stepCall) mistaken(err error) error {
 	}
 	c.spoilWork()
 	a.hold(hold, "The job continues when a corrected release runs it")
+	if c.work != nil && a.steps.holdError != nil {
+		a.worker.spoiled.add(a, a.steps.suspension)
+	}
 	return a.endError()
 }
 

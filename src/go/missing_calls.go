@@ -214,6 +214,12 @@ func (a *attempt) awaitMissingAtEnd(err error) {
 	m.clear()
 }
 
+// isSequential says that unchanged code has no goroutine that could still make a missing call. It needs the mutex.
+func (a *attempt) isSequential() bool {
+	m, path := &a.steps.missing, &a.steps.path
+	return len(m.active)+len(m.forked) == 0 && !m.isDoubtful && !path.hasGoroutines && len(path.direct) <= 1
+}
+
 // holdIfStalled returns when the caller may continue, the job is held, or a context has ended.
 // It needs the mutex, and releases it meanwhile.
 func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
@@ -237,8 +243,9 @@ func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
 		return
 	}
 	defer func() { <-m.watcher }()
+	maxTicks := a.maxTicks()
 	for ticks := 0; m.exist(); {
-		if (m.hasOvertaken || ticks >= activeTicks) && m.belongToActiveBranches() {
+		if (m.hasOvertaken || ticks >= maxTicks) && m.belongToActiveBranches() {
 			m.hasOvertaken = true
 			// The records of a job without a pin name no branches, so later runs must doubt them too.
 			a.doubtMarks()
@@ -253,13 +260,16 @@ func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
 		if !hasTicked || !m.exist() {
 			return
 		}
-		if ticks++; m.moves != moves || a.steps.working > m.blocked {
+		ticks++
+		isDue := ticks >= maxTicks || ticks >= usualTicks && len(m.active) == 0
+		if m.moves != moves || a.steps.working > m.blocked {
 			ticks = 0
-		} else if !m.belongToActiveBranches() && patience.isOver(place, ticks, len(m.active) > 0) {
+		} else if !m.belongToActiveBranches() && patience.isOver(place, isDue, a.isSequential()) {
 			reason := fmt.Sprintf("the handler has %s without calling %q, which an earlier run has called%s", action, key.name, detail)
-			advice := "Raise the worker's `Version`, and keep the old steps for jobs of the old version"
+			advice := "If the steps have changed, raise the worker's `Version`, and keep the old steps for older jobs. " +
+				"Otherwise move the code whose result differs between runs into a step, or cancel the job"
 			if len(m.active) > 0 {
-				advice += ". If the code is unchanged, move slow calls into the work of steps"
+				advice += ". Slow calls belong in the work of a step too"
 			}
 			a.hold(Hold{Reason: reason, Step: key.name}, advice)
 		}

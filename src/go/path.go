@@ -75,7 +75,8 @@ func (a *attempt) reportChangedPath(result *outcome) {
 		return
 	}
 	const format = "The handler has passed by the saved %s. " +
-		"Unless a deployment has removed that code, the job has changed its path: check its timeline"
+		"Unless a deployment has removed that code, the job has changed its path: check its timeline. " +
+		"To keep jobs on their paths, give the worker a `Version`"
 	a.report(newError(ErrStepPassedBy, format, stepsText(passed)))
 	marks := map[string]any{}
 	for at := 0; at < len(passed) && at < maxMarks; at++ {

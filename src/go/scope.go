@@ -115,7 +115,7 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 		return nil, steps.holdError
 	}
 	if err := Reason(ctx); err != nil {
-		steps.path.mayDiffer = steps.path.mayDiffer || !allowsWait(err)
+		steps.path.mayDiffer = steps.path.mayDiffer || !allowsWait(err) && c.origin != originNested
 		if own.branch != nil && c.origin == originDirect {
 			own.attempt.noteCancellation(ctx)
 		}
@@ -144,7 +144,8 @@ func (c *stepCall) leave(err error) error {
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
 	// A failure in a goroutine may stop the others, in each run at another call.
-	if !mayWait && (!isSaved || c.origin == originForked) {
+	// Of a nested call, the handler sees only the outcome of the outer step.
+	if !mayWait && c.origin != originNested && (!isSaved || c.origin == originForked) {
 		steps.path.mayDiffer = true
 	}
 	steps.path.hasSavedFailure = steps.path.hasSavedFailure || isSaved

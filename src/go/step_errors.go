@@ -102,25 +102,34 @@ func errorRecordOf(err error) *errorRecord {
 
 // finalError is made of the record alone, so that every run gets the same.
 func (s *scope) finalError(step string, saved *errorRecord) error {
-	failure, steps := &StepError{Step: step, attempt: s.attempt}, &s.attempt.steps
+	failure := &StepError{Step: step, attempt: s.attempt}
 	if saved != nil {
 		failure.Name, failure.Message, failure.stack = saved.Name, saved.Message, saved.Stack
 		if json.Unmarshal(saved.Code, &failure.Code) != nil {
 			failure.Code = Code(saved.Code)
 		}
 	}
+	s.noteUndoable(step)
+	return Permanent(failure)
+}
+
+func (s *scope) noteUndoable(step string) {
+	steps := &s.attempt.steps
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
 	if len(steps.undoable[s.step]) < maxUndone {
 		steps.undoable[s.step] = append(steps.undoable[s.step], failurePrefix+step)
 	}
-	return Permanent(failure)
 }
 
 // finalFailureIn returns nil if no step of this attempt has caused the error with its saved failure.
+// With a version, failed children count as such a step.
 func (a *attempt) finalFailureIn(err error) *StepError {
 	if failure, _ := as[*StepError](err); failure != nil && failure.attempt == a {
 		return failure
+	}
+	if children, _ := as[*ChildrenError](err); children != nil && children.ownStep != "" && a.worker.version > 0 {
+		return &StepError{Step: children.ownStep}
 	}
 	return nil
 }
@@ -172,6 +181,9 @@ func contains(list []string, wanted string) bool {
 // failureOf also names the step that has caused the error. It needs the mutex while a step is in progress.
 func (a *attempt) failureOf(err error) *outcome {
 	failure, final, undoable := failureOf(err), a.finalFailureIn(err), a.steps.undoable[""]
+	if a.worker.version > 0 && !contains(undoable, failurePrefix+failure.failedStep) {
+		failure.failedStep = ""
+	}
 	if final != nil {
 		failure.retryIn = retryInText(Never)
 		if failure.failedStep == "" && contains(undoable, failurePrefix+final.Step) {

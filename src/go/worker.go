@@ -50,6 +50,7 @@ type Worker struct {
 	// version is 0 if the worker has none.
 	version  int
 	patience patience
+	spoiled  spoiledJobs
 
 	state    workerState
 	wasReady bool

@@ -234,6 +234,11 @@ func (ws *workers) run(a *attempt) {
 		ws.complete(a, a.forNewerWorker())
 		return
 	}
+	a.givenData = a.job.Data
+	if hold := a.worker.spoiled.holdOf(a); hold != nil {
+		ws.complete(a, hold)
+		return
+	}
 	a.findMissingCalls()
 	own := &scope{attempt: a, changes: &finishChanges{}}
 	var result any

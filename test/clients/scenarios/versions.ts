@@ -37,6 +37,31 @@ async function assertHeld(s: Scene, expected: Fields): Promise<void> {
   assertHas(job.held, expected)
 }
 
+/** Returns a run that has just got the error of its failed child, and a function that repeats the call. */
+async function afterFailedChild(s: Scene) {
+  const { worker, attempt } = await s.running({}, { version: 1 })
+  const queue = `${s.name}-children`
+  const parts = { name: 'parts', jobs: [{ queue, data: 1 }] }
+  await suspend(attempt, 'children', parts)
+  const children = s.work({ queue })
+  ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
+  const getFailure = (run: Scope) => assert.rejects(run.call('children', parts), { failed: [0] })
+  const run = await worker.next()
+  await getFailure(run)
+  return { worker, children, parts, run, getFailure }
+}
+
+/** Ships the order, and then adds a step before that. `replay` repeats the calls that the run has made so far. */
+async function assertGuarded(s: Scene, worker: Call, run: Scope, replay: (run: Scope) => Promise<unknown>) {
+  await runStep(run, 'ship', 1)
+  await suspend(run, 'sleep', { name: 'nap', duration: 1 })
+  const next = await worker.next()
+  await replay(next)
+  await assert.rejects(savedStep(next, 'check-stock'), suspended)
+  next.end('rethrow')
+  await assertHeld(s, { step: 'ship' })
+}
+
 export const versions: Scenarios = {
   async 'a version that is not a positive integer is refused'(s) {
     await assert.rejects(s.work({ version: -1 }).next(), /has ended with .*version/i)
@@ -181,11 +206,61 @@ export const versions: Scenarios = {
     assert.equal(await savedStep(await wake(s, worker), 'charge'), 990)
   },
 
+  async 'with a version, a work that has made a wrong call does not run again until the job has new data'(s) {
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    const charge = attempt.begin('step', { name: 'charge' })
+    await suspend(await charge.next(), 'step', { name: 'charge' })
+    await assert.rejects(charge.value(), suspended)
+    attempt.end('rethrow')
+    await assertHeld(s, { step: 'charge' })
+    await s.queue('update', { id: 'a', delay: 0 })
+    await assertHeld(s, { step: 'charge' })
+    assert.equal(worker.scopes.length, 1)
+    await s.queue('update', { id: 'a', data: 'corrected', keepSteps: true, delay: 0 })
+    assertHas((await worker.next()).given, { data: 'corrected' })
+  },
+
+  async 'with a version, a job keeps to its path after a caught failure of children'(s) {
+    const { worker, run, getFailure } = await afterFailedChild(s)
+    await assertGuarded(s, worker, run, getFailure)
+  },
+
+  async 'with a version, a retry runs failed children again, unless a later step relies on their failure'(s) {
+    const { worker, children, parts, run, getFailure } = await afterFailedChild(s)
+    run.end('rethrow')
+    await s.jobWhen('a', 'failed')
+    await s.queue('retry', { id: 'a' })
+    ;(await children.next()).end('fail', { message: 'still sold out', retryIn: 'never' })
+    await suspend(await worker.next(), 'children', parts)
+    const second = await worker.next()
+    await getFailure(second)
+    await runStep(second, 'refund', 1)
+    second.end('rethrow')
+    assert.match(String((await s.jobWhen('a', 'failed')).error), /later steps rely on its failure/)
+    await s.queue('retry', { id: 'a' })
+    await getFailure(await worker.next())
+    assert.equal(children.scopes.length, 2)
+  },
+
+  async 'with a version, a job keeps to its path after an error of an inner step that is not saved'(s) {
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    const quote = attempt.begin('step', { name: 'quote' })
+    const work = await quote.next()
+    const cache = work.begin('step', { name: 'cache' })
+    ;(await cache.next()).end('fail', { message: 'a miss' })
+    await assert.rejects(cache.value(), /a miss/)
+    work.end('return')
+    await quote.value()
+    await assertGuarded(s, worker, attempt, (run) => savedStep(run, 'quote'))
+  },
+
   async 'without a version, a step that is passed by is reported, and the job continues'(s) {
     const second = await wake(s, await asleepAfter(s, 'gift-wrap', {}))
     second.end('return')
     await s.jobWhen('a', 'done')
-    await s.driver.until('the warning', () => s.driver.reports.find((text) => /passed by.*gift-wrap/s.test(text)))
+    await s.driver.until('the warning', () =>
+      s.driver.reports.find((text) => /passed by.*gift-wrap.*`version`/is.test(text)),
+    )
   },
 
   async 'without a version, a mistaken call is reported, although the handler catches it'(s) {

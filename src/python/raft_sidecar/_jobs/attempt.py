@@ -35,6 +35,7 @@ from .outcomes import (
     unstorable,
 )
 from .patience import Patience
+from .spoiled_jobs import SpoiledJobs, fingerprint_of
 from .step_errors import StepErrors
 from .steps import Steps
 from .versions import has_saved_any, hold_for, version_of
@@ -47,7 +48,8 @@ way. `cancelled`: the cluster wants no outcome, but keeps the place of the job u
 
 class Attempt:
     patience: Patience
-    """That of its worker."""
+    spoiled_jobs: SpoiledJobs
+    """Both belong to its worker."""
 
     def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
         self.job, self.caller, self.transactions = job, caller, transactions
@@ -122,6 +124,9 @@ class Attempt:
         if self.version > of_worker:
             reason = f"it has version {self.version}, and the worker only version {of_worker}"
             return hold_for(reason, forNewerWorker=True)
+        fingerprint = b"" if self.worker_version is None else fingerprint_of(self.job)
+        if fingerprint in self.spoiled_jobs:
+            return self.spoiled_jobs[fingerprint]
         enter_handler(self)
         outcome = None
         try:
@@ -136,7 +141,10 @@ class Attempt:
                         fail(self._error, outcome.fields["error"])
         except Exception as error:  # A broken tracer must not leave the job running.
             self.report(error)
-        return outcome or await self._run(handler)
+        outcome = outcome or await self._run(handler)
+        if self._steps is not None and self._steps.callers.has_refused_work and (hold := self._steps.ending.suspension):
+            self.spoiled_jobs.add(fingerprint, hold)
+        return outcome
 
     async def _run(self, handler: Handler) -> Outcome:
         result = raised = None

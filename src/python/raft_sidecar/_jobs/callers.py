@@ -25,6 +25,7 @@ def enter_handler(attempt: object) -> None:
 
 class Callers:
     def __init__(self, attempt: object) -> None:
+        self.has_refused_work = False
         self._attempt = attempt
         self._lock = threading.Lock()
         self._running: dict[Work, Work | None] = {}
@@ -73,7 +74,8 @@ class Callers:
             for work in self._of_handler if self.is_in_pool else [self.work]:
                 outer = work
                 while outer is not None:
-                    outer.is_refused, outer = True, self._running.get(outer)
+                    outer.is_refused = self.has_refused_work = True
+                    outer = self._running.get(outer)
 
     def add_to_step(self, changes: Sequence[Fields]) -> bool:
         """False if the changes belong to the handler. Any thread may call it."""

@@ -67,10 +67,10 @@ class MissingCalls:
         self._awaited = None
         self._remove(list(self._missing))
 
-    async def be_patient(self, action: str) -> None:
+    async def be_patient(self, action: str, limit: float, has_threads: bool) -> None:
         call = next(iter(self._missing))
         self._awaited = call, place_of(action, *call)
-        await self._patience.wait_at(self._awaited[1])
+        await self._patience.wait_at(self._awaited[1], limit, has_threads or bool(self._of_threads))
 
     def _remove(self, calls: Iterable[tuple[str, str]]) -> None:
         for call in calls:

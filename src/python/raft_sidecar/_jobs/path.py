@@ -65,4 +65,5 @@ def _warning_of(steps: list[str]) -> str:
     named = ", ".join(map(dumps, steps[:_MAX_NAMED]))
     more = f" and {len(steps) - _MAX_NAMED} more" if len(steps) > _MAX_NAMED else ""
     problem = f"The handler has passed by the saved {'step' if len(steps) == 1 else 'steps'} {named}{more}"
-    return f"{problem}. Unless a deployment has removed that code, the job has changed its path: check its timeline"
+    advice = "Unless a deployment has removed that code, the job has changed its path: check its timeline"
+    return f"{problem}. {advice}. To keep jobs on their paths, give the worker a `version`"

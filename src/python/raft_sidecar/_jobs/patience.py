@@ -2,12 +2,14 @@
 
 A run waits for a second, because a branch may do something else before it makes the call. But one forgotten version can
 hold thousands of jobs, and a second for each would fill all slots. So when a run has waited in vain, the next runs that
-stop at the same place in the handler are held almost immediately.
+stop at the same place in the handler are held almost immediately. Names that differ between jobs make each place a new
+one, so after a few vain waits, that applies to unknown places too. Runs with threads are exempt from that.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import re
 import time
 
@@ -15,6 +17,7 @@ from .versions import HOLD
 
 _TICK = 0.02
 _TICKS = 50
+_MAX_VAIN_WAITS = 3
 _MAX_PLACES = 1000
 
 
@@ -27,14 +30,18 @@ class Patience:
     def __init__(self) -> None:
         self._places: dict[str, float | None] = {}
         """For each place: the time until which runs hardly wait there, or None if the missing call has once come."""
+        self._vain = [0.0] * _MAX_VAIN_WAITS
+        """The times until which the newest vain waits count, the oldest first."""
 
-    async def wait_at(self, place: str) -> None:
+    async def wait_at(self, place: str, limit: float, has_threads: bool) -> None:
         """It counts ticks, so that a blocked event loop or a paused process does not use up the time of a branch."""
-        is_short = time.monotonic() < (self._places.get(place) or 0)
-        for _ in range(1 if is_short else _TICKS):
+        until = self._places.get(place, 0)
+        is_short = until is not None and time.monotonic() < max(until, 0 if has_threads else self._vain[0])
+        for _ in range(1 if is_short else math.ceil(min(_TICKS, limit / _TICK))):
             await asyncio.sleep(_TICK)
         if not is_short and self._places.get(place, 0) is not None:
-            self._set(place, time.monotonic() + HOLD)
+            self._vain = [*self._vain[1:], time.monotonic() + HOLD]
+            self._set(place, self._vain[-1])
 
     def call_has_come(self, place: str) -> None:
         self._set(place, None)

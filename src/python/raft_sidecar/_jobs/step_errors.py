@@ -6,9 +6,8 @@ ship a refunded order. So a saved failure may be undone only if the code that go
 
 from __future__ import annotations
 
-import contextlib
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias, TypeVar
 
@@ -18,7 +17,8 @@ from .outcomes import MAX_ERROR_LENGTH, Outcome, causes_of, deciding_part_of, fa
 from .records import FAILURE, Record
 
 E = TypeVar("E", bound=BaseException)
-Kind: TypeAlias = Literal["mistake", "unsaved", "final", "children"]
+Kind: TypeAlias = Literal["mistake", "unsaved", "inner", "final", "children"]
+"""`inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step."""
 
 _MAX_WARNINGS = 100
 _MAX_UNDONE = 1000
@@ -52,21 +52,14 @@ class StepErrors:
         self._report, self._warned = report, warned
         self._origins: dict[int, _Origin] = {}
         self.kinds: set[Kind] = set()
-        """The kinds of errors that this run has met."""
+        """The kinds of errors that the handler has met."""
 
     def note(self, error: E, kind: Kind, step: str | None = None) -> E:
         """An error that passes through several steps belongs to the innermost."""
-        self.kinds.add(kind)
+        if kind != "inner":
+            self.kinds.add(kind)
         self._origins.setdefault(id(error), _Origin(error, kind, step))
         return error
-
-    @contextlib.contextmanager
-    def noting(self, kind: Kind, step: str | None = None) -> Iterator[None]:
-        try:
-            yield
-        except Exception as error:
-            self.note(error, kind, step)
-            raise
 
     def has_cause(self, error: BaseException, kind: Kind) -> bool:
         return any(origin.kind == kind for origin in self._origins_of(error))
@@ -106,7 +99,7 @@ class StepErrors:
         fields, origins = failure_of(error).fields, self._origins_of(error)
         if origins and origins[0].error is error and (stack := origins[0].saved.get("stack")):
             fields["stack"] = stack
-        if any(origin.kind != "unsaved" for origin in origins):
+        if any(origin.kind not in ("unsaved", "inner") for origin in origins):
             fields["retryIn"] = "never"
         step = origins[0].step if origins else None
         if repeatable := [one for one in origins if one.kind == "children" or one.step in self.handler.undoable]:

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any, NoReturn
 
 from .._answers import Message
-from .._errors import JobError, WrongTypeError
+from .._errors import ChildrenError, JobError, WrongTypeError
 from .._reports import text_of
 from .._tasks import future, settle, spawn, within
 from .._values import Duration, Fields, dumps, duration_text, loads
@@ -35,7 +35,8 @@ from .waits import MAX_WAITS, Wait, length_of, messages_of, suspension_for
 from .work import Work
 from .writes import Owner, Writes
 
-_BUSY_CHECKS = 50
+_BUSY_TICK = 0.1
+_BUSY_PATIENCE = 5
 """A thread that makes no call within these five seconds may wait for a lock that a new step holds."""
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
@@ -116,7 +117,7 @@ class Steps:
             work.is_final = work.is_last(error) or self.errors.has_cause(error, "final")
             if not work.is_final and not work.has_attempts and not is_caused_by_exit(error):
                 work.caller.unsaved = work.name
-                self.errors.note(error, "unsaved", work.name)
+                self.errors.note(error, "unsaved" if work.caller is self.errors.handler else "inner", work.name)
                 raise
             work.error, work.error_record = error, self.errors.record_of(error)
 
@@ -293,12 +294,14 @@ class Steps:
         return self._end or (None if name is None else Stop(f"reached {dumps(name)}"))
 
     async def _hold_unless_moved(self) -> None:
+        # A timeout would spend an attempt.
+        limit = self._job.get("runLeftMs", math.inf) / 1000 / 4
         if self._stop is not None:
-            await self._missing.be_patient(self._stop.action)
-        for _ in range(_BUSY_CHECKS):
+            await self._missing.be_patient(self._stop.action, limit, self.branches.has_threads)
+        for _ in range(max(1, int(min(_BUSY_PATIENCE, limit) / _BUSY_TICK))):
             if not self.branches.has_busy_thread:
                 break
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(_BUSY_TICK)
         else:
             self._missing.excuse_threads()
         if self.branches.are_by_chance:
@@ -309,13 +312,16 @@ class Steps:
             return self._suspend_soon()
         skipped = f"{dumps(self._missing.first)}, which an earlier run has called"
         reason = f"the handler has {stop.action} without calling {skipped}{stop.detail}"
-        advice = "Raise the worker's `version`, and keep the old steps for jobs of the old version"
+        advice = (
+            "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. "
+            "Otherwise move the code whose result differs between runs into a step, or cancel the job"
+        )
         self.ending.hold(reason, self._missing.first, advice)
 
     # Children
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
-        await self._claim("children", name)
+        scope = await self._claim("children", name)
         async with self._checking(name):
             adds = children.adds_of(self._attempt, name, jobs)
             own = children.list_of(adds)
@@ -340,8 +346,14 @@ class Steps:
                 ended = await self._writes.unless_aborted(adding)
         if ended is None:
             await self._wait(Wait("children", name))
-        with self.errors.noting("children", name):
+        try:
             return children.results_of(name, ended)
+        except ChildrenError as error:
+            # As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
+            if is_final := self._attempt.worker_version is not None:
+                scope.undoable.append(name)
+            self.errors.note(error, "final" if is_final else "children", name)
+            raise
 
     # Progress
 

@@ -23,6 +23,7 @@ from .._values import segment
 from .attempt import Attempt, Handler, key_of
 from .outcomes import released
 from .patience import Patience
+from .spoiled_jobs import SpoiledJobs
 from .versions import is_version, version_of
 
 # All three together are less than the 30 s that Kubernetes gives a process.
@@ -60,6 +61,7 @@ class LocalWorker:
     """Attempts that the worker still waits for."""
     warned: set[str] = field(default_factory=set)
     patience: Patience = field(default_factory=Patience)
+    spoiled_jobs: SpoiledJobs = field(default_factory=SpoiledJobs)
 
 
 @dataclass
@@ -178,6 +180,7 @@ class Workers:
             return False
         attempt.on_error, attempt.warned = worker.on_error, worker.warned
         attempt.worker_version, attempt.patience = worker.version, worker.patience
+        attempt.spoiled_jobs = worker.spoiled_jobs
         worker.running.add(attempt)
         worker.unfinished.add(attempt)
         spawn(self._run(queue, worker, attempt), worker.context)

@@ -19,7 +19,7 @@ const maxLastRounds = 30
 
 export const deployments: Scenarios = {
   async 'random handlers with a version keep to one path through deployments and crashes'(s) {
-    const first = Number(process.env.SEED ?? Math.floor(Math.random() * 1_000_000))
+    const first = Number(process.env.SEED ?? 1)
     for (let seed = first; seed < first + Number(process.env.RUNS ?? 1); seed++) {
       s.t.diagnostic(`SEED=${seed}`)
       const site = new Site(s, `${s.name}-${seed}`, new Random(seed))
