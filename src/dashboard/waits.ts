@@ -45,7 +45,7 @@ export function awaitedMessages(job: Job): readonly string[] {
 export function waitTexts(job: Job): readonly string[] {
   const { held } = job
   if (held?.forNewerWorker) return ['waits for a newer worker']
-  if (held) return [held.step === undefined ? 'is held' : `is held at ${held.step}`]
+  if (held) return [held.step === undefined ? 'is held' : `is held because of ${held.step}`]
   const waits = waitsOf(job)
   const named = waits.slice(0, maxNamed).map((wait) => waitText(job, wait))
   return waits.length > maxNamed ? [...named, `has ${plural(waits.length - maxNamed, 'more wait')}`] : named

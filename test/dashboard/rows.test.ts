@@ -44,11 +44,11 @@ test('the rows show a step that was passed by, the winner of a wait, and an unre
   )
 })
 
-test('the row of a step says that the job is held there', () => {
+test('the row of a step says why it holds the job', () => {
   const timeline = ['pay', 'ship'].map((name) => ({ kind: 'step', name, state: 'done', ...times }) as const)
   const shown = rows({ state: 'delayed', timeline, held: { reason: 'not called', step: 'ship' } })
   assert.deepEqual(
     shown.map(({ words }) => words),
-    ['done', 'done, but the job is held here'],
+    ['done', 'done, but the handler no longer reaches it, or calls it wrongly'],
   )
 })

@@ -56,7 +56,7 @@ export async function showQueue(client: Client, name: string, options: QueueOpti
   const summary = fieldLines({
     Queue: `${name}, ${stateOf(info)}`,
     Jobs: jobCounts(info),
-    Held: info.held ?? null,
+    Held: info.held ? `${info.held}, including any that wait for a newer worker` : null,
     Versions: info.oldestVersion ? `${info.oldestVersion} is the oldest that is open or failed` : null,
     'Kept ids': info.keptIds || null,
     Memory: memoryOf(info),

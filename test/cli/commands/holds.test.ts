@@ -23,10 +23,13 @@ it('`job`, `jobs`, `queue` and `status` name a held job and its step', async (t)
   const answer = await fetch(`${url}/finish`, { method: 'POST', body, headers: { 'content-type': 'application/json' } })
   assert.equal(answer.status, 200, await answer.text())
   const record = await ok('job', 'orders', 'w')
-  assert.match(record, /^Version +2\nNow +held at ship\nReason +not called$/m)
-  assert.match(record, /^Step +ship +done .* the job is held here$/m)
+  assert.match(record, /^Version +2\nNow +held because of ship\nReason +not called$/m)
+  assert.match(record, /^Step +ship +done .* the handler no longer reaches it, or calls it wrongly$/m)
   assert.doesNotMatch(record, /path!/)
-  assert.match(await ok('jobs', 'orders'), /held at ship +not called/)
-  assert.match(await ok('queue', 'orders'), /^Held +1\nVersions +2 is the oldest/m)
+  assert.match(await ok('jobs', 'orders'), /held because of ship +not called/)
+  assert.match(
+    await ok('queue', 'orders'),
+    /^Held +1, including any that wait for a newer worker\nVersions +2 is the oldest/m,
+  )
   await until(async () => /"ship"/.test((await run('status')).stdout))
 })

@@ -215,7 +215,10 @@ test('a held job is a problem also during its short runs, and no longer during a
   kit.finish('secret', 'snoozed', { retryInMs: minuteMs, held: { reason: 'secret', step: 'ship' } })
   for (const state of ['delayed', 'running']) {
     assert.equal(kit.job('secret').state, state)
-    assert.match(said(kit), /^null jobs-held: The queue q has 1 held job.* "ship".*corrected handler/)
+    assert.match(
+      said(kit),
+      /^null jobs-held: The queue q has 1 held job.* reaches "ship".*corrected handler.* 30 seconds/,
+    )
     assert.match(storeMetrics(storeOf(kit)), /^raft_sidecar_queue_held_jobs\{queue="q"\} 1$/m)
     kit.pass(minuteMs)
   }

@@ -54,5 +54,6 @@ function warningOf(steps: readonly string[]): string {
   const named = steps.slice(0, maxNamed).map((name) => JSON.stringify(name))
   const more = steps.length > maxNamed ? ` and ${steps.length - maxNamed} more` : ''
   const problem = `The handler has passed by the saved ${steps.length === 1 ? 'step' : 'steps'} ${named.join(', ')}${more}`
-  return `${problem}. Unless a deployment has removed that code, the job has changed its path: check its timeline`
+  const advice = 'Unless a deployment has removed that code, the job has changed its path: check its timeline'
+  return `${problem}. ${advice}. To keep jobs on their paths, give the worker a \`version\``
 }

@@ -41,7 +41,9 @@ export function rowsOf(job: Job, nowMs: number): readonly Row[] {
         ? ['quiet', 'was open when the job failed']
         : stateOf(item, { isAhead, isSent: sentAt !== undefined })
     const isHeldHere = job.held?.step === name && job.state !== 'running'
-    const remark = isHeldHere ? 'the job is held here' : item.passedBy && 'a later run passed it by'
+    const remark = isHeldHere
+      ? 'the handler no longer reaches it, or calls it wrongly'
+      : item.passedBy && 'a later run passed it by'
     return {
       ...item,
       key: `${state === 'unread' ? state : item.messages ? 'any' : kind} ${name}`,

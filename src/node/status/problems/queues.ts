@@ -204,11 +204,12 @@ function failedJobs({ name, failed, failedChildrenOf: parents }: QueueStatus, is
 function heldJobs({ name, held }: QueueStatus): FoundProblem {
   const { count = 0, step, forNewerWorker } = held ?? {}
   const which = `The queue ${name} has ${plural(count, 'held job', 'held jobs')}. ${count === 1 ? 'It' : 'One'}`
-  const where = step === undefined ? '' : ` at the step ${JSON.stringify(step)}`
+  const fault =
+    step === undefined ? 'makes a wrong call' : `no longer reaches ${JSON.stringify(step)}, or makes a wrong call there`
   const [cause, remedy] = forNewerWorker
     ? ['has a higher version than the workers that got it', 'Start a worker with that version.']
-    : [`does not fit its handler${where}`, 'Deploy a corrected handler.']
-  const next = `${remedy} Held jobs then continue. To see why, run \`raft-sidecar jobs ${name} --state delayed\`.`
+    : [`is held because its handler ${fault}`, 'Deploy a corrected handler.']
+  const next = `${remedy} Held jobs then continue within 30 seconds. To see why, run \`raft-sidecar jobs ${name} --state delayed\`.`
   return warning('jobs-held', `${which} ${cause}.`, next)
 }
 
