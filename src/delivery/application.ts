@@ -1,22 +1,18 @@
 // The entry point of this folder: everything that a node exchanges with its application.
 
-import type { FatalError } from '../base/errors.ts'
 import type { Clock, Delivery } from '../node/ports.ts'
 import { CursorSaver, type CursorStore } from './cursor.ts'
-import { ApplicationDelivery } from './delivery.ts'
+import { ApplicationDelivery, type DeliveryOptions } from './delivery.ts'
 import { HealthCheck } from './health.ts'
 import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './leadership-hook.ts'
-import type { Logger } from './logger.ts'
-import type { LoopOptions } from './options.ts'
-import type { ReplacedStates } from './repair.ts'
 import type { ResultStore } from './results.ts'
-import type { SuspicionStore } from './suspects.ts'
 import { Webhook } from './webhook.ts'
 import { WebhookSigner } from './webhook-signature.ts'
 
 export { connectListener } from './listener/connect.ts'
 
-export interface ApplicationOptions {
+export interface ApplicationOptions
+  extends Omit<DeliveryOptions, 'hooks' | 'gate' | 'cursor' | 'resultStore' | 'onRefilled'> {
   /** APP_URL: http or https, with or without a path. */
   readonly url: string
   /** Path of the health check, with or without a query. Null when there is no health check. */
@@ -26,22 +22,12 @@ export interface ApplicationOptions {
   readonly timeoutMs: number
   /** Secrets that sign the requests. With an empty list, requests are not signed. */
   readonly secrets: readonly string[]
-  readonly maxBatchCommands: number
-  readonly maxBatchBytes: number
   readonly cursor: CursorStore
   readonly acquired: AcquiredStore
-  readonly suspicion: SuspicionStore
-  readonly positionHook: LoopOptions['positionHook']
   /** The newest term that this node knows. */
   readonly startTerm: number
   readonly results: ResultStore
-  readonly replacedStates: ReplacedStates
   readonly clock: Clock
-  /** Returns a random number in [0, 1). */
-  readonly random: () => number
-  readonly logger: Logger
-  /** The log or a snapshot is damaged: the process must end. */
-  readonly onFatal: (error: FatalError) => void
 }
 
 export interface Application {

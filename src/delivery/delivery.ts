@@ -8,17 +8,12 @@ import { atMost } from './at-most.ts'
 import { Confirmations } from './confirmations.ts'
 import { DeliveryLoop } from './loop.ts'
 import type { LoopOptions } from './options.ts'
+import type { Parts } from './parts.ts'
 import { KeptResults, type ResultStore } from './results.ts'
 import { SnapshotMarker } from './snapshot-marker.ts'
 
 export interface DeliveryOptions extends Omit<LoopOptions, 'results' | 'marker' | 'confirmations' | 'onRepaired'> {
   readonly resultStore: ResultStore
-}
-
-interface Started {
-  readonly loop: DeliveryLoop
-  readonly source: DeliverySource
-  readonly events: DeliveryEvents
 }
 
 const unknownInstance = { machine: null, machineProblem: null, knownVersion: null, digest: null, repair: null }
@@ -31,7 +26,8 @@ export class ApplicationDelivery implements Delivery {
   readonly #results: KeptResults
   readonly #marker = new SnapshotMarker()
   readonly #confirmations = new Confirmations()
-  #started: Started | null = null
+  /** Null until the start. */
+  #loop: DeliveryLoop | null = null
   #closing: Promise<void> | null = null
 
   constructor(options: DeliveryOptions) {
@@ -40,77 +36,76 @@ export class ApplicationDelivery implements Delivery {
   }
 
   start(source: DeliverySource, events: DeliveryEvents): void {
-    if (this.#started !== null) throw new Error('Delivery is started twice')
+    if (this.#loop !== null) throw new Error('Delivery is started twice')
     const kept = { results: this.#results, marker: this.#marker, confirmations: this.#confirmations }
     const onRepaired = () => {
       this.#results.clear()
       this.installed()
     }
-    this.#started = {
-      loop: new DeliveryLoop({ ...this.#options, ...kept, onRepaired }, source, events),
-      source,
-      events,
-    }
-    void this.#learnFromSnapshot(this.#started)
+    this.#loop = new DeliveryLoop({ ...this.#options, ...kept, onRepaired }, source, events)
+    void this.#learnFromSnapshot(this.#loop.parts)
   }
 
   commit(index: number): void {
-    this.#started?.loop.commit(index)
+    this.#loop?.commit(index)
   }
 
   get appliedIndex(): number {
-    return this.#started?.loop.appliedIndex ?? 0
+    return this.#loop?.parts.at.appliedIndex ?? 0
   }
 
   get position(): number {
-    return this.#started?.loop.position ?? 0
+    return this.#loop?.parts.at.position ?? 0
   }
 
   get blocked(): string | null {
     const health = this.#options.gate?.health
-    return this.#started?.loop.obstacle ?? (health?.type === 'unknown' ? health.sentence : null)
+    return this.#loop?.obstacle ?? (health?.type === 'unknown' ? health.sentence : null)
   }
 
   get unanswered(): Delivery['unanswered'] {
-    return this.#started?.loop.unanswered ?? null
+    return this.#loop?.parts.requests.unanswered ?? null
   }
 
   get warning(): string | null {
-    if (this.#started?.loop.tellsPosition ?? true) return this.#marker.doubt
+    if (!this.#loop?.parts.at.usesCursor) return this.#marker.doubt
     return 'The application has no GET /position hook, so a restart that empties its state goes unnoticed: add that hook'
   }
 
-  get rejected(): { readonly index: number; readonly reason: string } | null {
-    return this.#started?.loop.rejected ?? null
+  get rejected(): Delivery['rejected'] {
+    const rejection = this.#loop?.parts.batches.rejection
+    if (!rejection || this.#loop?.parts.source.isSkipped(rejection.index)) return null
+    return { index: rejection.index, reason: rejection.reason }
   }
 
   get stopsAt(): number | null {
-    return this.#started?.loop.stopsAt ?? null
+    const index = this.#loop?.parts.batches.suspects.stopsAt
+    return !index || this.#loop?.parts.source.isSkipped(index) ? null : index
   }
 
   get instance(): DeliveredInstance {
-    return this.#started?.loop.instance ?? unknownInstance
+    return this.#loop?.instance ?? unknownInstance
   }
 
   confirm(): Promise<void> | null {
-    if (this.#started?.loop.tellsPosition === false && !this.#started.loop.hasToldPosition) return null
+    if (this.#loop?.parts.at.usesCursor && !this.#loop.parts.at.hasReported) return null
     const confirmation = this.#confirmations.wait()
-    if (this.#closing === null) this.#started?.loop.wake()
+    if (this.#closing === null) this.#loop?.parts.state.sleeper.wake()
     else this.#confirmations.refuse('all', 'this node is closing')
     return confirmation
   }
 
   async stateOfCommand(index: number): Promise<'applied' | 'rejected' | 'waiting'> {
-    if (this.#started === null || this.#closing !== null) throw new Error('this node is starting or closing')
-    const { loop } = this.#started
+    if (this.#loop === null || this.#closing !== null) throw new Error('this node is starting or closing')
+    const { state, at } = this.#loop.parts
     const confirmation = this.#confirmations.wait(true)
     // The application may answer now, even if the last request failed.
-    loop.resume()
+    state.resume()
     await confirmation
-    if (index <= loop.appliedIndex) return 'applied'
-    if (loop.rejected?.index === index) return 'rejected'
+    if (index <= at.appliedIndex) return 'applied'
+    if (this.rejected?.index === index) return 'rejected'
     // Such an application may have applied the command before this node crashed, after its position was saved last.
-    if (!loop.tellsPosition) throw new Error('the application does not report its position')
+    if (at.usesCursor) throw new Error('the application does not report its position')
     return 'waiting'
   }
 
@@ -124,18 +119,18 @@ export class ApplicationDelivery implements Delivery {
 
   snapshotAt(index: number): Promise<AsyncIterable<Uint8Array> | null> {
     const part = this.#marker.place(index)
-    const loop = this.#started?.loop
-    if (loop === undefined || this.#closing !== null) this.#marker.refuse('this node is starting or closing')
-    else if (loop.obstacle !== null && loop.appliedIndex < index) this.#marker.refuse(loop.obstacle)
-    else loop.wake()
+    const loop = this.#loop
+    if (loop === null || this.#closing !== null) this.#marker.refuse('this node is starting or closing')
+    else if (loop.obstacle !== null && loop.parts.at.appliedIndex < index) this.#marker.refuse(loop.obstacle)
+    else loop.parts.state.sleeper.wake()
     return part
   }
 
   installed(): void {
     this.#marker.refuse('a snapshot of the leader has replaced the log')
-    if (this.#started === null) return
-    void this.#learnFromSnapshot(this.#started)
-    this.#started.loop.resume()
+    if (this.#loop === null) return
+    void this.#learnFromSnapshot(this.#loop.parts)
+    this.#loop.parts.state.resume()
   }
 
   /**
@@ -143,7 +138,7 @@ export class ApplicationDelivery implements Delivery {
    * commands again.
    */
   doubt(): void {
-    this.#started?.loop.doubt()
+    this.#loop?.parts.state.doubt()
   }
 
   close(): Promise<void> {
@@ -154,14 +149,14 @@ export class ApplicationDelivery implements Delivery {
   async #close(): Promise<void> {
     this.#marker.refuse('this node is closing')
     this.#confirmations.refuse('all', 'this node is closing')
-    if (this.#started === null) return
-    const { loop, source } = this.#started
-    await loop.stop()
+    if (this.#loop === null) return
+    const { source } = this.#loop.parts
+    await this.#loop.stop()
     const saved = this.#results.save(source).catch((error) => this.#warn('Cannot save the results of commands', error))
     await atMost(saveTimeoutMs, Promise.all([this.#options.cursor.close(), saved]), this.#options.clock)
   }
 
-  async #learnFromSnapshot({ source, events }: Started): Promise<void> {
+  async #learnFromSnapshot({ source, events }: Parts): Promise<void> {
     try {
       if (await this.#results.learnFromSnapshot(source)) events.resultsLearned()
     } catch (error) {

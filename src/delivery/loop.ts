@@ -3,7 +3,7 @@
 // out.
 
 import { FatalError } from '../base/errors.ts'
-import type { Delivery, DeliveryEvents, DeliverySource } from '../node/ports.ts'
+import type { DeliveryEvents, DeliverySource } from '../node/ports.ts'
 import type { DeliveredInstance } from '../node/shared/application-views.ts'
 import { atMost } from './at-most.ts'
 import { Batches } from './batches.ts'
@@ -27,7 +27,7 @@ const stopTimeoutMs = 2000
 const missingHook = 'GET /position has answered before, and is not found now. The application may have lost its state'
 
 export class DeliveryLoop {
-  readonly #parts: Parts
+  readonly parts: Parts
   readonly #locator: Locator
   readonly #restorer: Restorer
   readonly #sender: Sender
@@ -37,7 +37,7 @@ export class DeliveryLoop {
   constructor(options: LoopOptions, source: DeliverySource, events: DeliveryEvents) {
     const release = new Release(options.hooks, source.rules)
     const suspects = new Suspects(options.suspicion)
-    this.#parts = {
+    this.parts = {
       ...options,
       source,
       events,
@@ -48,84 +48,39 @@ export class DeliveryLoop {
       requests: new Requests(options.clock, suspects, options.hooks),
     }
     this.#digestMarker = new DigestMarker(source.rules)
-    this.#locator = new Locator(this.#parts)
-    this.#restorer = new Restorer(this.#parts)
-    this.#sender = new Sender(this.#parts, this.#locator, this.#restorer)
-    options.gate?.watch(() => this.wake())
+    this.#locator = new Locator(this.parts)
+    this.#restorer = new Restorer(this.parts)
+    this.#sender = new Sender(this.parts, this.#locator, this.#restorer)
+    options.gate?.watch(() => this.parts.state.sleeper.wake())
     this.#running = this.#run().catch((error: unknown) => {
       if (!(error instanceof FatalError)) throw error
       options.onFatal(error)
     })
   }
 
-  get appliedIndex(): number {
-    return this.#parts.at.appliedIndex
-  }
-
-  get position(): number {
-    return this.#parts.at.position
-  }
-
-  get tellsPosition(): boolean {
-    return !this.#parts.at.usesCursor
-  }
-
-  get hasToldPosition(): boolean {
-    return this.#parts.at.hasReported
-  }
-
+  /** Why the application gets no commands, as a sentence. Null when it gets them. */
   get obstacle(): string | null {
-    return this.#parts.state.obstacle.sentence ?? (this.#locator.isHookMissing ? missingHook : null)
-  }
-
-  get stopsAt(): number | null {
-    const { stopsAt } = this.#parts.batches.suspects
-    return stopsAt === null || this.#parts.source.isSkipped(stopsAt) ? null : stopsAt
-  }
-
-  get unanswered(): Delivery['unanswered'] {
-    return this.#parts.requests.unanswered
-  }
-
-  get rejected(): Delivery['rejected'] {
-    const { rejection } = this.#parts.batches
-    if (rejection === null || this.#parts.source.isSkipped(rejection.index)) return null
-    return { index: rejection.index, reason: rejection.reason }
+    return this.parts.state.obstacle.sentence ?? (this.#locator.isHookMissing ? missingHook : null)
   }
 
   get instance(): DeliveredInstance {
-    return { ...this.#parts.release.view, digest: this.#digestMarker.digest, ...this.#restorer.view }
+    return { ...this.parts.release.view, digest: this.#digestMarker.digest, ...this.#restorer.view }
   }
 
   commit(index: number): void {
-    const { state } = this.#parts
+    const { state } = this.parts
     state.commit(index)
     this.#restorer.noticeRepair()
     const isAwaited = state.stage.type === 'paused' && state.commitIndex >= state.stage.untilCommitted
     if (isAwaited && !this.#locator.isChecking) state.resume()
-    else this.wake()
-  }
-
-  /** Call it when something that the loop waits for may have changed. */
-  wake(): void {
-    this.#parts.state.sleeper.wake()
-  }
-
-  /** Ends a pause early. */
-  resume(): void {
-    this.#parts.state.resume()
-  }
-
-  /** See ApplicationDelivery.doubt. */
-  doubt(): void {
-    this.#parts.state.doubt()
+    else state.sleeper.wake()
   }
 
   /** Stops the loop. The request in progress still counts if the application answers soon. */
   async stop(): Promise<void> {
-    const { state, requests, batches, clock } = this.#parts
+    const { state, requests, batches, clock } = this.parts
     if (state.phase === 'running') state.phase = 'stopping'
-    this.wake()
+    state.sleeper.wake()
     await atMost(stopTimeoutMs, this.#running, clock)
     state.phase = 'stopped'
     state.obstacle.stopTimer()
@@ -135,14 +90,14 @@ export class DeliveryLoop {
 
   /** Decides what comes next. Each step makes one request or waits. */
   async #run(): Promise<void> {
-    const { state, at, source, gate, marker, confirmations } = this.#parts
+    const { state, at, source, gate, marker, confirmations } = this.parts
     while (state.phase === 'running') {
       const { stage } = state
       const isPositionWanted = confirmations.isWanted && !this.#locator.isHookMissing
       if (stage.type === 'refilling' && at.appliedIndex >= stage.through) {
         state.refilled()
       } else if (stage.type === 'paused') {
-        await probeDuringPause(this.#parts, this.#locator.isDown)
+        await probeDuringPause(this.parts, this.#locator.isDown)
       } else if (gate?.health.type === 'unknown') {
         await state.sleeper.sleep()
       } else if (gate?.health.type === 'unhealthy') {
@@ -167,12 +122,12 @@ export class DeliveryLoop {
 
   /** Whether the next step depends on which release of the application runs now. */
   get #mustAskFirst(): boolean {
-    return this.#parts.release.isInDoubt || this.#restorer.isRepairDue
+    return this.parts.release.isInDoubt || this.#restorer.isRepairDue
   }
 
   /** The steps that need a fresh answer of the application. */
   async #askAndDecide(): Promise<void> {
-    const { state, release, source, confirmations } = this.#parts
+    const { state, release, source, confirmations } = this.parts
     const before = state.stage
     const confirm = confirmations.asked()
     const position = await this.#locator.ask()
@@ -184,30 +139,30 @@ export class DeliveryLoop {
   }
 
   get #digestIndex(): number {
-    const { release, at } = this.#parts
+    const { release, at } = this.parts
     return this.#digestMarker.indexFor(release.machine, at.appliedIndex)
   }
 
   async #askForDigest(): Promise<void> {
-    const { at, release, requests, hooks, state } = this.#parts
+    const { at, release, requests, hooks, state } = this.parts
     const marker = { index: at.appliedIndex, position: at.position, version: release.machine?.version ?? 1 }
     if (!(await requests.answerTo(null, this.#digestMarker.ask(hooks, marker)))) state.doubt()
   }
 
   async #capture(): Promise<void> {
-    const { marker, hooks, results, source, at, state } = this.#parts
+    const { marker, hooks, results, source, at, state } = this.parts
     // An application may have applied a command, and lost it again before the cluster skipped it.
     const resultsThrough = (last: number) =>
-      results.through(last).filter(({ index }) => index > source.erasureIndex && !source.isSkipped(index))
+      results.through(last).filter(({ index }) => index > source.store.erasureIndex && !source.isSkipped(index))
     if (at.appliedIndex > marker.index) marker.refuse(`the application is already at ${at.appliedIndex}`)
     else if (!(await marker.capture(hooks, { position: at.position, takenBy: source.rules.member }, resultsThrough)))
       state.doubt()
   }
 
   async #deliver(): Promise<void> {
-    const { batches, state, source, at, marker, clock } = this.#parts
+    const { batches, state, source, at, marker, clock } = this.parts
     if (batches.isEmpty) {
-      const read = await readEntries(source, { after: at.appliedIndex, commitIndex: state.commitIndex }, this.#parts)
+      const read = await readEntries(source, { after: at.appliedIndex, commitIndex: state.commitIndex }, this.parts)
       if (read.type === 'failed') state.pause(read)
       else batches.add(read.entries)
     }
@@ -230,7 +185,7 @@ export class DeliveryLoop {
 
   /** Waits while nothing can be delivered. Asks for the position about every second, to notice a restart. */
   async #rest(): Promise<void> {
-    const { state, release, clock } = this.#parts
+    const { state, release, clock } = this.parts
     const restMs = this.#locator.answeredMs + this.#locator.askEveryMs - clock.monotonicMs()
     if (restMs <= 0) return await this.#askAndDecide()
     await state.sleeper.sleep(Math.min(restMs, pollMs))

@@ -1,3 +1,5 @@
+// What the steps of the delivery loop share.
+
 import type { DeliveryEvents, DeliverySource } from '../node/ports.ts'
 import type { Batches } from './batches.ts'
 import type { LoopOptions } from './options.ts'
@@ -10,6 +12,7 @@ export interface Parts extends LoopOptions {
   readonly source: DeliverySource
   readonly events: DeliveryEvents
   readonly state: DeliveryState
+  /** How far the application has applied the log. */
   readonly at: ApplicationPosition
   readonly batches: Batches
   readonly release: Release

@@ -36,7 +36,7 @@ export class Replay {
       if (answer.type !== 'applied') return this.#failure(answer, commands)
       if (!rules.isSetAside) results.keepAll(commands, answer.results)
       results.sweep(source)
-      results.trim(source.oldestKeyIndex)
+      results.trim(source.store.oldestKeyIndex)
       after = commands.at(-1)?.index ?? after
     }
     return null

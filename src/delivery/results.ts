@@ -96,7 +96,7 @@ export class KeptResults {
    */
   sweep(source: DeliverySource): void {
     if (this.#results.size < this.#sweepAtSize) return
-    const keyed = source.keyedIndexes()
+    const keyed = source.store.keyedIndexes()
     const kept = new Map<number, string | null>()
     this.#results.forEach((json, index) => {
       if (keyed.has(index)) kept.set(index, json)
@@ -118,7 +118,9 @@ export class KeptResults {
   async save(source: DeliverySource): Promise<void> {
     const saved = new Set((await readSnapshotResults(source)).map(({ index }) => index))
     await this.#store.save(
-      this.through(Number.POSITIVE_INFINITY).filter(({ index }) => index > source.erasureIndex && !saved.has(index)),
+      this.through(Number.POSITIVE_INFINITY).filter(
+        ({ index }) => index > source.store.erasureIndex && !saved.has(index),
+      ),
     )
   }
 }

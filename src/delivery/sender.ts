@@ -90,7 +90,7 @@ export class Sender {
     // The clients of an instance that is set aside get their results from the other members.
     if (!rules.isSetAside) kept.keepAll(commands, results)
     kept.sweep(source)
-    kept.trim(source.oldestKeyIndex)
+    kept.trim(source.store.oldestKeyIndex)
     this.#locator.acknowledged(nowMs)
     release.doubtIfOlder(this.#locator.askEveryMs, nowMs)
     this.#moves = 0

@@ -118,6 +118,7 @@ export class FakeLog implements DeliverySource {
   readonly reads: { readonly from: number; readonly through: number; readonly maxBytes: number }[] = []
   asynchronous = false
   firstIndex = 1
+  readonly store = this
   oldestKeyIndex = 1
   erasureIndex = 0
   keyedIndexes = () => new Set(this.entries.flatMap(({ index, key }) => (key === null ? [] : index)))

@@ -3,7 +3,7 @@
 
 import { setImmediate as macrotask } from 'node:timers/promises'
 import type { FatalError } from '../../src/base/errors.ts'
-import { RaftNode } from '../../src/node/node.ts'
+import { createNode, type RaftNode } from '../../src/node/node.ts'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
 import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
@@ -60,7 +60,7 @@ export class AttackedNode {
       after: clock.after.bind(clock),
       onFailure: onFatal,
     })
-    const node = new RaftNode({
+    const node = createNode({
       id: 'n1',
       storage,
       incarnation: storage.identity.incarnation,

@@ -1,7 +1,7 @@
 // The only node of its cluster, with the production storage on a disk in memory.
 
 import type { FatalError } from '../../src/base/errors.ts'
-import { RaftNode } from '../../src/node/node.ts'
+import { createNode, type RaftNode } from '../../src/node/node.ts'
 import type { Clock, Delivery, KnownPeerStore } from '../../src/node/ports.ts'
 import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import type { Disk } from '../../src/storage/disk/disk.ts'
@@ -43,7 +43,7 @@ export async function openLoneNode(options: LoneNodeOptions): Promise<RaftNode> 
   const keepsAll = (await disk.list(directory)).includes(knownPeersName)
   const knownPeers = keepsAll ? await KnownPeersFile.open(disk, directory) : noKnownPeers
   if (keepsAll) await Cursor.open(disk, directory)
-  return new RaftNode({
+  return createNode({
     id: storage.identity.nodeId,
     storage,
     incarnation: storage.identity.incarnation,

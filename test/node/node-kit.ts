@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { setImmediate as microtasksDone } from 'node:timers/promises'
 import type { FatalError } from '../../src/base/errors.ts'
 import type { MemberReport } from '../../src/node/contract.ts'
-import { type NodeOptions, RaftNode } from '../../src/node/node.ts'
+import { createNode, type NodeOptions, type RaftNode } from '../../src/node/node.ts'
 import type { MemberReportMessage, PeerMessage } from '../../src/node/peer-messages.ts'
 import type { NodeEvent, Standing } from '../../src/node/ports.ts'
 import { usedForMs } from '../../src/node/reads/reads.ts'
@@ -81,7 +81,7 @@ export class NodeKit {
       this.journal,
       recovered.configurations[0]?.configuration.members.map(({ id }) => id) ?? [],
     )
-    this.node = new RaftNode({
+    this.node = createNode({
       incarnation: '0011223344556677',
       joinedIndex: 0,
       discovery: setup.discovery ?? testSettings.discovery,

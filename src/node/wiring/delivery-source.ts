@@ -28,12 +28,8 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
     isSkipped: (index) => core.store.skips.skipOf(index) !== null,
     isHeld: (index) => core.store.skips.holdOf(index) !== null,
     confirmCommitted: () => reads.barrier('store', Number.POSITIVE_INFINITY, 'read-index'),
-    get oldestKeyIndex() {
-      return core.store.oldestKeyIndex
+    get store() {
+      return core.store
     },
-    get erasureIndex() {
-      return core.store.erasureIndex
-    },
-    keyedIndexes: () => core.store.keyedIndexes(),
   }
 }

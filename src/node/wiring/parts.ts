@@ -120,52 +120,7 @@ export function createParts(core: Core) {
     isVoter: (peer) => isVoter(core.raft.log.configuration.configuration, peer),
     onFailure: (error) => core.fail(error),
   })
-  const status = new Status(core, {
-    eraser,
-    symptoms,
-    listeners,
-    proposals,
-    readers,
-    lags,
-    reports,
-    forks,
-    rivals,
-    diskWatch,
-    snapshotTaker,
-    snapshots,
-    contacts,
-    fetcher,
-    installation,
-    scheduleWatch,
-    storeDigests,
-    storeComparer,
-    instances,
-  })
-  const reporter = new Reporter(core, reports, relay, status)
-  const peerEvents = new PeerEvents(core, {
-    proposals,
-    routing,
-    resultsOfOthers,
-    readers,
-    lags,
-    skipping,
-    membership,
-    reports,
-    reporter,
-    roster,
-    fetcher,
-    relay,
-    forks,
-    rivals,
-    knownPeers,
-    saves,
-    installation,
-    snapshots,
-    timekeeper,
-    resultComparer,
-    inquiries,
-  })
-  return {
+  const parts = {
     lags,
     symptoms,
     symptomKeeper,
@@ -192,15 +147,11 @@ export function createParts(core: Core) {
     leaderChanges,
     usefulLeader,
     knownPeers,
-    status,
-    peerEvents,
     jobs,
     sessions,
     timekeeper,
-    timeRecorder: new TimeRecorder(core, routing),
     scheduler,
     reports,
-    reporter,
     contacts,
     fetcher,
     relay,
@@ -210,5 +161,11 @@ export function createParts(core: Core) {
     instances,
     repairs,
     inquiries,
+    scheduleWatch,
+    storeDigests,
   }
+  const status = new Status(core, parts)
+  const reporter = new Reporter(core, reports, relay, status)
+  const peerEvents = new PeerEvents(core, { ...parts, reporter })
+  return { ...parts, status, reporter, peerEvents, timeRecorder: new TimeRecorder(core, routing) }
 }

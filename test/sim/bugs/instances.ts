@@ -78,7 +78,7 @@ const versionBugs: readonly PlantedBug[] = [
       'rollback during a read missed',
       loop,
       'if (this.#mustAskFirst) return',
-      'if (this.#parts.release.isOutdated) return',
+      'if (this.parts.release.isOutdated) return',
     ),
   ),
   shownBy(

@@ -7,7 +7,7 @@ import { exitCodes, FatalError, messageOf } from '../../../src/base/errors.ts'
 import { CursorSaver } from '../../../src/delivery/cursor.ts'
 import { ApplicationDelivery } from '../../../src/delivery/delivery.ts'
 import { answerAsMember } from '../../../src/founding/member.ts'
-import { RaftNode } from '../../../src/node/node.ts'
+import { createNode, type RaftNode } from '../../../src/node/node.ts'
 import type { Clock } from '../../../src/node/ports.ts'
 import { type Configuration, nodeName } from '../../../src/raft/configuration.ts'
 import { DamageError } from '../../../src/storage/damage.ts'
@@ -303,7 +303,7 @@ export class Machine {
         (newcomer) => node.join(newcomer, joinTimeoutMs),
       ),
     })
-    const node: RaftNode = new RaftNode({
+    const node: RaftNode = createNode({
       id: identity.nodeId,
       version: newestVersion,
       release: '0',
