@@ -39,22 +39,12 @@ export interface Application {
 }
 
 export function connectApplication(options: ApplicationOptions): Application {
-  const { url, healthPath, cluster, node, timeoutMs, secrets, clock, random, logger } = options
+  const { url, healthPath, cluster, node, timeoutMs, secrets, clock, logger } = options
   const signer = secrets.length === 0 ? null : new WebhookSigner({ secrets, cluster, node, clock })
   const hooks = new Webhook({ url, cluster, node, clock, timeoutMs, signer })
   const { origin } = new URL(url)
   const gate = healthPath === null ? null : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer })
-  const leadership = new LeadershipHook({
-    url,
-    clock,
-    random,
-    timeoutMs,
-    signer,
-    acquired: options.acquired,
-    startTerm: options.startTerm,
-    logger,
-    recheck: () => delivery.doubt(),
-  })
+  const leadership = new LeadershipHook({ ...options, signer, recheck: () => delivery.doubt() })
   const delivery = new ApplicationDelivery({
     ...options,
     hooks,
