@@ -172,7 +172,7 @@ describe('the check accepts', () => {
       "import type { Storage } from '../node/ports.ts'\nimport type { Entry } from '../raft/entry.ts'",
     ],
     ['src/storage/disk/node-disk.ts', "import { open } from 'node:fs'"],
-    ['src/delivery/cursor.ts', "import { open } from 'node:fs/promises'"],
+    ['src/delivery/shared/cursor.ts', "import { open } from 'node:fs/promises'"],
     [
       'src/cli/a.ts',
       "import { createClient } from '../client/client.ts'\nimport type { X } from '../api/http/schemas.ts'",

@@ -20,7 +20,7 @@ interface Folder {
 
 /** For commands that work on files, without a sidecar. */
 const offline = [
-  'delivery/application-part.ts',
+  'delivery/snapshots/application-part.ts',
   'founding/beginning.ts',
   'founding/empty-state.ts',
   'founding/others.ts',
@@ -53,10 +53,10 @@ const offline = [
 
 /** `check-hooks` judges an application's answers by the node's own rules. */
 const hookRules = [
-  'delivery/answers.ts',
-  'delivery/end-mark.ts',
+  'delivery/http/answers.ts',
+  'delivery/http/end-mark.ts',
   'delivery/listener/url-secrets.ts',
-  'delivery/machine.ts',
+  'delivery/release/machine.ts',
   'json/json.ts',
 ]
 
@@ -93,7 +93,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'base/errors.ts',
       'base/sleeper.ts',
       'config/address.ts',
-      'delivery/application-part.ts',
+      'delivery/snapshots/application-part.ts',
       'peers',
       'storage/founding-digest.ts',
       'storage/damage.ts',

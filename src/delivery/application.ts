@@ -1,13 +1,13 @@
 // The entry point of this folder: everything that a node exchanges with its application.
 
 import type { Clock, Delivery } from '../node/ports.ts'
-import { CursorSaver, type CursorStore } from './cursor.ts'
 import { ApplicationDelivery, type DeliveryOptions } from './delivery.ts'
-import { HealthCheck } from './health.ts'
-import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './leadership-hook.ts'
+import { HealthCheck } from './http/health.ts'
+import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './http/leadership-hook.ts'
+import { Webhook } from './http/webhook.ts'
+import { WebhookSigner } from './http/webhook-signature.ts'
 import type { ResultStore } from './results.ts'
-import { Webhook } from './webhook.ts'
-import { WebhookSigner } from './webhook-signature.ts'
+import { CursorSaver, type CursorStore } from './shared/cursor.ts'
 
 export { connectListener } from './listener/connect.ts'
 

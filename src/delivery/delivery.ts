@@ -4,13 +4,13 @@
 import { FatalError, messageOf } from '../base/errors.ts'
 import type { Answer, Delivery, DeliveryEvents, DeliverySource, KeptResult } from '../node/ports.ts'
 import type { DeliveredInstance } from '../node/shared/application-views.ts'
-import { atMost } from './at-most.ts'
-import { Confirmations } from './confirmations.ts'
-import { DeliveryLoop } from './loop.ts'
-import type { LoopOptions } from './options.ts'
-import type { Parts } from './parts.ts'
+import { Confirmations } from './loop/confirmations.ts'
+import { DeliveryLoop } from './loop/loop.ts'
+import type { LoopOptions } from './loop/options.ts'
+import type { Parts } from './loop/parts.ts'
 import { KeptResults, type ResultStore } from './results.ts'
-import { SnapshotMarker } from './snapshot-marker.ts'
+import { atMost } from './shared/at-most.ts'
+import { SnapshotMarker } from './snapshots/snapshot-marker.ts'
 
 export interface DeliveryOptions extends Omit<LoopOptions, 'results' | 'marker' | 'confirmations' | 'onRepaired'> {
   readonly resultStore: ResultStore

@@ -2,8 +2,8 @@
 // it.
 
 import type { Entry } from '../raft/entry.ts'
-import type { Description } from './machine.ts'
-import type { FailedAttempt } from './obstacle.ts'
+import type { Description } from './release/machine.ts'
+import type { FailedAttempt } from './shared/obstacle.ts'
 
 export interface HookAnswer {
   readonly status: number

@@ -5,7 +5,7 @@
 
 import { newestVersion } from '../base/cluster-version.ts'
 import { exitCodes, FatalError, InvalidSnapshotError } from '../base/errors.ts'
-import { continuedPart } from '../delivery/application-part.ts'
+import { continuedPart } from '../delivery/snapshots/application-part.ts'
 import type { StoredSnapshot } from '../node/ports.ts'
 import { type Entry, type EntryId, type EntryTimes, isCommand } from '../raft/entry.ts'
 import { type CheckedBackup, checkBackup } from '../storage/directory/restore-directory.ts'

@@ -3,7 +3,7 @@
 
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import type { Config } from '../config/config.ts'
-import { decodePart } from '../delivery/application-part.ts'
+import { decodePart } from '../delivery/snapshots/application-part.ts'
 import type { StoredSnapshot } from '../node/ports.ts'
 import { replacedStatesIn } from '../storage/replaced-states.ts'
 import { detachApplication, hadApplication } from '../storage/small-files/cursor.ts'

@@ -10,7 +10,7 @@ export function isReplacedStateName(name: string): boolean {
   return name.startsWith(prefix)
 }
 
-/** See ReplacedStates in delivery/repair.ts. */
+/** See ReplacedStates in delivery/snapshots/repair.ts. */
 export function replacedStatesIn(disk: Disk, directory: string) {
   return {
     async save(repairIndex: number, state: () => Promise<AsyncIterable<Uint8Array>>): Promise<string> {

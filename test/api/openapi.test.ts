@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { createConfig, lintFromString } from '@redocly/openapi-core'
 import { codes } from '../../src/api/http/problem.ts'
 import { Log } from '../../src/cli/check-hooks/log.ts'
-import { ApplyBodyEncoder } from '../../src/delivery/apply-request.ts'
+import { ApplyBodyEncoder } from '../../src/delivery/http/apply-request.ts'
 import { assertFits, readDocument } from './described.ts'
 import { startApi } from './running-api.ts'
 

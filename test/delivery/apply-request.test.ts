@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ApplyBodyEncoder } from '../../src/delivery/apply-request.ts'
+import { ApplyBodyEncoder } from '../../src/delivery/http/apply-request.ts'
 import { limits } from '../../src/store/commands/limits.ts'
 import { dueKey } from '../../src/store/schedules.ts'
 import { assertFits, readDocument } from '../api/described.ts'

@@ -1,7 +1,7 @@
 // Entries, a clock, a log and snapshots for the tests of delivery.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { encodePart } from '../../src/delivery/application-part.ts'
+import { encodePart } from '../../src/delivery/snapshots/application-part.ts'
 import type { DeliverySource, KeptResult, MachineRules, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'

@@ -1,9 +1,8 @@
 // Test kit for delivery: scripted hooks, stores in memory, and a record of everything that delivery reports.
 
 import type { FatalError } from '../../src/base/errors.ts'
-import { CursorSaver, type CursorStore } from '../../src/delivery/cursor.ts'
+import type { Suspicion, SuspicionStore } from '../../src/delivery/batches/suspects.ts'
 import { ApplicationDelivery } from '../../src/delivery/delivery.ts'
-import type { Health, HealthGate } from '../../src/delivery/health.ts'
 import type {
   ApplicationHooks,
   ApplicationState,
@@ -11,10 +10,11 @@ import type {
   Failure,
   RestoreOutcome,
 } from '../../src/delivery/hooks.ts'
-import type { Logger } from '../../src/delivery/logger.ts'
-import { type Description, undescribed } from '../../src/delivery/machine.ts'
+import type { Health, HealthGate } from '../../src/delivery/http/health.ts'
+import { type Description, undescribed } from '../../src/delivery/release/machine.ts'
 import type { ResultStore } from '../../src/delivery/results.ts'
-import type { Suspicion, SuspicionStore } from '../../src/delivery/suspects.ts'
+import { CursorSaver, type CursorStore } from '../../src/delivery/shared/cursor.ts'
+import type { Logger } from '../../src/delivery/shared/logger.ts'
 import type { DeliveryEvents, KeptResult } from '../../src/node/ports.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import { collect, FakeClock, FakeLog, jsonEntry } from './fixtures.ts'

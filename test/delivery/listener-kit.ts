@@ -1,9 +1,9 @@
 // A listener's delivery with a scripted route and a fake clock.
 
 import assert from 'node:assert/strict'
-import { judgeListenerAnswer } from '../../src/delivery/answers.ts'
+import { judgeListenerAnswer } from '../../src/delivery/http/answers.ts'
+import { unanswered } from '../../src/delivery/http/no-answer.ts'
 import { ListenerDelivery, type ListenerRequest } from '../../src/delivery/listener/listener.ts'
-import { unanswered } from '../../src/delivery/no-answer.ts'
 import type { DeliveryAttempt } from '../../src/node/ports.ts'
 import { entry } from '../entries.ts'
 import { FakeClock, FakeLog } from './fixtures.ts'

@@ -10,7 +10,7 @@ import {
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
   startOf,
-} from '../../src/delivery/answers.ts'
+} from '../../src/delivery/http/answers.ts'
 import { censorOf } from '../../src/delivery/listener/url-secrets.ts'
 import { commands } from './kit.ts'
 

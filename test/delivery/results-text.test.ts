@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { textsOfResults } from '../../src/delivery/results-text.ts'
+import { textsOfResults } from '../../src/delivery/http/results-text.ts'
 import { maxAnswerDepth } from '../../src/json/json.ts'
 
 const tables: readonly [json: string, texts: readonly string[]][] = [

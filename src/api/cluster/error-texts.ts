@@ -8,7 +8,7 @@ import type { Failures } from '../../protocol/machine-report.ts'
 const message = '`raft-sidecar why` shows the error.'
 
 /**
- * The ways in which delivery/answers.ts quotes an answer. Quotes are found in finished sentences, because those also
+ * How delivery/http/answers.ts quotes an answer. Quotes are found in finished sentences, because those also
  * come from members of earlier releases. A long sentence may have lost its closing quotation mark on the way.
  */
 const quote =

@@ -6,6 +6,7 @@ import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import { messageOf } from '../../base/errors.ts'
 import { shownUrl } from '../../config/urls.ts'
+import type { ApplyOutcome, RestoreOutcome } from '../../delivery/hooks.ts'
 import {
   descriptionIn,
   type HookAnswer,
@@ -14,9 +15,8 @@ import {
   judgePositionAnswer,
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
-} from '../../delivery/answers.ts'
-import type { ApplyOutcome, RestoreOutcome } from '../../delivery/hooks.ts'
-import { type Description, undescribed } from '../../delivery/machine.ts'
+} from '../../delivery/http/answers.ts'
+import { type Description, undescribed } from '../../delivery/release/machine.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { sender } from './apply-body.ts'
 import { Exchange, type ExchangeOptions } from './exchange.ts'

@@ -2,8 +2,8 @@
 // the path or the query of its URL.
 
 import { shownListenerUrl } from '../../config/urls.ts'
-import { type HookAnswer, judgeListenerAnswer, type NamedPosition } from '../../delivery/answers.ts'
 import type { ApplyOutcome } from '../../delivery/hooks.ts'
+import { type HookAnswer, judgeListenerAnswer, type NamedPosition } from '../../delivery/http/answers.ts'
 import { censorOf } from '../../delivery/listener/url-secrets.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { applyBody } from './apply-body.ts'

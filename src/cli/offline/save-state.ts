@@ -2,7 +2,7 @@
 
 import { open, rm, writeFile } from 'node:fs/promises'
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
-import { decodePart } from '../../delivery/application-part.ts'
+import { decodePart } from '../../delivery/snapshots/application-part.ts'
 import type { CheckedBackup } from '../../storage/directory/restore-directory.ts'
 import { nodeDisk } from '../../storage/disk/node-disk.ts'
 import { OpenSnapshot } from '../../storage/snapshots/stored-snapshot.ts'

@@ -1,12 +1,12 @@
 // A listener over HTTP: one route, on one connection that is kept alive.
 
 import type { Listener } from '../../node/ports.ts'
-import { judgeListenerAnswer } from '../answers.ts'
-import { ApplyBodyEncoder } from '../apply-request.ts'
-import { BatchPoster } from '../batch-poster.ts'
-import { HealthCheck } from '../health.ts'
-import { HookClient } from '../hook-client.ts'
-import { WebhookSigner } from '../webhook-signature.ts'
+import { judgeListenerAnswer } from '../http/answers.ts'
+import { ApplyBodyEncoder } from '../http/apply-request.ts'
+import { BatchPoster } from '../http/batch-poster.ts'
+import { HealthCheck } from '../http/health.ts'
+import { HookClient } from '../http/hook-client.ts'
+import { WebhookSigner } from '../http/webhook-signature.ts'
 import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
 import { censorOf } from './url-secrets.ts'
 

@@ -3,8 +3,8 @@
 
 import type { ListenerSource } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
-import type { NamedPosition } from '../answers.ts'
-import { type FailedAttempt, failed } from '../obstacle.ts'
+import type { NamedPosition } from '../http/answers.ts'
+import { type FailedAttempt, failed } from '../shared/obstacle.ts'
 import { oldestStart, type Start, startAfter } from './log-start.ts'
 import type { Place, SavedPlace } from './place.ts'
 

@@ -3,8 +3,8 @@
 
 import { FatalError, hasCode } from '../../base/errors.ts'
 import type { Clock } from '../../node/ports.ts'
-import { CursorSaver } from '../cursor.ts'
-import type { Logger } from '../logger.ts'
+import { CursorSaver } from '../shared/cursor.ts'
+import type { Logger } from '../shared/logger.ts'
 
 export interface SavedPlace {
   /** No entry through this index is left to deliver. 0 before the first delivery. */

@@ -1,7 +1,7 @@
 // A repair gives an instance the state of another one. It is an entry in the log, so it continues after any restart:
 //
 // 1. From that entry on, the repaired member takes no snapshots. So any later snapshot that it has is another member's.
-// 2. It saves the state of its application to a file: delivery/repair.ts.
+// 2. It saves the state of its application to a file: delivery/snapshots/repair.ts.
 // 3. The source takes a snapshot after that entry, and sends it as to a follower that is behind.
 // 4. The member keeps it as its newest snapshot (disk/installation.ts), and restores its application from it.
 // 5. The member reports that, and the leader ends the repair and the finding: findings.ts.

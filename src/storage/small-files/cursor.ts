@@ -50,7 +50,7 @@ export class Cursor {
     save: (hasHook: boolean): Promise<void> => this.#file.save({ positionHook: Number(hasHook) }),
   }
 
-  /** See delivery/suspects.ts. */
+  /** See delivery/batches/suspects.ts. */
   readonly suspicion = {
     load: (): typeof noSuspicion | null => {
       const { first, last, stopsAt } = this.#file.load()

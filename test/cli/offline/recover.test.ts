@@ -5,7 +5,7 @@ import { chown, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { encodePart } from '../../../src/delivery/application-part.ts'
+import { encodePart } from '../../../src/delivery/snapshots/application-part.ts'
 import { nodeName } from '../../../src/raft/configuration.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import { lockDirectory } from '../../../src/storage/directory/directory-lock.ts'

@@ -7,7 +7,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lost answer taken for the answer null',
-      'delivery/position.ts',
+      'delivery/loop/position.ts',
       'this.#events.applied(position, unacknowledged, null)',
       'this.#events.applied(position, unacknowledged, unacknowledged.map(() => null))',
     ),
@@ -91,14 +91,14 @@ export const deliveryBugs: readonly PlantedBug[] = [
     directed: 'test/sim/listeners.test.ts: a nearly full disk frees the log',
   },
   {
-    ...bug('cut snapshot accepted', 'delivery/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),
+    ...bug('cut snapshot accepted', 'delivery/http/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),
     directed: 'test/delivery/end-mark.test.ts: the mark is removed wherever the chunks end',
   },
   // Skips
   {
     ...bug(
       'held command delivered',
-      'delivery/batches.ts',
+      'delivery/batches/batches.ts',
       'const isHeld = source.isHeld(index)',
       'const isHeld = source.isHeld(-1)',
     ),
@@ -108,7 +108,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'skipped command delivered',
-      'delivery/batches.ts',
+      'delivery/batches/batches.ts',
       'if (isCommand(entry) && !source.isSkipped(index)) {',
       'if (isCommand(entry)) {',
     ),
@@ -118,7 +118,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands lost after a restore',
-      'delivery/position.ts',
+      'delivery/loop/position.ts',
       'this.#move(appliedIndex, position)',
       'this.#move(appliedIndex + 1, position)',
     ),
@@ -128,7 +128,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands repeated after a restore',
-      'delivery/position.ts',
+      'delivery/loop/position.ts',
       'this.#move(appliedIndex, position)',
       'this.#move(position - 1, position)',
     ),
@@ -138,7 +138,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'restored to another position',
-      'delivery/restoration.ts',
+      'delivery/snapshots/restoration.ts',
       'hooks.restore({\n    position: state.position,',
       'hooks.restore({\n    position: appliedIndex,',
     ),
@@ -148,7 +148,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'application restored from a snapshot that is too old for the log',
-      'delivery/restoration.ts',
+      'delivery/snapshots/restoration.ts',
       'if (appliedIndex < source.firstIndex - 1) {',
       'if (appliedIndex < 0) {',
     ),
@@ -157,14 +157,14 @@ export const deliveryBugs: readonly PlantedBug[] = [
   // Delivery
   bug(
     'applied twice',
-    'delivery/batches.ts',
+    'delivery/batches/batches.ts',
     'this.#entries = this.#entries.filter(({ index }) => index > appliedIndex)',
     '',
   ),
   {
     ...bug(
       'lost acknowledgement never corrected',
-      'delivery/position.ts',
+      'delivery/loop/position.ts',
       'if (position <= this.#appliedIndex) return false',
       'return false',
     ),
@@ -173,7 +173,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'cursor ahead of the application',
-      'delivery/position.ts',
+      'delivery/loop/position.ts',
       'this.#cursor.note(position)',
       'this.#cursor.note(position + 1)',
     ),
@@ -183,7 +183,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'position from before a restart taken for that of the restarted application',
-      'delivery/sender.ts',
+      'delivery/loop/sender.ts',
       'continueAfter(outcome.position, before)',
       'continueAfter(outcome.position, state.stage)',
     ),

@@ -2,7 +2,11 @@
 
 import { bug, type PlantedBug } from './bug.ts'
 
-const [until, replay, restoration] = ['founding/until.ts', 'delivery/replay.ts', 'delivery/restoration.ts']
+const [until, replay, restoration] = [
+  'founding/until.ts',
+  'delivery/loop/replay.ts',
+  'delivery/snapshots/restoration.ts',
+]
 
 function goingBack(title: string, ...planted: readonly PlantedBug[]): readonly PlantedBug[] {
   return planted.map((each) => ({ ...each, directed: `test/sim/clusters/going-back.test.ts: ${title}` }))
@@ -15,7 +19,12 @@ export const foundingBugs: readonly PlantedBug[] = [
     bug('going back forgets a later skip', until, 'skippedIndex <= lastIndex', 'entry.index <= lastIndex'),
     bug('going back replays under the newest version', replay, ': rules.versionAt', ': () => release.versionInForce'),
     bug('going back gives the state a later version', restoration, 'later?.version ?? version', 'version'),
-    bug('going back twice loses commands', 'delivery/application-part.ts', 'part.later?.commands ?? []', '[]'),
+    bug(
+      'going back twice loses commands',
+      'delivery/snapshots/application-part.ts',
+      'part.later?.commands ?? []',
+      '[]',
+    ),
   ),
   ...goingBack(
     'a repeated request gets its first result',

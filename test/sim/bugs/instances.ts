@@ -7,7 +7,7 @@ const comparer = 'node/application/result-comparer.ts'
 const findings = 'node/application/findings.ts'
 const withholding = 'node/disk/withholding.ts'
 const ownResults = 'node/application/own-results.ts'
-const loop = 'delivery/loop.ts'
+const loop = 'delivery/loop/loop.ts'
 
 function shownBy(
   file: 'versions' | 'differences' | 'repairs' | 'copies' | 'replayed-digests',
@@ -40,7 +40,12 @@ const versionBugs: readonly PlantedBug[] = [
   shownBy(
     'versions',
     'an older application and a stopped one hold the version back',
-    bug('version raised by a stopped application', 'delivery/state.ts', 'if (isFailure) this.#release.forget()', ''),
+    bug(
+      'version raised by a stopped application',
+      'delivery/loop/state.ts',
+      'if (isFailure) this.#release.forget()',
+      '',
+    ),
   ),
   inHistories(bug('version never raised', duties, 'if (version > this.#instances.version)', 'if (false)')),
   inHistories(
@@ -58,7 +63,7 @@ const versionBugs: readonly PlantedBug[] = [
     'an application that is rolled back gets no command and no snapshot',
     bug(
       'outdated application gets commands',
-      'delivery/release.ts',
+      'delivery/release/release.ts',
       'return this.versionInForce > (this.#machine?.version ?? 1)',
       'return false',
     ),
@@ -66,7 +71,7 @@ const versionBugs: readonly PlantedBug[] = [
   inHistories(
     bug(
       'snapshot sent without its version',
-      'delivery/restoration.ts',
+      'delivery/snapshots/restoration.ts',
       '...(machine !== null && { version: later?.version ?? version }),',
       '',
     ),
@@ -86,7 +91,7 @@ const versionBugs: readonly PlantedBug[] = [
     'an application that is rolled back during a restore',
     bug(
       'rollback during a restore missed',
-      'delivery/restorer.ts',
+      'delivery/loop/restorer.ts',
       "outcome.type === 'restored' && release.machine !== null",
       'false',
     ),
@@ -127,7 +132,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     bug('unseen result taken for a difference', comparer, 'else if (own !== null && disputes', 'else if (disputes'),
   ),
   {
-    ...bug('repeated command compared', 'delivery/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
+    ...bug('repeated command compared', 'delivery/loop/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
     directed: 'test/delivery/machine.test.ts: of an application without a position are compared only when',
   },
   shownBy(
@@ -135,7 +140,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     'the digest of a release that has just started',
     bug(
       'digest of a new release taken for the old one',
-      'delivery/digest-marker.ts',
+      'delivery/snapshots/digest-marker.ts',
       'position && versionAfter === version',
       'position',
     ),
@@ -236,7 +241,12 @@ const comparisonBugs: readonly PlantedBug[] = [
   shownBy(
     'replayed-digests',
     'a replay that begins with its node',
-    bug('change of the last digest outvoted', 'delivery/digest-marker.ts', 'before.digest !== digest', 'false'),
+    bug(
+      'change of the last digest outvoted',
+      'delivery/snapshots/digest-marker.ts',
+      'before.digest !== digest',
+      'false',
+    ),
   ),
 ]
 
@@ -284,7 +294,7 @@ const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'requests that wait when their node is set aside',
-    bug('set-aside instance gives results', 'delivery/sender.ts', 'rules.isSetAside ? null : results', 'results'),
+    bug('set-aside instance gives results', 'delivery/loop/sender.ts', 'rules.isSetAside ? null : results', 'results'),
   ),
   shownBy(
     'differences',
@@ -314,7 +324,7 @@ const repairBugs: readonly PlantedBug[] = [
     'a node notices at the start of a repair that its application has lost commands',
     bug(
       'restart missed at the start of a repair',
-      'delivery/restorer.ts',
+      'delivery/loop/restorer.ts',
       'may have lost commands.\n    release.doubt()',
       '',
     ),
@@ -334,7 +344,7 @@ const repairBugs: readonly PlantedBug[] = [
     'a repair replaces the state, the snapshot and the kept results',
     bug(
       'repair replaces only the snapshot',
-      'delivery/repair.ts',
+      'delivery/snapshots/repair.ts',
       "{ index, step: 'restore' } : null",
       '(this.restored(), null) : null',
     ),
@@ -372,7 +382,7 @@ const repairBugs: readonly PlantedBug[] = [
   shownBy(
     'repairs',
     'a repair helps an application that refuses',
-    bug('repair waits after a failed restore', 'delivery/restorer.ts', 'index <= this.#noticedIndex', 'true'),
+    bug('repair waits after a failed restore', 'delivery/loop/restorer.ts', 'index <= this.#noticedIndex', 'true'),
   ),
 ]
 
@@ -400,7 +410,12 @@ const copyBugs: readonly PlantedBug[] = [
   shownBy(
     'copies',
     'a node saves the state that a disputed one',
-    bug('copy replaces an unsaved state', 'delivery/restoration.ts', 'disputedAt !== null && at.position > 0', 'false'),
+    bug(
+      'copy replaces an unsaved state',
+      'delivery/snapshots/restoration.ts',
+      'disputedAt !== null && at.position > 0',
+      'false',
+    ),
   ),
   shownBy(
     'copies',

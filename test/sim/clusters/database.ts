@@ -2,7 +2,7 @@
 // It knows only the number of its position, as applications that were written for earlier releases do.
 
 import type { ApplicationHooks, ApplicationState, Failure } from '../../../src/delivery/hooks.ts'
-import { undescribed } from '../../../src/delivery/machine.ts'
+import { undescribed } from '../../../src/delivery/release/machine.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { Owner, World } from '../world/world.ts'
 

@@ -8,8 +8,6 @@
 // It may describe itself, run one release after the other, and go wrong. A wrong state keeps the right items, and has a
 // flaw beside them, which snapshots carry along. So the checks of the items also hold for an instance that deviates.
 
-import { judgeApplyAnswer } from '../../../src/delivery/answers.ts'
-import { withoutEndMark } from '../../../src/delivery/end-mark.ts'
 import type {
   ApplicationHooks,
   ApplicationState,
@@ -17,7 +15,9 @@ import type {
   Failure,
   RestoreOutcome,
 } from '../../../src/delivery/hooks.ts'
-import { type Description, undescribed } from '../../../src/delivery/machine.ts'
+import { judgeApplyAnswer } from '../../../src/delivery/http/answers.ts'
+import { withoutEndMark } from '../../../src/delivery/http/end-mark.ts'
+import { type Description, undescribed } from '../../../src/delivery/release/machine.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import type { Aftermath } from '../disks/aftermath.ts'
 import type { Invariants } from '../invariants/invariants.ts'

@@ -1,7 +1,7 @@
 // A simulated listener with its database. It may be slow, down or broken, lose answers, and lose its newest commands.
 // listeners/inbox.ts checks the requests that it gets.
 
-import type { ListenerOutcome } from '../../../src/delivery/answers.ts'
+import type { ListenerOutcome } from '../../../src/delivery/http/answers.ts'
 import type { ListenerHook, ListenerRequest } from '../../../src/delivery/listener/listener.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import { Database } from '../listeners/database.ts'

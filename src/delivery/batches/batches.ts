@@ -1,0 +1,148 @@
+// Cuts batches from the entries that were read but not acknowledged. After a failure, the same batch is delivered
+// again, unless suspects.ts splits it. A batch ends before a command that the application rejects.
+
+import type { DeliverySource } from '../../node/ports.ts'
+import { type Entry, isCommand } from '../../raft/entry.ts'
+import type { Failure } from '../hooks.ts'
+import { maxRequestBytes, requestBytesOf } from '../http/apply-request.ts'
+import { slowRetryMs } from '../shared/obstacle.ts'
+import { BatchSize } from './batch-size.ts'
+import type { Range, Suspects } from './suspects.ts'
+
+export interface Batch {
+  readonly type: 'batch'
+  /** Commands to deliver, without those that the cluster skips. */
+  readonly commands: readonly Entry[]
+  /**
+   * Index of the last entry that is delivered after this batch. It may be higher than the index of the last command.
+   */
+  readonly lastIndex: number
+}
+
+/** Delivery stops before the next command, although the application answers. */
+export interface Stop {
+  readonly type: 'stop'
+  readonly kind: 'held' | 'rejected'
+  readonly reason: string
+}
+
+interface Rejection {
+  readonly index: number
+  readonly reason: string
+  /** Monotonic time of the next attempt. The application may have been fixed by then. */
+  readonly retryAtMs: number
+}
+
+export class Batches {
+  /** Entries after the applied index, without gaps. */
+  #entries: readonly Entry[] = []
+  readonly suspects: Suspects
+  readonly #size = new BatchSize()
+  #rejection: Rejection | null = null
+
+  constructor(suspects: Suspects) {
+    this.suspects = suspects
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.length === 0
+  }
+
+  get rejection(): Rejection | null {
+    return this.#rejection
+  }
+
+  /** Takes the entries after the applied index. */
+  add(entries: readonly Entry[]): void {
+    this.#entries = entries
+  }
+
+  /**
+   * Returns the next batch, with entries through at most `through`, or why delivery stops. The first entry must not be
+   * after `through`.
+   */
+  next(through: number, source: Pick<DeliverySource, 'isSkipped' | 'isHeld'>, nowMs: number): Batch | Stop {
+    const { rejection, suspects } = this
+    const { maxCommands } = this.#size
+    const commands: Entry[] = []
+    let requestBytes = 0
+    let lastIndex: number | null = null
+    for (const entry of this.#entries) {
+      const { index } = entry
+      if (index > through) break
+      if (isCommand(entry) && !source.isSkipped(index)) {
+        const isHeld = source.isHeld(index)
+        const isRejected = index === rejection?.index && nowMs < rejection.retryAtMs
+        if (lastIndex === null && isHeld) return held(index)
+        if (lastIndex === null && isRejected) return rejected(rejection)
+        if (isHeld || isRejected || commands.length === maxCommands) break
+        if (commands.length > 0 && (suspects.goesAlone(index) || suspects.goesAlone(commands[0]?.index ?? 0))) break
+        requestBytes += requestBytesOf(entry)
+        if (commands.length > 0 && requestBytes > maxRequestBytes) break
+        commands.push(entry)
+      }
+      lastIndex = index
+    }
+    if (lastIndex === null) throw new Error(`There is no entry to deliver through ${through}`)
+    return { type: 'batch', commands, lastIndex }
+  }
+
+  /** Commands through this index that the application may have applied without an acknowledgement. */
+  unacknowledged(through: number, isSkipped: (index: number) => boolean): readonly Entry[] {
+    return this.#entries.filter((entry) => entry.index <= through && isCommand(entry) && !isSkipped(entry.index))
+  }
+
+  /** Removes the entries through this index, because they are delivered. */
+  advance(appliedIndex: number): void {
+    this.#entries = this.#entries.filter(({ index }) => index > appliedIndex)
+    if (this.#rejection !== null && this.#rejection.index <= appliedIndex) this.#rejection = null
+    this.suspects.passed(appliedIndex)
+  }
+
+  /** Removes all entries, because the application is at another position. */
+  clear(): void {
+    this.#entries = []
+    this.#rejection = null
+  }
+
+  /** `load`: part of a limit that the batch has used, see BatchSize. */
+  answered({ commands }: Batch, load: number): void {
+    this.#size.answered(commands.length, load)
+  }
+
+  /** Counts a failure of the batch, unless its commands cannot be the cause. */
+  fail(batch: Batch, { kind, cause }: Failure): void {
+    if (cause === 'timeout') this.suspects.hangs(rangeOf(batch))
+    else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch))
+  }
+
+  /** The application was away, so a release that accepts the rejected command may run now. */
+  retryRejected(): void {
+    this.#rejection &&= { ...this.#rejection, retryAtMs: Number.NEGATIVE_INFINITY }
+  }
+
+  reject(index: number, reason: string, nowMs: number): void {
+    this.#rejection = { index, reason, retryAtMs: nowMs + slowRetryMs }
+  }
+}
+
+export function rangeOf({ commands }: Batch): Range {
+  return { first: commands[0]?.index ?? 0, last: commands.at(-1)?.index ?? 0 }
+}
+
+function held(index: number): Stop {
+  const reason = `Delivery waits before command ${index} until the cluster has decided whether to skip it`
+  return { type: 'stop', kind: 'held', reason }
+}
+
+function rejected({ index, reason }: Rejection): Stop {
+  return {
+    type: 'stop',
+    kind: 'rejected',
+    reason: `The application rejects command ${index}: ${reason}. ${waysOut(index)}`,
+  }
+}
+
+function waysOut(index: number): string {
+  return `Fix the application, or run "raft-sidecar skip ${index}" to skip the command on every node`
+}

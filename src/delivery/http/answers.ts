@@ -1,0 +1,306 @@
+// Interprets the answers of the application, as the table in docs/webhooks/protocol.md defines them. Pure. Only an
+// answer that fits the contract in every part counts as success.
+
+import { messageOf } from '../../base/errors.ts'
+import { depthProblem, fieldsOf, isIndex, jsonProblem, maxAnswerDepth, parseJson } from '../../json/json.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { ApplyOutcome, Failure, HookAnswer, RestoreOutcome } from '../hooks.ts'
+import { type Description, judgeMachine } from '../release/machine.ts'
+import { firstBackoffMs, slowRetryMs } from '../shared/obstacle.ts'
+import { readableText } from './readable-text.ts'
+import { textsOfResults } from './results-text.ts'
+
+export type { HookAnswer }
+
+/**
+ * Upper limit for `Retry-After`. With it, an application that works again gets requests after an hour at the latest.
+ */
+export const maxRetryAfterMs = 60 * 60 * 1000
+
+export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[], unixMs: number): ApplyOutcome {
+  const { status } = answer
+  if (status >= 200 && status < 300) return judgeApplied(answer, commands)
+  if (status === 409) return judgeElsewhere(answer)
+  if (status === 422) return judgeRejected(answer, commands)
+  if (isTransient(status)) return unavailable(answer, unixMs)
+  const sentence = `${describe(answer)}, ${remedy(status, 'an apply hook')}`
+  // A web server answers 404 for a moment while the files of a release are replaced.
+  if (status === 404) return { ...misconfigured(sentence), retryAfterMs: null }
+  // Any other answer may be about one command: 400 from a framework that cannot read it, or 413 for a large one.
+  return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
+}
+
+/** A listener's 409. */
+export interface NamedPosition extends Extract<ApplyOutcome, { type: 'elsewhere' }> {
+  /** Timestamp of the command at that position, if the listener saves it. */
+  readonly timestampMs?: number
+}
+
+export type ListenerOutcome = { readonly type: 'acknowledged' } | NamedPosition | Failure
+
+export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
+  const { status } = answer
+  if (status >= 200 && status < 300) return { type: 'acknowledged' }
+  if (status === 409) return judgeNamedPosition(answer)
+  const isExplained = !isTransient(status) && (isAboutHook(status) || status === 413)
+  const failure = unavailable(answer, unixMs, isExplained ? `, ${remedy(status, 'its route', 'APP_WEBHOOK_URL')}` : '')
+  return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : failure
+}
+
+/** RFC 3339, and the shorter forms that PostgreSQL and Java print. Without a zone, a time would be ambiguous. */
+const timestampForm = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)$/i
+
+function judgeNamedPosition(answer: HookAnswer): NamedPosition | Failure {
+  const outcome = judgeElsewhere(answer)
+  const text = fieldsIn(answer).positionTimestamp ?? ''
+  if (outcome.type === 'failed' || outcome.position === 0 || text === '') return outcome
+  const [, day, time, hours = '+00', minutes = '00'] = (typeof text === 'string' && timestampForm.exec(text)) || []
+  const timestampMs = day === undefined ? Number.NaN : Date.parse(`${day}T${time}${hours}:${minutes}`)
+  if (!Number.isNaN(timestampMs)) return { ...outcome, timestampMs }
+  const wanted =
+    'give positionTimestamp as the timestamp of that command, such as "2030-01-01T08:00:00.000Z", or as null'
+  return { ...unfit(answer, wanted), kind: 'misconfigured' }
+}
+
+/** A 409 that names the position which the request has named, too. Sending the batch again would change nothing. */
+export function refusedInPlace(position: number): Failure {
+  return malformed(
+    `The application answered 409 although it is at ${position}, as expected. It may be unable to decode the request`,
+  )
+}
+
+/**
+ * Position in the answer to GET {APP_URL}/position. Null when the application does not have this hook. Throws when the
+ * answer has no position.
+ */
+export function judgePositionAnswer(answer: HookAnswer): number | null {
+  const { status } = answer
+  if (isNotOffered(status)) return null
+  const asked = `${describe(answer)} when asked for its position`
+  if (isTransient(status)) throw new Error(asked)
+  if (status < 200 || status >= 300) throw new Error(`${asked}, ${remedy(status, 'a position hook')}`)
+  const { position } = fieldsIn(answer)
+  if (status === 200 && isIndex(position)) return position
+  throw new Error(`${asked}: answer 200 {"position":N}`)
+}
+
+/** Call it for an answer to GET {APP_URL}/position that has a position. */
+export function descriptionIn(answer: HookAnswer): Description {
+  return judgeMachine(fieldsIn(answer).machine)
+}
+
+const maxDigestLength = 256
+
+/** Judges the answer to GET {APP_URL}/digest. Throws when it has no digest. The message leaves out the body. */
+export function judgeDigestAnswer(answer: HookAnswer): { readonly position: number; readonly digest: string } {
+  const { position, digest } = fieldsIn(answer)
+  const isDigest = typeof digest === 'string' && digest !== '' && digest.length <= maxDigestLength
+  if (answer.status === 200 && isIndex(position) && isDigest) return { position, digest }
+  const wanted = `answer 200 {"position":N,"digest":"…"} with a text of 1 to ${maxDigestLength} characters`
+  throw new Error(`The application answered ${answer.status} without a valid digest: ${wanted}`)
+}
+
+/**
+ * Position of the state in the answer to POST {APP_URL}/snapshot. Null when the application does not have this hook.
+ * Throws when the answer has no state. `isBounded`: whether the node would notice a truncated body.
+ */
+export function judgeSnapshotAnswer(
+  answer: HookAnswer,
+  raftPosition: string | readonly string[] | undefined,
+  isBounded: boolean,
+): number | null {
+  const { status } = answer
+  if (isNotOffered(status)) return null
+  // The hooks libraries explain in this field what the state lacks, with its path and the remedy.
+  const { error } = fieldsIn(answer)
+  if (status === 500 && typeof error === 'string' && error.startsWith('Cannot '))
+    throw new Error(`The application answered 500 ${clipped(error.replace(/^Cannot [^:]*snapshot[^:]*: /, ''), 500)}`)
+  if (isTransient(status)) throw new Error(`${describe(answer)} when asked for a snapshot`)
+  if (status !== 200)
+    throw new Error(`${describe(answer)} when asked for a snapshot, ${remedy(status, 'a snapshot hook')}`)
+  const wanted = 'answer 200 with the header raft-position: N, the index of the last command in the state'
+  if (raftPosition === undefined)
+    throw new Error(`${describe(answer)} without raft-position when asked for a snapshot: ${wanted}`)
+  const position = typeof raftPosition === 'string' && /^\d+$/.test(raftPosition) ? Number(raftPosition) : null
+  if (!isIndex(position)) {
+    const received = clipped(String(raftPosition))
+    throw new Error(`${describe(answer)} with raft-position ${received} when asked for a snapshot: ${wanted}`)
+  }
+  if (isBounded) return position
+  const problem = 'without content-length and without chunks'
+  const wantedLength = 'send one of them, because a truncated state would go unnoticed'
+  throw new Error(`${describe(answer)} ${problem} when asked for a snapshot: ${wantedLength}`)
+}
+
+/**
+ * Judges the answer to PUT {APP_URL}/snapshot. `isWhole`: whether the whole state had been sent when the answer came.
+ */
+export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs: number): RestoreOutcome {
+  const { status } = answer
+  if (isNotOffered(status)) return { type: 'not-offered' }
+  if (status === 200 || status === 204) {
+    if (isWhole) return { type: 'restored' }
+    return malformed(`${describe(answer)} to a snapshot before all of it was sent`)
+  }
+  if (isTransient(status)) return unavailable(answer, unixMs, ' to a snapshot')
+  // 202 only promises to restore the state later. 409 and 422 depend on the content of the snapshot, so the next
+  // snapshot may succeed.
+  if ((status >= 200 && status < 300) || status === 409 || status === 422) {
+    return malformed(`${describe(answer)} to a snapshot: answer 204 after the state is restored`)
+  }
+  if (status === 413)
+    return misconfigured(
+      `${describe(answer)} to a snapshot: raise the limit of its server for the body of PUT /snapshot (in nginx: client_max_body_size)`,
+    )
+  return misconfigured(`${describe(answer)} to a snapshot, ${remedy(status, 'a snapshot hook')}`)
+}
+
+export type EventOutcome = { readonly type: 'acknowledged' } | { readonly type: 'not-offered' } | Failure
+
+/** Judges the answer to POST {APP_URL}/leadership. */
+export function judgeEventAnswer(answer: HookAnswer, unixMs: number): EventOutcome {
+  const { status } = answer
+  if (status >= 200 && status < 300) return { type: 'acknowledged' }
+  if (isNotOffered(status)) return { type: 'not-offered' }
+  if (isTransient(status)) return unavailable(answer, unixMs)
+  return misconfigured(`${describe(answer)}, ${remedy(status, 'a leadership hook')}`)
+}
+
+/**
+ * Delay in milliseconds that a `Retry-After` header asks for, in seconds or as an HTTP date. Null when there is no
+ * valid value.
+ */
+export function parseRetryAfter(value: string | null, unixMs: number): number | null {
+  if (value === null) return null
+  const text = value.trim()
+  const waitMs = /^\d+$/.test(text) ? Number(text) * 1000 : Date.parse(text) - unixMs
+  return Number.isNaN(waitMs) ? null : Math.min(Math.max(waitMs, 0), maxRetryAfterMs)
+}
+
+function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
+  const { status, body } = answer
+  // 202 promises to apply the commands later, which is not enough.
+  if (body === '' && (status === 200 || status === 204)) return { type: 'applied', results: commands.map(() => 'null') }
+  if (body === null) return unfit(answer, 'send shorter results')
+  const results = textsOfResults(body)
+  if (results === null) {
+    if (jsonProblem(Buffer.from(body), maxAnswerDepth) !== null) return unreadable(answer, body)
+    return unfit(answer, 'answer 200 {"results":[…]} with one result for each command, 204, or 200 with an empty body')
+  }
+  if (results.length !== commands.length) {
+    return unfit(answer, `answer one result for each command, not ${results.length} for ${commands.length}`)
+  }
+  return { type: 'applied', results }
+}
+
+/** The body is not JSON, or nests too deep. */
+function unreadable(answer: HookAnswer, body: string): Failure {
+  try {
+    JSON.parse(body)
+  } catch (error) {
+    // The message quotes the place in the body.
+    return malformed(
+      `The application answered ${answer.status}, but not with JSON: ${messageOf(error).replaceAll(/\s+/g, ' ')}`,
+    )
+  }
+  return unfit(answer, `its body ${depthProblem(Buffer.from(body), maxAnswerDepth)}`)
+}
+
+function judgeElsewhere(answer: HookAnswer): Extract<ApplyOutcome, { type: 'elsewhere' | 'failed' }> {
+  const { position } = fieldsIn(answer)
+  if (isIndex(position)) return { type: 'elsewhere', position }
+  return unfit(
+    answer,
+    'answer 409 {"position":N} with the index of the last applied command, as a number without quotes',
+  )
+}
+
+function judgeRejected(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
+  const { index, reason } = fieldsIn(answer)
+  if (!commands.some((command) => command.index === index)) {
+    return unfit(answer, 'answer 422 {"index":N,"reason":"…"} with the index of a command in the batch')
+  }
+  if (reason !== undefined && typeof reason !== 'string') return unfit(answer, 'send the reason as a string')
+  return {
+    type: 'rejected',
+    index: index as number,
+    reason: reason === undefined ? 'no reason given' : clipped(reason),
+  }
+}
+
+/** Whether the status says that the application does not have the hook. Every hook except `apply` is optional. */
+function isNotOffered(status: number): boolean {
+  return status === 404 || status === 405 || status === 501
+}
+
+/** Whether the status says that the hook cannot be called at all, whatever the commands are. */
+function isAboutHook(status: number): boolean {
+  return (status >= 300 && status < 400) || status === 401 || status === 403 || status === 410 || isNotOffered(status)
+}
+
+/** Whether the same request may succeed later. */
+function isTransient(status: number): boolean {
+  return status >= 500 || status === 429 || status === 408 || status === 425
+}
+
+function unavailable(answer: HookAnswer, unixMs: number, asked = ''): Failure {
+  const waitMs = parseRetryAfter(answer.retryAfter, unixMs)
+  const retryAfterMs = waitMs === null ? null : Math.max(waitMs, firstBackoffMs)
+  const failure: Failure = { type: 'failed', kind: 'unavailable', reason: `${describe(answer)}${asked}`, retryAfterMs }
+  // The timeout of a proxy may be shorter than that of the node.
+  return answer.status === 504 ? { ...failure, cause: 'timeout' } : failure
+}
+
+function malformed(reason: string): Failure {
+  return { type: 'failed', kind: 'malformed', reason, retryAfterMs: null }
+}
+
+function misconfigured(reason: string): Failure {
+  return { type: 'failed', kind: 'misconfigured', reason, retryAfterMs: slowRetryMs }
+}
+
+function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
+  if (status >= 300 && status < 400)
+    return `and redirects are not followed: set ${setting} to the address of the application itself`
+  if (status === 401 || status === 403)
+    return 'so it denies access: configure it to accept requests from this node, and check how it verifies the signature of APP_SECRET'
+  if (status === 404 || status === 405 || status === 410)
+    return `so ${wanted} was not found: check the path of ${setting}`
+  if (status === 413)
+    return 'so the request is too large: raise the limit of the application, or lower APPLY_BATCH_BYTES'
+  return 'which the contract does not define: check APP_URL and the application'
+}
+
+function unfit(answer: HookAnswer, why: string): Failure {
+  return malformed(`${describe(answer)}, which does not fit the contract: ${why}`)
+}
+
+/** api/cluster/error-texts.ts recognises the quote by the words before it. */
+function describe(answer: HookAnswer): string {
+  const { status, body } = answer
+  if (body === null) return `The application answered ${status} with a body that is too long`
+  const text = startOf(answer)
+  return `The application answered ${status}${text === null ? '' : ` ${clipped(text)}`}`
+}
+
+const maxStartLength = 1000
+
+/** The readable start of an answer. Null when it has no text. */
+export function startOf({ status, body, censor }: HookAnswer): string | null {
+  const readable = readableText(body ?? '')
+  const text = censor?.(readable, status) ?? readable
+  // This makes a copy. A slice would keep the whole body in memory.
+  return Buffer.from(text.length > maxStartLength ? `${text.slice(0, maxStartLength)}…` : text).toString() || null
+}
+
+/** Quotes and shortens a text, so that it fits into a log line. */
+function clipped(text: string, limit = 200): string {
+  return JSON.stringify(text.length > limit ? `${text.slice(0, limit)}…` : text)
+}
+
+function fieldsIn({ body }: HookAnswer) {
+  const value = body === null ? undefined : parseJson(body, maxAnswerDepth)
+  return fieldsOf<
+    Record<'results' | 'position' | 'positionTimestamp' | 'index' | 'reason' | 'machine' | 'digest' | 'error', unknown>
+  >(value)
+}

@@ -1,0 +1,61 @@
+// Posts batches of commands to one path, and measures how close each comes to the limits for time and size.
+
+import type { Clock } from '../../node/ports.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { Exchange, Failure } from '../hooks.ts'
+import type { HookAnswer } from './answers.ts'
+import { sharedTraceparent } from './apply-request.ts'
+import type { HookClient } from './hook-client.ts'
+import { unanswered } from './no-answer.ts'
+
+export interface BatchPosterOptions extends Pick<HookAnswer, 'censor'> {
+  readonly client: HookClient
+  readonly path: string
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly timeoutMs: number
+  /** Null when the size of an answer does not matter. */
+  readonly maxResponseBytes: number | null
+}
+
+export class BatchPoster {
+  readonly #options: BatchPosterOptions
+  /**
+   * Size of the smallest request that the application has refused as too large. Infinity when it has since taken one of
+   * that size.
+   */
+  #refusedBytes = Number.POSITIVE_INFINITY
+
+  constructor(options: BatchPosterOptions) {
+    this.#options = options
+  }
+
+  async post<Outcome extends object>(
+    commands: readonly Entry[],
+    body: Buffer,
+    judge: (answer: HookAnswer) => Outcome,
+  ): Promise<(Outcome | Failure) & Exchange> {
+    const { client, path, clock, timeoutMs, censor } = this.#options
+    const name = `${commands[0]?.index}-${commands.at(-1)?.index}`
+    const sentMs = clock.monotonicMs()
+    const timeShare = () => (clock.monotonicMs() - sentMs) / timeoutMs
+    let answer: HookAnswer
+    try {
+      answer = await client.request({ method: 'POST', path, name, body, traceparent: sharedTraceparent(commands) })
+    } catch (error) {
+      return { ...unanswered(error), load: timeShare(), http: null }
+    }
+    const load = Math.max(timeShare(), this.#sizeShare(body.length, answer))
+    const http = censor === undefined ? answer : { ...answer, censor }
+    return { ...judge(http), load, http }
+  }
+
+  /** Part of the limits for size that a request and its answer have used. */
+  #sizeShare(requestBytes: number, { status, body }: HookAnswer): number {
+    const { maxResponseBytes } = this.#options
+    if (status === 413) this.#refusedBytes = Math.min(this.#refusedBytes, requestBytes)
+    else if (requestBytes >= this.#refusedBytes) this.#refusedBytes = Number.POSITIVE_INFINITY
+    const ofRequest = requestBytes / this.#refusedBytes
+    if (maxResponseBytes === null) return ofRequest
+    return Math.max(ofRequest, body === null ? 1 : Buffer.byteLength(body) / maxResponseBytes)
+  }
+}

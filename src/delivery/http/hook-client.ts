@@ -1,0 +1,176 @@
+// One connection to the application, kept alive, one request at a time. Requests are signed when there is a secret.
+// Answers are bounded in time and size.
+
+import { Client, type Dispatcher, errors } from 'undici'
+import type { Clock } from '../../node/ports.ts'
+import type { HookAnswer } from './answers.ts'
+import { UnsentError, whyNoAnswer } from './no-answer.ts'
+import type { WebhookSigner } from './webhook-signature.ts'
+
+export interface HookClientOptions {
+  readonly origin: string
+  readonly clock: Pick<Clock, 'after'>
+  /** Limit for the time from sending a request to the last byte of its answer. */
+  readonly timeoutMs: number
+  readonly maxResponseBytes: number
+  /** Whether a 2xx counts even if its body breaks off or never ends. */
+  readonly needsNoBody?: boolean
+  readonly signer: WebhookSigner | null
+  /** What errors call the target, if its path may hold a secret. Default: the URL without its query. */
+  readonly shownAs?: string
+}
+
+export interface HookRequest {
+  readonly method: 'GET' | 'POST'
+  readonly path: string
+  /** Identifies the message in its signature. A message that is sent again keeps its name. */
+  readonly name: string
+  /** Whether each request is a new message. The time then becomes part of its name. */
+  readonly isMomentary?: boolean
+  /** JSON text. With null, the request has no body, and the signature covers an empty one. */
+  readonly body: Buffer | null
+  readonly traceparent?: string | null
+}
+
+// A Node server closes an idle connection after 5 s. Closing it earlier avoids a request on a connection that the
+// server has just closed.
+const keepAliveMs = 3500
+
+const json = { accept: 'application/json' }
+const jsonBoth = { ...json, 'content-type': 'application/json' }
+
+export class HookClient {
+  readonly #client: Client
+  readonly #origin: string
+  readonly #clock: Pick<Clock, 'after'>
+  readonly #timeoutMs: number
+  readonly #signer: WebhookSigner | null
+  readonly #needsNoBody: boolean
+  readonly #shownAs: string | undefined
+  #reader: AnswerReader | null = null
+  /** Counts the connections that have closed. */
+  disconnects = 0
+
+  constructor({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false, shownAs }: HookClientOptions) {
+    this.#shownAs = shownAs
+    this.#needsNoBody = needsNoBody
+    this.#origin = origin
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+    this.#signer = signer
+    this.#client = new Client(origin, {
+      pipelining: 1,
+      keepAliveTimeout: keepAliveMs,
+      // The application may shorten the keep-alive time, but not extend it.
+      keepAliveMaxTimeout: keepAliveMs,
+      connect: { timeout: Math.min(timeoutMs, 5000) },
+      headersTimeout: timeoutMs,
+      bodyTimeout: timeoutMs,
+      maxResponseSize: maxResponseBytes,
+    })
+    this.#client.on('disconnect', () => this.disconnects++)
+  }
+
+  /** Whether the request in progress has no connection yet. */
+  get isConnecting(): boolean {
+    return this.#reader?.isSent === false
+  }
+
+  /** Rejects with a sentence when there is no complete answer in time. */
+  async request(request: HookRequest): Promise<HookAnswer> {
+    const { method, path, body } = request
+    const reader = new AnswerReader()
+    this.#reader = reader
+    // undici's own time-outs begin again with every part of an answer. This one bounds the whole answer.
+    const cancel = this.#clock.after(this.#timeoutMs, () =>
+      reader.abort(Object.assign(new Error(`no complete answer within ${this.#timeoutMs} ms`), { code: 'ETIMEDOUT' })),
+    )
+    try {
+      this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
+      return await reader.answer
+    } catch (error) {
+      const { status } = reader
+      if (this.#needsNoBody && status >= 200 && status < 300) return { status, retryAfter: null, body: null }
+      // A query may hold a token, and this sentence goes to the log and to every member.
+      const target = this.#shownAs ?? `${this.#origin}${path.split('?')[0]}`
+      const sentence = `${method} ${target} got no answer: ${whyNoAnswer(error)}`
+      throw reader.isSent ? new Error(sentence, { cause: error }) : new UnsentError(sentence, { cause: error })
+    } finally {
+      cancel()
+      this.#reader = null
+    }
+  }
+
+  /** Closes the connection. A request in progress fails. */
+  async close(): Promise<void> {
+    await this.#client.destroy(new Error('this node is closing'))
+  }
+
+  #headers({ name, isMomentary, body, traceparent = null }: HookRequest): Record<string, string> {
+    const plain = body === null ? json : jsonBoth
+    const traced = traceparent === null ? plain : { ...plain, traceparent }
+    if (this.#signer === null) return traced
+    const fullName = isMomentary === true ? `${name}-${this.#signer.moment()}` : name
+    return { ...traced, ...this.#signer.sign(fullName, body ?? '') }
+  }
+}
+
+/** Collects one answer. undici's `request` would create a stream and need an abort signal, and both are slow. */
+class AnswerReader implements Dispatcher.DispatchHandler {
+  #resolve: (answer: HookAnswer) => void = () => {}
+  #reject: (error: Error) => void = () => {}
+  readonly answer = new Promise<HookAnswer>((resolve, reject) => {
+    this.#resolve = resolve
+    this.#reject = reject
+  })
+  /** Null until the request has a connection. */
+  #controller: Dispatcher.DispatchController | null = null
+  #abortReason: Error | null = null
+  #status = 0
+  #retryAfter: string | null = null
+  readonly #parts: Buffer[] = []
+
+  get isSent(): boolean {
+    return this.#controller !== null
+  }
+
+  /** 0 until the answer has begun. */
+  get status(): number {
+    return this.#status
+  }
+
+  abort(reason: Error): void {
+    this.#abortReason = reason
+    this.#reject(reason)
+    this.#controller?.abort(reason)
+  }
+
+  onRequestStart(controller: Dispatcher.DispatchController): void {
+    this.#controller = controller
+    if (this.#abortReason !== null) controller.abort(this.#abortReason)
+  }
+
+  onResponseStart(_controller: unknown, status: number, headers: Record<string, unknown>): void {
+    const retryAfter = headers['retry-after']
+    this.#status = status
+    this.#retryAfter = typeof retryAfter === 'string' ? retryAfter : null
+  }
+
+  onResponseData(_controller: unknown, part: Buffer): void {
+    this.#parts.push(part)
+  }
+
+  onResponseEnd(): void {
+    const text = Buffer.concat(this.#parts).toString()
+    this.#end(text.startsWith('\ufeff') ? text.slice(1) : text)
+  }
+
+  onResponseError(_controller: unknown, error: Error): void {
+    if (error instanceof errors.ResponseExceededMaxSizeError) this.#end(null)
+    else this.#reject(error)
+  }
+
+  #end(body: string | null): void {
+    this.#resolve({ status: this.#status, retryAfter: this.#retryAfter, body })
+  }
+}

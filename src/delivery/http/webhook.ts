@@ -1,0 +1,97 @@
+// The application's hooks over HTTP. Batches and position requests share one connection that is kept alive. Each
+// transfer of the application's state has its own connection.
+
+import type { Clock } from '../../node/ports.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { ApplicationHooks, ApplicationState, ApplyAnswer, RestoreOutcome } from '../hooks.ts'
+import { undescribed } from '../release/machine.ts'
+import { descriptionIn, judgeApplyAnswer, judgeDigestAnswer, judgePositionAnswer } from './answers.ts'
+import { ApplyBodyEncoder } from './apply-request.ts'
+import { BatchPoster } from './batch-poster.ts'
+import { HookClient } from './hook-client.ts'
+import { StateTransfers } from './state-transfer.ts'
+import type { WebhookSigner } from './webhook-signature.ts'
+
+export interface WebhookOptions {
+  /** APP_URL: http or https, with or without a path. */
+  readonly url: string
+  readonly cluster: string
+  readonly node: string
+  readonly clock: Pick<Clock, 'after' | 'monotonicMs' | 'unixMs'>
+  /** Limit for the time from sending a request to the last byte of its answer. For a state, it applies to each part. */
+  readonly timeoutMs?: number
+  readonly maxResponseBytes?: number
+  /** Null when requests are not signed. */
+  readonly signer?: WebhookSigner | null
+}
+
+export class Webhook implements ApplicationHooks {
+  readonly #client: HookClient
+  readonly #transfers: StateTransfers
+  readonly #encoder: ApplyBodyEncoder
+  readonly #poster: BatchPoster
+  readonly #clock: Pick<Clock, 'unixMs'>
+  readonly #basePath: string
+  description = undescribed
+  #disconnectsBefore = 0
+
+  constructor({
+    url,
+    cluster,
+    node,
+    clock,
+    timeoutMs = 30_000,
+    maxResponseBytes = 16 * 1024 * 1024,
+    signer = null,
+  }: WebhookOptions) {
+    const { origin, pathname } = new URL(url)
+    this.#basePath = pathname.replace(/\/+$/, '')
+    this.#clock = clock
+    this.#transfers = new StateTransfers({ origin, path: `${this.#basePath}/snapshot`, clock, timeoutMs, signer })
+    this.#encoder = new ApplyBodyEncoder(cluster, node)
+    this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer })
+    const path = `${this.#basePath}/apply`
+    this.#poster = new BatchPoster({ client: this.#client, path, clock, timeoutMs, maxResponseBytes })
+  }
+
+  async position(): Promise<number | null> {
+    const path = `${this.#basePath}/position`
+    const answer = await this.#client.request({ method: 'GET', path, name: 'position', isMomentary: true, body: null })
+    const position = judgePositionAnswer(answer)
+    this.description = position === null ? undescribed : descriptionIn(answer)
+    this.#disconnectsBefore = this.#client.disconnects
+    return position
+  }
+
+  get isReconnected(): boolean {
+    return this.#client.disconnects > this.#disconnectsBefore
+  }
+
+  get isConnecting(): boolean {
+    return this.#client.isConnecting
+  }
+
+  async digest(): ReturnType<ApplicationHooks['digest']> {
+    const path = `${this.#basePath}/digest`
+    return judgeDigestAnswer(
+      await this.#client.request({ method: 'GET', path, name: 'digest', isMomentary: true, body: null }),
+    )
+  }
+
+  async apply(after: number, commands: readonly Entry[], versionAt?: (index: number) => number): Promise<ApplyAnswer> {
+    const body = this.#encoder.encode(after, commands, versionAt)
+    return await this.#poster.post(commands, body, (answer) => judgeApplyAnswer(answer, commands, this.#clock.unixMs()))
+  }
+
+  snapshot(): Promise<ApplicationState | null> {
+    return this.#transfers.take()
+  }
+
+  restore(state: ApplicationState): Promise<RestoreOutcome> {
+    return this.#transfers.restore(state)
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#client.close(), this.#transfers.close()])
+  }
+}

@@ -1,0 +1,110 @@
+// How far the application is. `position` is the last command that it has. `appliedIndex` is the last entry of any kind
+// up to which nothing is left to deliver. A position that the application reports takes precedence over both.
+
+import type { DeliveryEvents } from '../../node/ports.ts'
+import type { Entry } from '../../raft/entry.ts'
+import type { CursorSaver } from '../shared/cursor.ts'
+
+export class ApplicationPosition {
+  readonly #cursor: CursorSaver
+  readonly #events: DeliveryEvents
+  #appliedIndex = 0
+  #position = 0
+  #isLocated = false
+  #usesCursor = false
+  #hasReported: boolean
+
+  constructor(cursor: CursorSaver, events: DeliveryEvents, hasReported: boolean) {
+    this.#hasReported = hasReported
+    this.#cursor = cursor
+    this.#events = events
+  }
+
+  /** Whether the saved cursor is used, because the application has no GET /position hook. */
+  get usesCursor(): boolean {
+    return this.#usesCursor
+  }
+
+  /** Whether GET /position has answered before, also in an earlier run of this node. */
+  get hasReported(): boolean {
+    return this.#hasReported
+  }
+
+  /** GET /position has answered a probe, or the check after a restore. From now on, each barrier asks it. */
+  noteReport(): void {
+    this.#hasReported = true
+  }
+
+  get appliedIndex(): number {
+    return this.#appliedIndex
+  }
+
+  /**
+   * Index of the last command that the application has. No entry after it, up to `appliedIndex`, is for the
+   * application.
+   */
+  get position(): number {
+    return this.#position
+  }
+
+  /**
+   * With null, the application does not report its position. Then the saved cursor counts at the start, and later the
+   * last acknowledgement.
+   */
+  locate(position: number | null): number {
+    this.#usesCursor = position === null
+    this.#hasReported ||= position !== null
+    if (position !== null) return position
+    return this.#isLocated ? this.#position : this.#cursor.position
+  }
+
+  /**
+   * Moves to a committed position that the application reported. It is lower when the application lost commands. It is
+   * higher when acknowledgements were lost. Then `unacknowledged` has those commands, and their results are unknown.
+   * False when nothing changes.
+   */
+  adopt(position: number, unacknowledged: readonly Entry[]): boolean {
+    this.#isLocated = true
+    if (position < this.#position) {
+      this.#move(position, position)
+      this.#events.rewound(position)
+      return true
+    }
+    if (position <= this.#appliedIndex) return false
+    this.#move(position, position)
+    this.#events.applied(position, unacknowledged, null)
+    return true
+  }
+
+  /** A repair is about to replace the state, perhaps by an earlier one. */
+  reset(): void {
+    this.#move(0, 0)
+    this.#events.rewound(0)
+  }
+
+  /**
+   * The application acknowledged these commands. No other entry up to `appliedIndex` is for the application. `results`
+   * is null when no client may get them.
+   */
+  advance(appliedIndex: number, commands: readonly Entry[], results: readonly string[] | null): void {
+    this.#move(appliedIndex, commands.at(-1)?.index ?? this.#position)
+    this.#events.applied(appliedIndex, commands, results)
+  }
+
+  /** No entry up to `appliedIndex` is left for the application. */
+  skipTo(appliedIndex: number): void {
+    this.advance(appliedIndex, [], [])
+  }
+
+  /** A snapshot moved the application to `position`. No later entry up to `appliedIndex` is for the application. */
+  restore(appliedIndex: number, position: number): void {
+    this.#move(appliedIndex, position)
+    this.#events.restored(appliedIndex)
+  }
+
+  #move(appliedIndex: number, position: number): void {
+    this.#appliedIndex = appliedIndex
+    this.#position = position
+    if (this.#usesCursor) this.#cursor.note(position)
+  }
+}

@@ -1,0 +1,101 @@
+// Sends the commands that follow the state in a snapshot of `restore --until`. They have their first indexes and
+// versions. After a failure, the next attempt continues at the position that the application reports.
+
+import type { Entry } from '../../raft/entry.ts'
+import { BatchSize } from '../batches/batch-size.ts'
+import type { ApplyOutcome } from '../hooks.ts'
+import { maxRequestBytes, requestBytesOf } from '../http/apply-request.ts'
+import { unanswered } from '../http/no-answer.ts'
+import { outdated } from '../release/machine.ts'
+import { type FailedAttempt, failed } from '../shared/obstacle.ts'
+import type { LaterCommands } from '../snapshots/application-part.ts'
+import type { Parts } from './parts.ts'
+
+export class Replay {
+  readonly #parts: Parts
+  readonly #size = new BatchSize()
+  /** The last batch that has failed. Its commands go alone, so that the status can name the one that fails. */
+  #suspects = { first: 0, last: 0 }
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Sends the commands after `position`. Resolves with null when the application has all of them. */
+  async send(later: LaterCommands, position: number, onProgress: (at: number) => void): Promise<FailedAttempt | null> {
+    const { hooks, source, release, results, state } = this.#parts
+    const { rules } = source
+    let after = position
+    for await (const commands of this.#batches(later, position)) {
+      if (state.phase !== 'running') return failed('restoring', 'This node is closing')
+      onProgress(after)
+      const obstacle = await this.#checkRelease()
+      if (obstacle !== null) return obstacle
+      const answer = await hooks.apply(after, commands, release.machine === null ? undefined : rules.versionAt)
+      this.#size.answered(commands.length, answer.load ?? 0)
+      if (answer.type !== 'applied') return this.#failure(answer, commands)
+      if (!rules.isSetAside) results.keepAll(commands, answer.results)
+      results.sweep(source)
+      results.trim(source.store.oldestKeyIndex)
+      after = commands.at(-1)?.index ?? after
+    }
+    return null
+  }
+
+  async *#batches({ commands }: LaterCommands, position: number): AsyncGenerator<readonly Entry[]> {
+    const { maxBatchCommands, maxBatchBytes } = this.#parts
+    let batch: Entry[] = []
+    let [bytes, requestBytes] = [0, 0]
+    for await (const command of commands) {
+      if (command.index <= position) continue
+      const isFull =
+        batch.length >= Math.min(maxBatchCommands, this.#size.maxCommands) ||
+        bytes + command.record.length > maxBatchBytes ||
+        requestBytes + requestBytesOf(command) > maxRequestBytes
+      if (batch[0] !== undefined && (isFull || this.#isSuspect(batch[0]) || this.#isSuspect(command))) {
+        yield batch
+        batch = []
+        bytes = 0
+        requestBytes = 0
+      }
+      batch.push(command)
+      bytes += command.record.length
+      requestBytes += requestBytesOf(command)
+    }
+    if (batch.length > 0) yield batch
+  }
+
+  #isSuspect({ index }: Entry): boolean {
+    return index >= this.#suspects.first && index <= this.#suspects.last
+  }
+
+  /** A deployment may bring back an older release between two batches. */
+  async #checkRelease(): Promise<FailedAttempt | null> {
+    const { hooks, release, clock } = this.#parts
+    release.watchConnection()
+    if (!release.isInDoubt) return null
+    try {
+      await hooks.position()
+    } catch (error) {
+      return unanswered(error, 'Cannot learn the position of the application: ')
+    }
+    release.described(clock.monotonicMs())
+    return release.isOutdated ? outdated(release.machine, release.versionInForce) : null
+  }
+
+  #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
+    if (outcome.type === 'elsewhere')
+      return failed('unavailable', `The application has moved to ${outcome.position} while it was being restored`)
+    if (outcome.type === 'rejected') return failed('rejected', failsOn(outcome.index, outcome.reason))
+    if (outcome.cause === 'refused' || outcome.kind === 'misconfigured') return outcome
+    const [first, last] = [commands[0], commands.at(-1)] as [Entry, Entry]
+    if (this.#isSuspect(first)) return { ...outcome, reason: failsOn(first.index, outcome.reason) }
+    this.#suspects = { first: first.index, last: last.index }
+    return outcome
+  }
+}
+
+/** The command is not in the log of this cluster, so `skip` cannot help. */
+function failsOn(index: number, reason: string): string {
+  return `The application fails on command ${index}, which the restore has kept: ${reason}. Fix the application, or restore again with --until ${index - 1}`
+}

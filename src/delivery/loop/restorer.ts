@@ -1,0 +1,163 @@
+// The steps of delivery that replace the state of the application: a restore from the newest snapshot, and a repair.
+
+import { messageOf } from '../../base/errors.ts'
+import type { DeliveredInstance } from '../../node/shared/application-views.ts'
+import type { FailedAttempt } from '../shared/obstacle.ts'
+import { Repair, saveState } from '../snapshots/repair.ts'
+import { restoreNewest } from '../snapshots/restoration.ts'
+import type { Parts } from './parts.ts'
+import { Replay } from './replay.ts'
+
+/** Servers allow a request at least this long. */
+const longUploadMs = 10_000
+/** Each report of progress is also a line in the journal. */
+const progressEveryMs = 5000
+
+export class Restorer {
+  readonly #parts: Parts
+  readonly #repair = new Repair()
+  readonly #replay: Replay
+  /**
+   * Why the application was not restored, as a sentence. The next attempt may take long, and the status shows this
+   * meanwhile.
+   */
+  #failure: string | null = null
+  /** The entry of the last repair that has ended a pause. */
+  #noticedIndex = 0
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#replay = new Replay(parts)
+  }
+
+  get view(): Pick<DeliveredInstance, 'repair' | 'refusesSnapshot'> {
+    return { repair: this.#repair.progress, ...(this.#failure !== null && { refusesSnapshot: true }) }
+  }
+
+  /** A new repair does not wait for the pause after a failed restore, which may last 30 s. */
+  noticeRepair(): void {
+    if (this.#failure === null) return
+    const { source, state } = this.#parts
+    const index = source.rules.repair?.index ?? 0
+    if (index <= this.#noticedIndex) return
+    this.#noticedIndex = index
+    state.resume()
+  }
+
+  get isRepairDue(): boolean {
+    return this.#repair.nextStep(this.#parts.source.rules) !== null
+  }
+
+  /** Takes the next step of the running repair. Call it right after the application has described itself. */
+  async repair(): Promise<void> {
+    const next = this.#repair.nextStep(this.#parts.source.rules)
+    if (next?.step === 'save') await this.#saveState(next.index)
+    else if (next?.step === 'restore') await this.#replaceState()
+  }
+
+  /** The application takes commands, so it no longer needs the restore that failed. */
+  forgetFailure(): void {
+    this.#failure = null
+  }
+
+  /** Resolves with whether a snapshot has replaced the state. */
+  async restore(isRepair = false): Promise<boolean> {
+    const { hooks, source, at, release, state, batches, clock } = this.#parts
+    const before = state.stage
+    const askedMs = clock.monotonicMs()
+    let snapshotIndex: number | null = null
+    let isUploaded = false
+    let shownMs = askedMs
+    const show = (progress: string) => {
+      shownMs = clock.monotonicMs()
+      const failure = this.#failure === null ? '' : `. The last attempt failed: ${this.#failure}`
+      state.block(
+        'restoring',
+        `The application is being restored from the snapshot at ${snapshotIndex}${progress}${failure}`,
+      )
+    }
+    const outcome = await restoreNewest({
+      hooks,
+      source,
+      at,
+      machine: release.machine,
+      isRepair,
+      begun: (index) => {
+        snapshotIndex = index
+        show('')
+      },
+      replay: (later, position) => {
+        isUploaded = true
+        return this.#replay.send(later, position, (reached) => {
+          if (clock.monotonicMs() - shownMs >= progressEveryMs) show(`, with ${later.through - reached} entries to go`)
+        })
+      },
+      saveReplaced: (index) => this.#saveReplaced(index),
+      isClosing: () => state.phase !== 'running',
+    })
+    if (state.phase === 'stopped') return false
+    if (outcome.type === 'failed') {
+      const reason =
+        snapshotIndex === null || isUploaded ? outcome.reason : explained(outcome, clock.monotonicMs() - askedMs)
+      if (snapshotIndex !== null) this.#failure = reason
+      // Delivery cannot continue for an application whose position is unknown now.
+      if (isRepair && !at.usesCursor) this.#repair.restoreFailed(reason)
+      state.pause({ ...outcome, reason })
+      // The repair may have begun, or its snapshot may have arrived, during this attempt.
+      if (!isRepair && this.isRepairDue) state.resume()
+      return false
+    }
+    this.#failure = null
+    // The restoration has asked for the position itself, so `isReconnected` no longer tells of another release.
+    if (outcome.type === 'restored' && release.machine !== null) release.doubt()
+    if (outcome.type !== 'replay') {
+      // Everything in a snapshot is committed, even if this node does not know the commit index yet.
+      state.commit(outcome.appliedIndex)
+      batches.advance(outcome.appliedIndex)
+      if (outcome.type === 'restored') at.restore(outcome.appliedIndex, outcome.position)
+      else if (outcome.appliedIndex > at.appliedIndex) at.skipTo(outcome.appliedIndex)
+    }
+    state.restored(before)
+    return outcome.type === 'restored'
+  }
+
+  /** The log no longer has what the old state needs, so the restore continues even if this fails. */
+  async #saveReplaced(index: number): Promise<void> {
+    const { hooks, replacedStates, logger } = this.#parts
+    const outcome = await saveState(index, hooks, replacedStates).then(
+      (path) => `Its own state is saved in ${path}`,
+      (error: unknown) => `Its own state could not be saved: ${messageOf(error)}`,
+    )
+    logger.warn(
+      { event: 'state-replaced' },
+      `The application has a finding, and gets the state of another member. ${outcome}`,
+    )
+  }
+
+  async #saveState(repairIndex: number): Promise<void> {
+    const { hooks, replacedStates, release } = this.#parts
+    await this.#repair.save(repairIndex, hooks, replacedStates)
+    // Delivery has not taken over the reported position, and the application may have lost commands.
+    release.doubt()
+  }
+
+  async #replaceState(): Promise<void> {
+    const { state, batches, at, source, onRepaired } = this.#parts
+    state.doubt()
+    batches.clear()
+    at.reset()
+    if (!(await this.restore(true))) return
+    source.rules.replaced()
+    // The report that ends the repair must not say that the application is still being restored.
+    if (state.stage.type !== 'paused') state.obstacle.overcome()
+    this.#repair.restored()
+    onRepaired()
+  }
+}
+
+/** A server that limits the time for a request closes the connection, which alone says little. */
+function explained({ kind, reason }: FailedAttempt, durationMs: number): string {
+  if (kind !== 'unavailable' || durationMs < longUploadMs) return reason
+  const seconds = Math.round(durationMs / 1000)
+  return `${reason}. This was after ${seconds} s: the server of the application may limit the time for a request (in Node: server.requestTimeout)`
+}

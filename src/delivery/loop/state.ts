@@ -1,0 +1,115 @@
+// What delivery knows about the application, and every transition of that knowledge.
+
+import { Sleeper } from '../../base/sleeper.ts'
+import { type FailedAttempt, Obstacle, type ObstacleKind } from '../shared/obstacle.ts'
+import type { LoopOptions } from './options.ts'
+
+/** Each transition makes a new object. So a caller can tell whether anything happened during its request. */
+export type Stage =
+  /** The application must report its position before anything else. */
+  | { readonly type: 'unlocated'; readonly mayBeRestarted: boolean }
+  /** The application gets no commands until a timer ends the pause, or until `untilCommitted` is committed. */
+  | { readonly type: 'paused'; readonly mayBeRestarted: boolean; readonly untilCommitted: number }
+  /** The application has no commands. The newest snapshot restores it faster than the log. */
+  | { readonly type: 'empty'; readonly mayBeRestarted: boolean }
+  /** The application may have been restarted, and gets the missing commands through this index. */
+  | { readonly type: 'refilling'; readonly through: number }
+  | { readonly type: 'current' }
+
+export class DeliveryState {
+  readonly obstacle: Obstacle
+  readonly sleeper: Sleeper
+  /** `stopping`: no new request begins, but the answer to the one in progress still counts. */
+  phase: 'running' | 'stopping' | 'stopped' = 'running'
+  readonly #options: LoopOptions
+  readonly #release: { forget(): void }
+  #stage: Stage = { type: 'unlocated', mayBeRestarted: false }
+  #commitIndex = 0
+
+  constructor(options: LoopOptions, release: { forget(): void }) {
+    this.#options = options
+    this.#release = release
+    this.obstacle = new Obstacle({ ...options, activity: 'delivery' })
+    this.sleeper = new Sleeper(options.clock)
+  }
+
+  get stage(): Stage {
+    return this.#stage
+  }
+
+  /** Commands through this index may be delivered. */
+  get commitIndex(): number {
+    return this.#commitIndex
+  }
+
+  commit(index: number): void {
+    this.#commitIndex = Math.max(this.#commitIndex, index)
+  }
+
+  /** The application may have been restarted. A pause continues. */
+  doubt(): void {
+    const stage = this.#stage
+    this.#stage = { ...(stage.type === 'paused' ? stage : { type: 'unlocated' }), mayBeRestarted: true }
+    this.sleeper.wake()
+  }
+
+  /** The application has reported a position. `before` is the stage when it was asked. */
+  located(before: Stage, { isRewound, isEmpty }: { readonly isRewound: boolean; readonly isEmpty: boolean }): void {
+    // If the stage changed meanwhile, the application may have been restarted after it was asked.
+    if (this.#stage !== before || !(isRewound || before.type === 'unlocated')) return
+    const mayBeRestarted = isRewound || isDoubted(before)
+    this.#stage = isEmpty ? { type: 'empty', mayBeRestarted } : this.#delivering(mayBeRestarted)
+  }
+
+  /** The log has the rest of what the application needs. `before` is the stage when the restore began. */
+  restored(before: Stage): void {
+    if (this.#stage === before) this.#stage = this.#delivering(isDoubted(before))
+  }
+
+  refilled(): void {
+    this.#stage = { type: 'current' }
+    this.#options.onRefilled()
+  }
+
+  unhealthy(sentence: string): void {
+    this.#stage = { type: 'unlocated', mayBeRestarted: true }
+    this.#release.forget()
+    this.#options.confirmations.refuse('urgent', sentence)
+    this.block('unhealthy', sentence)
+  }
+
+  /** Pauses delivery, then tries again. */
+  pause({ kind, reason, retryAfterMs }: FailedAttempt, untilCommitted = Number.POSITIVE_INFINITY): void {
+    if (this.phase !== 'running') return
+    const isFailure = kind === 'unavailable' || kind === 'malformed' || kind === 'misconfigured'
+    this.#stage = { type: 'paused', mayBeRestarted: isFailure || isDoubted(this.#stage), untilCommitted }
+    if (isFailure) this.#options.gate?.doubt()
+    if (isFailure) this.#release.forget()
+    this.#options.confirmations.refuse('urgent', reason)
+    this.block(kind, reason)
+    this.obstacle.retry(retryAfterMs, () => this.resume())
+  }
+
+  /** Ends a pause. */
+  resume(): void {
+    if (this.#stage.type === 'paused') {
+      this.obstacle.stopTimer()
+      this.#stage = { type: 'unlocated', mayBeRestarted: this.#stage.mayBeRestarted }
+    }
+    this.sleeper.wake()
+  }
+
+  /** Reports why no commands are delivered. A snapshot that waits for them fails. */
+  block(kind: ObstacleKind, reason: string): void {
+    this.#options.marker.refuse(reason)
+    this.obstacle.meet(kind, reason)
+  }
+
+  #delivering(mayBeRestarted: boolean): Stage {
+    return mayBeRestarted ? { type: 'refilling', through: this.#commitIndex } : { type: 'current' }
+  }
+}
+
+function isDoubted(stage: Stage): boolean {
+  return stage.type === 'refilling' || (stage.type !== 'current' && stage.mayBeRestarted)
+}

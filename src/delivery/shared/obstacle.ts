@@ -1,0 +1,105 @@
+// Why requests to the application are blocked, and when the next one is made.
+
+import type { Clock } from '../../node/ports.ts'
+import type { Logger } from './logger.ts'
+
+/**
+ * `ahead`: the application is past the known commit index. This is normal for a moment after a start. `foreign`: it was
+ * past everything that a majority had committed. `outdated`: it does not know the application version. `differs`: a
+ * replay has given other results than before.
+ */
+export type ObstacleKind =
+  | 'unavailable'
+  | 'unhealthy'
+  | 'malformed'
+  | 'rejected'
+  | 'held'
+  | 'misconfigured'
+  | 'ahead'
+  | 'foreign'
+  | 'unreadable'
+  | 'restoring'
+  | 'outdated'
+  | 'differs'
+
+/** First limit of the backoff, and the shortest `Retry-After`. Otherwise an application could cause a tight loop. */
+export const firstBackoffMs = 100
+/** Pause after an error that an operator must fix. */
+export const slowRetryMs = 30_000
+/** How often an idle or blocked application is asked for its position. It may be restarted or replaced at any time. */
+export const pollMs = 1000
+
+/** A failure after which the request is repeated. */
+export interface FailedAttempt {
+  readonly type: 'failed'
+  readonly kind: ObstacleKind
+  /** Reason as a complete sentence. */
+  readonly reason: string
+  /** Null when the backoff decides. */
+  readonly retryAfterMs: number | null
+}
+
+export function failed(kind: ObstacleKind, reason: string, retryAfterMs: number | null = null): FailedAttempt {
+  return { type: 'failed', kind, reason, retryAfterMs }
+}
+
+export interface ObstacleOptions {
+  readonly clock: Pick<Clock, 'after'>
+  /** Returns a random number in [0, 1). */
+  readonly random: () => number
+  readonly logger: Logger
+  /** Blocked activity, as named in the log. */
+  readonly activity: 'delivery' | 'leadership'
+  /** Default: 30 s. */
+  readonly maxBackoffMs?: number
+}
+
+export class Obstacle {
+  readonly #options: ObstacleOptions
+  #sentence: string | null = null
+  #failures = 0
+  #cancelTimer: () => void = () => {}
+
+  constructor(options: ObstacleOptions) {
+    this.#options = options
+  }
+
+  get sentence(): string | null {
+    return this.#sentence
+  }
+
+  meet(kind: ObstacleKind, sentence: string): void {
+    // Log each sentence once, not at every attempt.
+    if (sentence === this.#sentence) return
+    this.#sentence = sentence
+    const { logger, activity } = this.#options
+    logger[kind === 'ahead' || kind === 'restoring' ? 'info' : 'warn']({ event: `${activity}-blocked`, kind }, sentence)
+  }
+
+  overcome(): void {
+    this.stopTimer()
+    this.#failures = 0
+    if (this.#sentence === null) return
+    this.#sentence = null
+    const { logger, activity } = this.#options
+    logger.info({ event: `${activity}-resumed` }, 'The application takes requests again')
+  }
+
+  /** Runs the next attempt after `afterMs`. With null, the backoff decides. */
+  retry(afterMs: number | null, run: () => void): void {
+    this.stopTimer()
+    this.#cancelTimer = this.#options.clock.after(afterMs ?? this.#backoffMs(), run)
+  }
+
+  stopTimer(): void {
+    this.#cancelTimer()
+  }
+
+  /** Next delay, with full jitter. Otherwise many nodes would return to a shared service at the same time. */
+  #backoffMs(): number {
+    const { maxBackoffMs = 30_000 } = this.#options
+    const ceilingMs = Math.min(maxBackoffMs, firstBackoffMs * 2 ** this.#failures)
+    if (ceilingMs < maxBackoffMs) this.#failures++
+    return this.#options.random() * ceilingMs
+  }
+}

@@ -1,0 +1,199 @@
+// Restores the application from the newest snapshot, in one attempt. After a failure, the application may have its old
+// or its new state. So the caller must ask for its position.
+
+import { FatalError, messageOf } from '../../base/errors.ts'
+import type { DeliverySource, StoredSnapshot } from '../../node/ports.ts'
+import type { Machine } from '../../node/shared/application-views.ts'
+import type { ApplicationHooks } from '../hooks.ts'
+import type { ApplicationPosition } from '../loop/position.ts'
+import { outdated } from '../release/machine.ts'
+import { type FailedAttempt, firstBackoffMs, slowRetryMs } from '../shared/obstacle.ts'
+import { decodePart, type LaterCommands } from './application-part.ts'
+
+/** A person may empty or restore the application at any time, and expects it to get commands then. */
+const checkEveryMs = 1000
+
+export interface RestorationOptions {
+  readonly hooks: ApplicationHooks
+  readonly source: DeliverySource
+  /** Position of the application (see position.ts). */
+  readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport' | 'usesCursor'>
+  /** How the application describes itself, or null. */
+  readonly machine: Machine | null
+  /** The snapshot replaces the state even if the application has the same position. */
+  readonly isRepair: boolean
+  /** Called before the snapshot through this index is sent to the application. */
+  readonly begun: (snapshotIndex: number) => void
+  /** Called before a disputed state replaces that of the application, with the entry that says so. Never rejects. */
+  readonly saveReplaced: (index: number) => Promise<void>
+  /** See Replay.send. */
+  readonly replay: (later: LaterCommands, position: number) => Promise<FailedAttempt | null>
+  /** Whether this process is closing. Then the rest of the snapshot is not read. */
+  readonly isClosing: () => boolean
+}
+
+export type Restoration =
+  | { readonly type: 'restored'; readonly appliedIndex: number; readonly position: number }
+  /** The application already has everything in the snapshot. */
+  | { readonly type: 'not-behind'; readonly appliedIndex: number }
+  /** No snapshot can restore the application, but the log still has every entry that it needs. */
+  | { readonly type: 'replay' }
+  | FailedAttempt
+
+/** Throws FatalError when the snapshot is damaged. */
+export async function restoreNewest(options: RestorationOptions): Promise<Restoration> {
+  const { beginning } = options.source
+  const { position } = options.at
+  // This cluster did not begin with the data of that application, which may be the last copy. So a snapshot must not
+  // replace it.
+  if (beginning.isEmpty && position > 0 && position <= beginning.index) return foreign(position, true)
+  try {
+    const stored = await openNewest(options.source)
+    if (stored === null) return withoutSnapshot(options, 'there is no snapshot')
+    try {
+      return await restoreFrom(stored, options)
+    } finally {
+      await stored.close()
+    }
+  } catch (error) {
+    if (error instanceof FatalError) throw error
+    const reason = `Cannot restore the application from the newest snapshot: ${messageOf(error)}`
+    return { type: 'failed', kind: 'unreadable', reason, retryAfterMs: null }
+  }
+}
+
+/**
+ * A newer snapshot may replace the log while an older one is being opened. Then entries between the older snapshot and
+ * the log are missing, so the newer one is opened.
+ */
+async function openNewest(source: DeliverySource): Promise<StoredSnapshot | null> {
+  while (true) {
+    const { firstIndex } = source
+    const stored = await source.openSnapshot()
+    const snapshotIndex = stored?.metadata.lastIncluded.index ?? 0
+    const isOutdated = source.firstIndex > firstIndex && snapshotIndex < source.firstIndex - 1
+    if (!isOutdated) return stored
+    await stored?.close()
+  }
+}
+
+async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions): Promise<Restoration> {
+  const { hooks, source, at, machine, isRepair, begun, isClosing } = options
+  const appliedIndex = stored.metadata.lastIncluded.index
+  if (appliedIndex < source.firstIndex - 1) {
+    return withoutSnapshot(options, `the newest snapshot ends at ${appliedIndex}`)
+  }
+  const part = await decodePart(stored.application())
+  if (part === null) {
+    const kept =
+      'If this node has run without APP_URL, a file replaced-state-INDEX in DATA_DIR has the state from before'
+    return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application. ${kept}`)
+  }
+  const { state, later } = part
+  const position = later?.through ?? state.position
+  if (at.position === position && !isRepair) return { type: 'not-behind', appliedIndex }
+  // There is no command between `position` and the end of the snapshot. An application that is there has the state of
+  // another cluster, or of this one before it was restored. It must not continue with that state.
+  if (position === 0 && !isRepair) return foreign(at.position, false)
+  const isOnTheWay = later !== undefined && !isRepair && !at.usesCursor && (await leadsThrough(stored, at.position))
+  // No instance has made the state with which a cluster is founded, so no instance can load it.
+  const isBlank = later !== undefined && state.position === 0 && part.takenBy === undefined
+  if (isBlank && !isOnTheWay && at.position > 0) return foreign(at.position, false)
+  // A snapshot of the leader may have raised the version while this one was being opened.
+  const version = source.rules.versionAt(appliedIndex)
+  if (version > (machine?.version ?? 1)) return outdated(machine, version)
+  let disputedAt: number | null
+  try {
+    disputedAt = await source.rules.recordCopy({ index: appliedIndex, takenBy: part.takenBy ?? null })
+  } catch (error) {
+    const reason = `The application waits for the snapshot at ${appliedIndex}, because the cluster must first record that it gets the state of another member: ${messageOf(error)}`
+    return { type: 'failed', kind: 'restoring', reason, retryAfterMs: firstBackoffMs }
+  }
+  begun(appliedIndex)
+  const finish = async (commands: LaterCommands, after: number) =>
+    (await options.replay(commands, after)) ?? (await verify(options, appliedIndex, position))
+  if (isOnTheWay || isBlank) return await finish(later, at.position)
+  if (disputedAt !== null && at.position > 0) await options.saveReplaced(disputedAt)
+  const outcome = await hooks.restore({
+    position: state.position,
+    ...(machine !== null && { version: later?.version ?? version }),
+    body: untilClosing(part.state.body, isClosing),
+  })
+  switch (outcome.type) {
+    case 'restored': {
+      const verified = await verify(options, appliedIndex, state.position)
+      return later === undefined || verified.type === 'failed' ? verified : await finish(later, state.position)
+    }
+    case 'not-offered':
+      // Each attempt opens a connection and begins to send the state, so it is not repeated every second.
+      return withoutSnapshot(options, 'the application has no PUT /snapshot hook', slowRetryMs)
+    case 'failed':
+      return outcome
+    default:
+      return outcome satisfies never
+  }
+}
+
+/** Whether the later commands of the snapshot continue an application at this position. */
+async function leadsThrough(stored: StoredSnapshot, position: number): Promise<boolean> {
+  const part = await decodePart(stored.application())
+  if (part?.later === undefined || position > part.later.through) return false
+  if (position <= part.state.position) return position === part.state.position
+  for await (const { index } of part.later.commands) if (index >= position) return index === position
+  return false
+}
+
+/**
+ * Checks the position after a restore. Otherwise a server that answers 200 to every request would get commands without
+ * having the state.
+ */
+async function verify({ hooks, at }: RestorationOptions, appliedIndex: number, position: number): Promise<Restoration> {
+  let told: number | null
+  try {
+    told = await hooks.position()
+  } catch (error) {
+    const reason = `Cannot verify that the application restored the snapshot at ${appliedIndex}: ${messageOf(error)}`
+    return { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
+  }
+  if (told !== null) at.noteReport()
+  if (told === null || told === position) return { type: 'restored', appliedIndex, position }
+  const reason = `The application was restored to ${position}, but answers that it is at ${told}`
+  return { type: 'failed', kind: 'malformed', reason, retryAfterMs: null }
+}
+
+/** Only an empty application can continue. */
+function foreign(position: number, mayBeOnlyCopy: boolean): Restoration {
+  const explanation = mayBeOnlyCopy
+    ? 'It has the state of another cluster, perhaps as the only copy'
+    : 'It has the state of another cluster, or of this one before it was restored'
+  const reason = `Cannot deliver commands: the application is at ${position}, where this cluster has no command. ${explanation}. Keep a copy of that state, and then empty the application: it gets every command of this cluster. Propose again what it still needs from the copy`
+  return { type: 'failed', kind: 'unreadable', reason, retryAfterMs: checkEveryMs }
+}
+
+function withoutSnapshot(options: RestorationOptions, why: string, retryAfterMs = checkEveryMs): Restoration {
+  const { at, source, isRepair } = options
+  if (isRepair)
+    return {
+      type: 'failed',
+      kind: 'unreadable',
+      reason: `Cannot repair the application: ${why}`,
+      retryAfterMs: checkEveryMs,
+    }
+  const next = at.appliedIndex + 1
+  if (next >= source.firstIndex) return { type: 'replay' }
+  const { index, isEmpty } = source.beginning
+  // The log is whole. An empty application has everything from before its first entry.
+  if (isEmpty && at.position === 0 && source.firstIndex === index + 1)
+    return { type: 'not-behind', appliedIndex: index }
+  const reason =
+    `Cannot deliver commands: the application needs those from ${next} on, the log begins at ${source.firstIndex}, and ${why}. ` +
+    `Restore the application to ${source.firstIndex - 1} or later, for example from the state of another instance`
+  return { type: 'failed', kind: 'unreadable', reason, retryAfterMs }
+}
+
+async function* untilClosing(body: AsyncIterable<Uint8Array>, isClosing: () => boolean): AsyncGenerator<Uint8Array> {
+  for await (const chunk of body) {
+    if (isClosing()) throw new Error('this node is closing')
+    yield chunk
+  }
+}
