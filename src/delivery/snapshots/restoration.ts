@@ -16,7 +16,7 @@ const checkEveryMs = 1000
 export interface RestorationOptions {
   readonly hooks: ApplicationHooks
   readonly source: DeliverySource
-  /** Position of the application (see position.ts). */
+  /** Position of the application (see loop/position.ts). */
   readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport' | 'usesCursor'>
   /** How the application describes itself, or null. */
   readonly machine: Machine | null
