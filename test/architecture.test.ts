@@ -56,6 +56,11 @@ describe('the check reports', () => {
       "import type { Clock } from '../ports.ts'",
       'node/new/ is not in scripts/check-imports/node-layers.ts: add it',
     ],
+    [
+      'src/node/writes/a.ts',
+      'if (own.isSetAside) f()',
+      'this file knows no findings or repairs: ask node/shared/gate.ts',
+    ],
     ['src/node/disk/a.ts', 'function f(core: Core) {}', 'a part gets only what it uses: write Pick<Core, …>'],
     ['src/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
     ['src/node/a.ts', "import type { X } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],

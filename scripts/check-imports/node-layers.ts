@@ -1,5 +1,7 @@
 // The order of the folders in src/node/. A file imports only from its own folder and from earlier ones, also for types.
 
+import { linesWith } from './source.ts'
+
 /** Two folders in one list are side by side, and neither imports the other. */
 const layers = [
   ['shared'],
@@ -24,6 +26,26 @@ export function checkNodeLayers(file: string, target: string): string | null {
     return `node/${from}/ knows no job: put this code into node/services/`
   if (to === null || rankOf(to) < rankOf(from)) return null
   return `node/${from}/ may not import node/${to}/: declare a small interface, and let node/wiring/ pass the part in`
+}
+
+/** Code that some files of the node must not contain. */
+const forbidden = [
+  {
+    files: /^src\/node\/(?!wiring\/|node\.ts)/,
+    code: /: Core\b/g,
+    rule: 'a part gets only what it uses: write Pick<Core, …>',
+  },
+  {
+    files: /^src\/node\/(reads\/|writes\/|disk\/|shared\/core\.ts)/,
+    code: /finding|repair|setAside|\binstanceOf\(|gate\.instance|application\.instances/gi,
+    rule: 'this file knows no findings or repairs: ask node/shared/gate.ts',
+  },
+]
+
+export function checkNodeCode(file: string, source: string): readonly { line: number; rule: string }[] {
+  return forbidden
+    .filter(({ files }) => files.test(file))
+    .flatMap(({ code, rule }) => linesWith(source, code).map(({ line }) => ({ line, rule })))
 }
 
 function rankOf(folder: string): number {

@@ -2,7 +2,7 @@
 // no folder imports it.
 
 import { posix } from 'node:path'
-import { checkNodeLayers } from './node-layers.ts'
+import { checkNodeCode, checkNodeLayers } from './node-layers.ts'
 import { type Import, linesWith, readImports } from './source.ts'
 
 export interface Violation {
@@ -235,9 +235,7 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     if (file.startsWith('test/sim/') && !file.startsWith(simulatorDriver) && !simulatorTrap.includes(file))
       add(imported.line, checkSimulator(imported, target))
   }
-  if (/^src\/node\/(?!wiring\/|node\.ts)/.test(file))
-    for (const { line } of linesWith(source, /: Core\b/g))
-      add(line, 'a part gets only what it uses: write Pick<Core, …>')
+  for (const { line, rule } of checkNodeCode(file, source)) add(line, rule)
   const folder = folderOf(file) ?? ''
   if (pureFolders.includes(folder)) {
     const found = [...linesWith(source, impure), ...(folder === 'raft' ? linesWith(source, asynchronous) : [])]

@@ -5,7 +5,7 @@ import type { Core } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Symptoms } from '../shared/symptoms.ts'
 
-type Uses = Pick<Core, 'isSetAside' | 'options' | 'raft'>
+type Uses = Pick<Core, 'gate' | 'options' | 'raft'>
 
 /** An application that restarts quickly keeps its leader. */
 const maxFailingMs = 3000
@@ -57,7 +57,7 @@ export class ApplicationWatch {
   look(nowMs: number): Trouble | null {
     const { delivery } = this.#core.options
     const { commitIndex } = this.#core.raft
-    const isBlocked = this.#isBlocked(nowMs) || this.#core.isSetAside
+    const isBlocked = this.#isBlocked(nowMs) || this.#core.gate.isClosed
     const sinceMs = isBlocked ? (this.#failing?.sinceMs ?? nowMs) : (delivery?.unanswered?.sinceMs ?? null)
     if (sinceMs !== this.#failing?.sinceMs) this.#failing = sinceMs === null ? null : { sinceMs, commitIndex }
     const behindMs = this.#behindMs(nowMs)

@@ -8,7 +8,7 @@ import type { Reads } from '../reads/reads.ts'
 import type { Core } from '../shared/core.ts'
 import type { Repairs } from './repairs.ts'
 
-type Uses = Pick<Core, 'comparesApplications' | 'instance' | 'options' | 'store'>
+type Uses = Pick<Core, 'gate' | 'options' | 'store'>
 
 export interface CopyParts {
   readonly installation: Installation
@@ -26,18 +26,19 @@ export async function recordCopy(
   // A snapshot of release 0.6 does not say which node took it.
   const from = takenBy ?? installation.senderOf(snapshotIndex) ?? member
   // All instances of a restored cluster begin with one snapshot, which a node of the earlier cluster took.
-  if (!core.comparesApplications || from === member || snapshotIndex <= (beginning?.index ?? 0)) return null
+  if (!core.gate.isCompared || from === member || snapshotIndex <= (beginning?.index ?? 0)) return null
   const timeoutMs = raft.electionTimeoutMaxMs
   // The entry, or the rise of the cluster version, may be in the part of the log that the store has not applied yet.
   if (!isKnown(core, from, snapshotIndex)) await reads.barrier('store', timeoutMs, 'read-index')
   if (!isKnown(core, from, snapshotIndex) && core.store.version >= since.inheritedFindings)
     await repairs.propose({ op: 'copy-instance', member, from, snapshotIndex }, timeoutMs)
-  const { copy, finding } = core.instance
+  const { copy, finding } = core.gate.instance
   return finding !== null && copy?.snapshotIndex === snapshotIndex ? copy.index : null
 }
 
 /** Whether the log has this copy already, or an operator has chosen it for a repair. */
-function isKnown({ instance: { copy, repair, clearedIndex } }: Uses, from: NodeId, snapshotIndex: number): boolean {
+function isKnown({ gate }: Uses, from: NodeId, snapshotIndex: number): boolean {
+  const { copy, repair, clearedIndex } = gate.instance
   if (copy?.from === from && copy.snapshotIndex === snapshotIndex) return true
   if (repair?.from !== from || snapshotIndex < repair.index) return false
   return repair.state === 'running' || (repair.state === 'done' && snapshotIndex <= clearedIndex)

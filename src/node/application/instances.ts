@@ -19,10 +19,7 @@ import type { ReportedInstance } from './findings.ts'
 import type { OwnResults } from './own-results.ts'
 import type { ResultComparer } from './result-comparer.ts'
 
-type Uses = Pick<
-  Core,
-  'beginning' | 'comparesApplications' | 'members' | 'options' | 'peer' | 'raft' | 'store' | 'voters'
->
+type Uses = Pick<Core, 'beginning' | 'gate' | 'members' | 'options' | 'peer' | 'raft' | 'store' | 'voters'>
 
 /** An application that takes longer to answer may have been stopped or replaced. */
 const maxAnswerMs = 5000
@@ -149,8 +146,8 @@ export class Instances {
   }
 
   get #findings(): readonly FindingStatus[] {
-    const { store, members, comparesApplications } = this.#core
-    return (comparesApplications ? store.application.instances : []).flatMap(({ member, finding }) => {
+    const { store, members, gate } = this.#core
+    return (gate.isCompared ? store.application.instances : []).flatMap(({ member, finding }) => {
       if (finding === null || !members.some(({ id }) => id === member)) return []
       const { by, index, others, isOutvoted, isDeterministic, isSetAside, copiedFrom, facesCopies } = finding
       const names = { member: nodeName(member), others: others.map(nodeName) }

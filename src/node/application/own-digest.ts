@@ -4,7 +4,7 @@
 import type { PastDigest, TakenDigest } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'instance' | 'options'>
+type Uses = Pick<Core, 'gate' | 'options'>
 
 export class OwnDigest {
   readonly #core: Uses
@@ -38,7 +38,7 @@ export class OwnDigest {
     this.#isReplaying = false
     if (digest === null) return
     // The state is about to be replaced. The replay after that would rightly have another digest.
-    if (this.#core.instance.repair?.state === 'running') return
+    if (this.#core.gate.instance.repair?.state === 'running') return
     if (past?.index !== index || past.version !== version) {
       if (!past?.hasDiffered) void store?.saveDigest({ ...taken, hasDiffered: false })
       return
@@ -54,7 +54,7 @@ export class OwnDigest {
   get #past(): PastDigest | null {
     const past = this.#core.options.past?.digest ?? null
     if (past === null) return null
-    const { clearedIndex, changedIndex } = this.#core.instance
+    const { clearedIndex, changedIndex } = this.#core.gate.instance
     // A digest that has itself ended a finding stays valid.
     const isCleared = clearedIndex > past.index || (clearedIndex === past.index && changedIndex === clearedIndex)
     return isCleared ? null : past

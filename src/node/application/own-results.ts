@@ -10,7 +10,7 @@ import { OwnDigest } from './own-digest.ts'
 import { Quotes } from './quotes.ts'
 import { ResultHashes } from './result-hashes.ts'
 
-type Uses = Pick<Core, 'comparesApplications' | 'firstIndex' | 'instance' | 'options' | 'store' | 'voters'>
+type Uses = Pick<Core, 'firstIndex' | 'gate' | 'options' | 'store' | 'voters'>
 
 export class OwnResults {
   readonly hashes = new ResultHashes()
@@ -44,7 +44,7 @@ export class OwnResults {
   }
 
   get isOn(): boolean {
-    return this.#core.comparesApplications && !this.#hasFailed
+    return this.#core.gate.isCompared && !this.#hasFailed
   }
 
   get state(): ComparisonState {
@@ -63,7 +63,7 @@ export class OwnResults {
   }
 
   #ifCurrent(index: number | null): number | null {
-    return this.isOn && index !== null && index > this.#core.instance.clearedIndex ? index : null
+    return this.isOn && index !== null && index > this.#core.gate.instance.clearedIndex ? index : null
   }
 
   /** A bug in the comparison would hit all nodes at the same command. So it ends only the comparison. */
@@ -171,7 +171,7 @@ export class OwnResults {
   }
 
   #followClearing(): void {
-    const { clearedIndex } = this.#core.instance
+    const { clearedIndex } = this.#core.gate.instance
     if (clearedIndex <= this.#clearedIndex) return
     this.#clearedIndex = clearedIndex
     this.hashes.forget(1, clearedIndex)

@@ -67,7 +67,7 @@ export class Repairs implements Duty {
       if ((storage.newestSnapshot?.lastIncluded.index ?? 0) < repair.index) this.#takeSnapshot(nowMs)
       else if (storage.hasApplicationState) wanted.set(member, repair.index)
     }
-    snapshots.repair(wanted)
+    snapshots.sendOrdered(wanted)
   }
 
   #takeSnapshot(nowMs: number): void {

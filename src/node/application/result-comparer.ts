@@ -15,7 +15,7 @@ import type { OwnResults } from './own-results.ts'
 import { chunkBytes, forEachHash } from './result-hashes.ts'
 import { hasInheritedFinding } from './witnesses.ts'
 
-type Uses = Pick<Core, 'appliedIndex' | 'instance' | 'knownIds' | 'options' | 'peer' | 'raft' | 'store' | 'voters'>
+type Uses = Pick<Core, 'appliedIndex' | 'gate' | 'knownIds' | 'options' | 'peer' | 'raft' | 'store' | 'voters'>
 
 /** One answer covers 16,384 indexes or more, in 80 KiB. */
 const chunksInAnswer = 64
@@ -130,7 +130,7 @@ export class ResultComparer implements Duty {
 
   /** An outvoted instance is compared only to find an earlier command that differs. */
   get #lastWanted(): number {
-    const { finding } = this.#core.instance
+    const { finding } = this.#core.gate.instance
     return Math.min(this.#own.hashes.lastIndex, finding?.isOutvoted ? finding.index : Number.POSITIVE_INFINITY)
   }
 
@@ -220,14 +220,14 @@ export class ResultComparer implements Duty {
   }
 
   #dropSettled(): void {
-    const { store, instance, knownIds } = this.#core
+    const { store, gate, knownIds } = this.#core
     for (const id of this.#comparedThrough.keys()) if (!knownIds.includes(id)) this.#comparedThrough.delete(id)
     for (const [index, { answers }] of this.#disputes) {
       for (const id of answers.keys()) {
         const { finding, clearedIndex } = instanceOf(store.application, id)
         if (finding?.isOutvoted || index <= clearedIndex || !knownIds.includes(id)) answers.delete(id)
       }
-      if (answers.size === 0 || index <= instance.clearedIndex || this.#own.hashes.isShared(index))
+      if (answers.size === 0 || index <= gate.instance.clearedIndex || this.#own.hashes.isShared(index))
         this.#disputes.delete(index)
     }
     for (const id of this.#quotedFor) if (!this.#witnesses.includes(id)) this.#quotedFor.delete(id)

@@ -7,7 +7,7 @@ import type { Core } from '../shared/core.ts'
 import { type CopyParts, recordCopy } from './copies.ts'
 import type { OwnResults } from './own-results.ts'
 
-type Uses = Pick<Core, 'comparesApplications' | 'instance' | 'isSetAside' | 'options' | 'runningRepair' | 'store'>
+type Uses = Pick<Core, 'gate' | 'options' | 'store'>
 
 interface Parts extends CopyParts {
   readonly readers: Readers
@@ -21,7 +21,7 @@ export function machineRules(core: Uses, parts: Parts): MachineRules {
     recordCopy: (snapshot) => recordCopy(core, parts, snapshot),
     versionAt: (index) => versionAt(core.store.application, index),
     get isSetAside() {
-      return core.isSetAside
+      return core.gate.isClosed
     },
     get stoppedAt() {
       return ownResults.stoppedAt
@@ -35,7 +35,7 @@ export function machineRules(core: Uses, parts: Parts): MachineRules {
     digested: (taken) => ownResults.digest.digested(taken),
     get repair() {
       // While the store replays the log, it passes repairs that have ended long ago.
-      const repair = readers.isCaughtUp ? core.runningRepair : null
+      const repair = readers.isCaughtUp ? core.gate.orderedSnapshot : null
       const snapshotIndex = core.options.storage.newestSnapshot?.lastIncluded.index ?? 0
       return repair && { index: repair.index, hasSnapshot: snapshotIndex >= repair.index }
     },

@@ -12,7 +12,7 @@ import { sortedBy } from '../members/voter-plan.ts'
 import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 
-type Uses = Pick<Core, 'enqueue' | 'isSetAside' | 'members' | 'options' | 'raft' | 'store' | 'voters'>
+type Uses = Pick<Core, 'enqueue' | 'gate' | 'members' | 'options' | 'raft' | 'store' | 'voters'>
 
 /** Members that restart together are back within this time, and a transfer has succeeded or failed. */
 const patienceMs = 3000
@@ -54,7 +54,7 @@ export class UsefulLeader implements Duty {
     if (trouble === null && nowMs - (this.#zoneFailsSinceMs ?? nowMs) < patienceMs) return
     const cause = trouble === null ? 'zone' : 'application'
     // No successor is set aside, so that reason cannot move leadership in a circle.
-    if (nowMs - this.#triedMs[cause] < (this.#core.isSetAside ? patienceMs : restMs)) return
+    if (nowMs - this.#triedMs[cause] < (this.#core.gate.isClosed ? patienceMs : restMs)) return
     const to = trouble === null ? this.successor() : this.#currentSuccessor(trouble.neededIndex)
     if (to === null || (trouble === null && !this.#isSafer(to))) return
     this.#triedMs[cause] = nowMs

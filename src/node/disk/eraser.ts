@@ -10,7 +10,7 @@ import { some } from '../shared/problem.ts'
 import type { Installation } from './installation.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 
-type Uses = Pick<Core, 'beginning' | 'fail' | 'firstIndex' | 'isSetAside' | 'options' | 'store'>
+type Uses = Pick<Core, 'beginning' | 'fail' | 'firstIndex' | 'gate' | 'options' | 'store'>
 
 interface Neighbours {
   readonly snapshotTaker: SnapshotTaker
@@ -44,7 +44,7 @@ export class Eraser implements Duty {
 
   get report(): ErasureReport | null {
     const index = this.#core.store.erasureIndex
-    return index === 0 ? null : { index, delay: this.#delay() }
+    return index === 0 ? null : { index, delay: this.#core.gate.erasureDelay ?? this.#delay() }
   }
 
   tick(nowMs: number): void {
@@ -74,12 +74,7 @@ export class Eraser implements Duty {
   }
 
   #delay(): ErasureDelay | null {
-    const { isSetAside, firstIndex, options } = this.#core
-    if (isSetAside) {
-      const remedy = `\`raft-sidecar status\` says how to repair ${nodeName(options.id)}`
-      return { reason: 'Its application is set aside, and may not have deleted the data', remedy }
-    }
-    if (firstIndex <= this.#index) return this.#delayOfLog()
+    if (this.#core.firstIndex <= this.#index) return this.#delayOfLog()
     const { index, copies } = this.#erased
     if (index < this.#index) return { reason: 'It is removing old files', remedy: null }
     if (copies.length === 0) return null

@@ -2,7 +2,8 @@
 // connection, the transfer continues where it stopped. When the snapshot is complete and verified, the algorithm
 // decides whether to install it. The next snapshot can begin only after that.
 //
-// A snapshot for a repair ends within the committed log. It replaces no entry, and only becomes the newest snapshot.
+// An operator can also order a snapshot of another member, to replace the application's state. That snapshot ends
+// within the committed log. It replaces no entry, and only becomes the newest snapshot.
 
 import { isDeepStrictEqual } from 'node:util'
 import { InvalidSnapshotError, StorageFullError } from '../../base/errors.ts'
@@ -18,13 +19,13 @@ import type { Core } from '../shared/core.ts'
 import { windowBytes } from './snapshot-sender.ts'
 import { viewOf } from './snapshots.ts'
 
-type Uses = Pick<Core, 'enqueue' | 'fail' | 'nextTurn' | 'options' | 'raft' | 'runningRepair' | 'state' | 'store'>
+type Uses = Pick<Core, 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'options' | 'raft' | 'state' | 'store'>
 
 interface Transfer {
   readonly from: NodeId
   readonly term: number
   readonly file: SnapshotFile
-  readonly sender: 'leader' | 'relay' | 'repair'
+  readonly sender: 'leader' | 'relay' | 'ordered'
   /** `complete`: the snapshot is verified, and the algorithm decides about it in the next turn. */
   state: 'receiving' | 'verifying' | 'complete' | 'installing'
   /** Null while storage opens the incomplete file. */
@@ -75,30 +76,29 @@ export class Installation {
     const sender = source === null || raft.hearsLeader ? raft.leader : source
     if (message.term !== raft.currentTerm) return
     if (message.type === 'SnapshotChunk') {
-      if (message.from === sender || this.#transfer?.sender === 'repair') this.#chunk(message)
-    } else if (this.#isForRepair(message)) this.#offeredForRepair(message)
+      if (message.from === sender || this.#transfer?.sender === 'ordered') this.#chunk(message)
+    } else if (this.#isOrdered(message)) this.#offeredOnOrder(message)
     else if (message.from === sender)
       this.#offered(message, sender === source && !raft.hearsLeader ? 'relay' : 'leader')
   }
 
-  #isForRepair({ from, file: { lastIncluded } }: SnapshotOffer): boolean {
-    const { raft, runningRepair: repair } = this.#core
-    return from === repair?.from && lastIncluded.index >= repair.index && lastIncluded.index <= raft.commitIndex
+  #isOrdered({ from, file: { lastIncluded } }: SnapshotOffer): boolean {
+    const { raft, gate } = this.#core
+    const order = gate.orderedSnapshot
+    return from === order?.from && lastIncluded.index >= order.index && lastIncluded.index <= raft.commitIndex
   }
 
   /** The sender repeats an offer that comes too early. */
-  #offeredForRepair(offer: SnapshotOffer): void {
-    const { raft, store, runningRepair, options } = this.#core
+  #offeredOnOrder(offer: SnapshotOffer): void {
+    const { raft, store, gate, options } = this.#core
     const { lastIncluded, sizeBytes } = offer.file
-    const progress = options.delivery?.instance.repair
-    const hasSnapshot = (options.storage.newestSnapshot?.lastIncluded.index ?? 0) >= (runningRepair?.index ?? 0)
-    const isSaved = progress?.step === 'waiting' && progress.index === runningRepair?.index
+    const hasSnapshot = (options.storage.newestSnapshot?.lastIncluded.index ?? 0) >= (gate.orderedSnapshot?.index ?? 0)
     const isInLog =
       raft.log.matches(lastIncluded) && lastIncluded.index <= Math.min(raft.log.durableIndex, store.appliedIndex)
     // After a crash, the snapshot must not show a commit without the term in which it was learned (raft/fork.ts).
     const isTermDurable = raft.durableTerm === raft.currentTerm
     if (hasSnapshot) this.#acknowledge(offer, sizeBytes)
-    else if (isSaved && isInLog && isTermDurable) this.#offered(offer, 'repair')
+    else if (gate.admitsOrderedSnapshot && isInLog && isTermDurable) this.#offered(offer, 'ordered')
   }
 
   /** The algorithm installs the complete snapshot. */
@@ -133,7 +133,7 @@ export class Installation {
   #offered(offer: SnapshotOffer, sender: Transfer['sender']): void {
     const { raft, options } = this.#core
     const { file, from, term } = offer
-    if (sender !== 'repair' && file.lastIncluded.index <= raft.commitIndex) {
+    if (sender !== 'ordered' && file.lastIncluded.index <= raft.commitIndex) {
       // The log is already committed through the snapshot. Acknowledge the whole file. The leader learns from the next
       // heartbeat how far the log reaches.
       this.#acknowledge(offer, file.sizeBytes)
@@ -223,7 +223,7 @@ export class Installation {
       return await decodeStore(chunks, metadata, this.#core.nextTurn)
     })
     if (!isCurrent()) return
-    if (transfer.sender === 'repair') return await this.#keep(transfer, snapshot)
+    if (transfer.sender === 'ordered') return await this.#keep(transfer, snapshot)
     const { from, term, file } = transfer
     const isRelayed = transfer.sender === 'relay'
     transfer.state = 'complete'
@@ -236,7 +236,9 @@ export class Installation {
     const { raft, options } = this.#core
     const { lastIncluded, configuration } = snapshot
     if (configuration.index !== raft.log.configurationAt(lastIncluded.index).index)
-      throw new InvalidSnapshotError('Cannot use the snapshot for the repair: its members are not those of the log')
+      throw new InvalidSnapshotError(
+        'Cannot use the snapshot of the other member: its members are not those of the log',
+      )
     transfer.state = 'installing'
     await options.storage.keepSnapshot(lastIncluded)
     if (this.#core.state === 'stopped') return

@@ -31,7 +31,7 @@ export class ReusablePart {
       lastCommand: this.#lastCommand,
       lastSkip: store.skips.skipped.at(-1),
       raises: store.application.raises.length,
-      // Findings, repairs and copies of instances.
+      // Rises whenever the log says something new about an instance of the application.
       revision: store.application.revision,
       erasureIndex: store.erasureIndex,
       machine: instance?.machine,

@@ -12,14 +12,12 @@ import type { Events } from '../members/events.ts'
 import type { SnapshotFile } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
+import { whyNoSnapshotIsTaken } from '../shared/gate.ts'
 import { ReusablePart } from './reusable-part.ts'
 import type { SnapshotTurns } from './snapshot-turns.ts'
 import { viewOf } from './snapshots.ts'
 
-type Uses = Pick<
-  Core,
-  'beginning' | 'enqueue' | 'fail' | 'nextTurn' | 'options' | 'raft' | 'runningRepair' | 'state' | 'store'
->
+type Uses = Pick<Core, 'beginning' | 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'options' | 'raft' | 'state' | 'store'>
 
 /**
  * A snapshot above this size waits until the log has grown by its size. Otherwise a large store would be written again
@@ -224,7 +222,7 @@ export class SnapshotTaker implements Duty {
       new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
     const difference = this.#applicationDifference()
     if (difference !== null) throw refused(difference)
-    if (this.#core.runningRepair !== null) throw refused('the application is being repaired. Try again afterwards')
+    if (this.#core.gate.orderedSnapshot !== null) throw refused(whyNoSnapshotIsTaken)
     if (term === null) throw refused('a snapshot from the leader has replaced this entry')
     // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this
     // node would report only the snapshot's index, with an older term. Other nodes would then take the missing entries

@@ -1,43 +1,23 @@
-// The snapshots that this node sends: to followers, to members that fetch the log from it, for repairs, and as backups.
-// While its application is set aside, a snapshot leaves only for a repair, or when withholding.ts allows it.
+// The snapshots that this node sends: to followers, to members that fetch the log from it, on an operator's order, and
+// as backups. Each of them must pass shared/gate.ts.
 
 import { FatalError, messageOf, SnapshotError } from '../../base/errors.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { SnapshotToSend } from '../../raft/work.ts'
-import { instanceOf, withCommand } from '../../store/application.ts'
-import { parseStoreCommand } from '../../store/command.ts'
 import type { Backup, SnapshotView } from '../contract.ts'
 import { testify } from '../members/forks.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
 import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
-import { Withholding } from './withholding.ts'
 
-type Uses = Pick<
-  Core,
-  | 'comparesApplications'
-  | 'enqueue'
-  | 'fail'
-  | 'isSetAside'
-  | 'members'
-  | 'options'
-  | 'raft'
-  | 'readLog'
-  | 'state'
-  | 'store'
-  | 'voters'
-  | 'whySetAside'
->
+type Uses = Pick<Core, 'enqueue' | 'fail' | 'gate' | 'members' | 'options' | 'raft' | 'state'>
 
 type SnapshotChoice = (to: NodeId) => 'held' | 'newest'
-
-const maxReadBytes = 1024 * 1024
 
 export class Snapshots {
   readonly #core: Uses
   readonly #snapshotFor: SnapshotChoice
-  readonly #withholding: Withholding
   readonly #senders = new Map<NodeId, SnapshotSender>()
   /**
    * `repeatMs` of the last sender for each follower. The next one begins with it. Otherwise, on a slow link, it would
@@ -48,13 +28,12 @@ export class Snapshots {
   readonly #opening = new Set<NodeId>()
   /** Members that fetch the log from this node, and need a snapshot. */
   readonly #relayed = new Set<NodeId>()
-  /** Members that this node repairs, each with the index that its snapshot must include. */
-  #repaired: ReadonlyMap<NodeId, number> = new Map()
+  /** Members for which an operator has ordered a snapshot, each with the index that the snapshot must include. */
+  #ordered: ReadonlyMap<NodeId, number> = new Map()
 
   constructor(core: Uses, snapshotFor: SnapshotChoice) {
     this.#core = core
     this.#snapshotFor = snapshotFor
-    this.#withholding = new Withholding(core)
   }
 
   /** Sends a snapshot that the algorithm has requested. */
@@ -72,8 +51,8 @@ export class Snapshots {
   }
 
   /** Sends the newest snapshot to these members, until a later call leaves them out. */
-  repair(wanted: ReadonlyMap<NodeId, number>): void {
-    this.#repaired = wanted
+  sendOrdered(wanted: ReadonlyMap<NodeId, number>): void {
+    this.#ordered = wanted
     for (const [to, index] of wanted)
       if ((this.#senders.get(to)?.file.lastIncluded.index ?? 0) < index)
         this.send({ to, lastIncluded: { index, term: 0 } })
@@ -92,7 +71,7 @@ export class Snapshots {
 
   async #open({ to, lastIncluded }: SnapshotToSend): Promise<void> {
     const { raft, options } = this.#core
-    const which = this.#repaired.has(to) ? 'newest' : this.#snapshotFor(to)
+    const which = this.#ordered.has(to) ? 'newest' : this.#snapshotFor(to)
     const snapshot = await options.storage.openSnapshot(which)
     const leastIndex = which === 'held' ? raft.log.base.index : lastIncluded.index
     this.#opening.delete(to)
@@ -126,7 +105,7 @@ export class Snapshots {
       patienceMs: 10 * options.raft.electionTimeoutMaxMs,
       onStuck: () => {
         this.#relayed.delete(to)
-        if (this.#repaired.has(to)) this.#end(to)
+        if (this.#ordered.has(to)) this.#end(to)
         this.#core.enqueue({ type: 'snapshotFailed', to })
       },
       onSent: (durationMs) => options.observer.event({ type: 'snapshotSent', to, file, durationMs }),
@@ -137,7 +116,6 @@ export class Snapshots {
 
   /** Called after each turn. Stops the senders that the algorithm no longer needs. */
   reconcile(): void {
-    this.#withholding.observe()
     if (this.#senders.size === 0) return
     for (const [to, sender] of this.#senders) {
       if (this.isWithheld(to)) this.#core.enqueue({ type: 'snapshotFailed', to })
@@ -159,25 +137,6 @@ export class Snapshots {
     this.#senders.get(id)?.offer()
   }
 
-  /** A node that has restarted without a majority has a finding in its log, but not yet in its store. */
-  async #isSetAsideInLog(): Promise<boolean> {
-    const { raft, store, options, comparesApplications } = this.#core
-    const lastIndex = comparesApplications ? raft.log.durableIndex : 0
-    let records = store.application
-    for (let next = store.appliedIndex + 1; next <= lastIndex; ) {
-      const entries = await this.#core.readLog(next, lastIndex, maxReadBytes)
-      if (entries.length === 0) break
-      for (const { index, kind, payload } of entries) {
-        const command = kind === 'store' ? parseStoreCommand(payload) : null
-        if (command?.op === 'instances') records = { ...records, instances: command.instances }
-        if (command?.op === 'copy-instance')
-          records = withCommand(records, command, { index, clusterTimeMs: 0 }) ?? records
-      }
-      next += entries.length
-    }
-    return comparesApplications && instanceOf(records, options.id).finding?.isSetAside === true
-  }
-
   /** Opens the newest snapshot as a backup. Rejects with SnapshotError. */
   async openBackup(): Promise<Backup> {
     // A failed disk also stops the node.
@@ -185,15 +144,15 @@ export class Snapshots {
       if (error instanceof FatalError) this.#core.fail(error)
       return error
     }
-    const isSetAsideLater = await this.#isSetAsideInLog()
+    const { gate } = this.#core
+    const isClosedInLog = await gate.isClosedInLog()
     const stored = await this.#core.options.storage.openSnapshot().catch((error: unknown) => {
       report(error)
       throw new SnapshotError('snapshot-failed', `Cannot open the snapshot: ${messageOf(error)}`, { cause: error })
     })
-    // This node may have learned of the finding only while the file was being opened.
-    if (isSetAsideLater || this.#core.isSetAside) {
+    if (isClosedInLog || gate.isClosed) {
       await stored?.close()
-      throw new SnapshotError('set-aside', `Cannot take a backup: ${this.#core.whySetAside}`)
+      throw new SnapshotError(...gate.refusal('take a backup'))
     }
     if (stored === null)
       throw new SnapshotError('snapshot-failed', 'Cannot open the snapshot: it was removed meanwhile. Try again')
@@ -223,11 +182,11 @@ export class Snapshots {
   }
 
   isWithheld(to: NodeId): boolean {
-    return this.#withholding.appliesTo(to) && !this.#repaired.has(to)
+    return this.#core.gate.withholdsSnapshot(to, this.#ordered.has(to))
   }
 
   #isWanted(to: NodeId): boolean {
-    if (this.#repaired.has(to)) return true
+    if (this.#ordered.has(to)) return true
     const { role } = this.#core.raft
     return this.#relayed.has(to) || (role.name === 'leader' && role.progress.get(to)?.state === 'snapshot')
   }

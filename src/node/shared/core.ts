@@ -10,7 +10,6 @@ import { Raft } from '../../raft/raft.ts'
 import type { RaftOptions } from '../../raft/state.ts'
 import type { Input } from '../../raft/work.ts'
 import type { DueCertificate } from '../../status/certificate.ts'
-import { type Instance, instanceOf, type Repair } from '../../store/application.ts'
 import type { NextTurn } from '../../store/snapshot.ts'
 import { type Digest, Store } from '../../store/store.ts'
 import type { LeaderView, Reader } from '../contract.ts'
@@ -31,6 +30,7 @@ import type {
   Transport,
 } from '../ports.ts'
 import { Clocks } from './clocks.ts'
+import { Gate } from './gate.ts'
 import { ListenerDelays } from './listener-delays.ts'
 
 export interface NodeOptions {
@@ -136,6 +136,7 @@ export class Core {
   readonly beginning: Beginning
   /** The hooks or the listener of this node. */
   readonly receiver: Receiver | null
+  readonly gate: Gate = new Gate(this)
   readonly listenerDelays = new ListenerDelays()
   /** Only applying/store-applier.ts changes or replaces it. */
   store: Store
@@ -262,34 +263,6 @@ export class Core {
   appliedIndex(reader: Reader): number {
     const { delivery } = this.options
     return reader === 'store' || delivery === null ? this.store.appliedIndex : delivery.appliedIndex
-  }
-
-  // The instance of the application beside this node
-
-  get comparesApplications(): boolean {
-    return this.options.delivery !== null && Boolean(this.options.past)
-  }
-
-  /** What the log says about the instance. */
-  get instance(): Instance {
-    return instanceOf(this.store.application, this.options.id)
-  }
-
-  /** Whether the instance differs from a majority, so that nothing of its state may leave this node. */
-  get isSetAside(): boolean {
-    const hasFindings = this.store.application.instances.length > 0
-    return hasFindings && this.comparesApplications && this.instance.finding?.isSetAside === true
-  }
-
-  /** The cause of each refusal while the instance is set aside, as the end of a sentence. */
-  get whySetAside(): string {
-    const name = nodeName(this.options.id)
-    return `the application of ${name} differs from the majority, and is set aside. Use another node, and run \`raft-sidecar why\``
-  }
-
-  get runningRepair(): Repair | null {
-    const { repair } = this.instance
-    return repair?.state === 'running' ? repair : null
   }
 
   // The members and the leader

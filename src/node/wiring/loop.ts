@@ -86,6 +86,7 @@ export class Loop implements Turns {
     if (raft.leader !== leader) contacts.update(nowMs)
     fetcher.ask(nowMs)
     relay.answer(nowMs)
+    this.core.gate.observe()
     snapshots.reconcile()
     events.update()
     if (this.core.state !== 'stopped') this.ticks.plan(nowMs)

@@ -11,7 +11,7 @@ import type { Delivery, KeptResult } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 
-type Uses = Pick<Core, 'isSetAside' | 'members' | 'options' | 'raft'>
+type Uses = Pick<Core, 'gate' | 'members' | 'options' | 'raft'>
 
 export type KnownResult =
   | { readonly type: 'known'; readonly result: CommandResult }
@@ -101,7 +101,7 @@ export class ResultsOfOthers implements Duty {
 
   answer({ from, term, indexes }: ResultsRequest): void {
     const { id, transport, delivery } = this.#core.options
-    if (this.#core.isSetAside) return
+    if (this.#core.gate.isClosed) return
     const results: KeptResult[] = []
     for (const index of indexes.slice(0, maxIndexes)) {
       const answer = delivery?.answerTo(index)

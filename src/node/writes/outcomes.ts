@@ -4,6 +4,7 @@
 import { ProposalError, type ProposalErrorCode } from '../../base/errors.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { AppliedCommand, CommandResult, CommittedCommand, ProposalCounters } from '../contract.ts'
+import { whyResultIsWithheld } from '../shared/gate.ts'
 import type { Pending, PendingProposals } from './pending.ts'
 
 export class Outcomes {
@@ -132,7 +133,7 @@ export class Outcomes {
   }
 }
 
-/** An instance can be set aside while the first results of a batch wait for the last one. They may then be wrong. */
+/** The gate can close while the first results of a batch wait for the last one. They may then be wrong. */
 export function withoutResults(
   answers: readonly (AppliedCommand | ProposalError)[],
   lines: readonly number[],
@@ -141,7 +142,7 @@ export function withoutResults(
   return answers.map((answer, at) => {
     if (answer instanceof ProposalError || !withheld.has(at)) return answer
     const { index, term } = answer
-    const sentence = unknownResultText(index, 'the instance that gave it has been set aside since')
+    const sentence = unknownResultText(index, whyResultIsWithheld)
     return new ProposalError('result-unknown', 'committed', sentence, { index, term })
   })
 }

@@ -22,7 +22,7 @@ import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
 
-type Uses = Pick<Core, 'isSetAside' | 'listenerDelays' | 'options' | 'origin' | 'store' | 'wakeBy'>
+type Uses = Pick<Core, 'gate' | 'listenerDelays' | 'options' | 'origin' | 'store' | 'wakeBy'>
 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
@@ -299,10 +299,10 @@ export class Proposals implements Duty {
     for (const pending of this.#pending.lookups) this.#lookUp(pending, nowMs)
   }
 
-  /** Another member has sent these results. They are the only ones that a node which is set aside passes on. */
+  /** Another member has sent these results. While the gate is closed, this node answers only with such results. */
   learned(results: readonly KeptResult[], nowMs: number): void {
     if (this.#core.options.delivery?.learn(results)) this.lookUp(nowMs)
-    if (!this.#core.isSetAside) return
+    if (!this.#core.gate.isClosed) return
     for (const pending of this.#pending.lookups) {
       const { stage, kind } = pending
       if (stage.state !== 'committed' || kind === 'store') continue
@@ -345,7 +345,7 @@ export class Proposals implements Duty {
     if (isUndelivered && store.skips.skipOf(command.index) === null) return
     const known = knownResult(pending, command, store, options.delivery)
     // A kept result may come from the wrong state, before that was found. See `learned`.
-    if (known.type === 'known' && pending.kind !== 'store' && this.#core.isSetAside) return
+    if (known.type === 'known' && pending.kind !== 'store' && this.#core.gate.isClosed) return
     if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
     else if (known.type === 'skipped') this.#outcomes.skipped(pending, command.index, known.reason)
     else if (known.type === 'lost') this.#outcomes.resultUnknown(pending, known.why)

@@ -24,10 +24,7 @@ import { type Answer, Batch } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
 
-type Uses = Pick<
-  Core,
-  'isSetAside' | 'options' | 'origin' | 'raft' | 'schedule' | 'state' | 'store' | 'unixMs' | 'whySetAside'
->
+type Uses = Pick<Core, 'gate' | 'options' | 'origin' | 'raft' | 'schedule' | 'state' | 'store' | 'unixMs'>
 
 export class Routing implements Duty {
   readonly runsOn = 'every node'
@@ -81,22 +78,22 @@ export class Routing implements Duty {
       const bytes = commands.reduce((sum, { payload }) => sum + payload.length, 0)
       const full = this.#proposals.fullness(commands.length, bytes)
       if (full !== null) throw this.#proposals.refusal('too-many-proposals', full)
+      const { gate } = this.#core
       // Otherwise the lines for the store would overtake the refused commands.
-      const setAside = this.#core.isSetAside && commands.find(({ kind }) => kind !== 'store')
-      if (setAside) throw this.#refusalOf(setAside)
+      const refused = gate.isClosed && commands.find(({ kind }) => kind !== 'store')
+      if (refused) throw this.#refusalOf(refused)
       const nowMs = this.#core.options.clock.monotonicMs()
       const answers = new Array<AppliedCommand | ProposalError>(commands.length)
       let left = commands.length
       if (left === 0) resolve(answers)
       const batch = commands.length > 1 ? new Batch() : null
-      /** Lines whose results have come from this node's instance, before it was set aside. */
+      /** Lines whose results have come from this node's instance, while the gate was open. */
       const ownResults: number[] = []
       commands.forEach((command, at) => {
         this.#take(command, wait, nowMs, timeoutMs, batch, (answer) => {
-          const { isSetAside } = this.#core
           answers[at] = answer
-          if (!isSetAside && wait === 'applied' && command.kind !== 'store') ownResults.push(at)
-          if (--left === 0) resolve(isSetAside ? withoutResults(answers, ownResults) : answers)
+          if (!gate.isClosed && wait === 'applied' && command.kind !== 'store') ownResults.push(at)
+          if (--left === 0) resolve(gate.isClosed ? withoutResults(answers, ownResults) : answers)
         })
       })
     })
@@ -120,7 +117,7 @@ export class Routing implements Duty {
   }
 
   #refusalOf(command: NewCommand): ProposalError | null {
-    const { raft, store, options } = this.#core
+    const { raft, store, gate, options } = this.#core
     if (this.#core.state !== 'running') {
       const doing = this.#core.state === 'new' ? 'starting' : 'shutting down'
       return this.#proposals.refusal('shutting-down', `Cannot propose: this node is ${doing}`)
@@ -131,8 +128,7 @@ export class Routing implements Duty {
         `Cannot propose: ${nodeName(options.id)} is not a member of the cluster`,
       )
     }
-    if (command.kind !== 'store' && this.#core.isSetAside)
-      return this.#proposals.refusal('set-aside', `Cannot propose: ${this.#core.whySetAside}`)
+    if (command.kind !== 'store' && gate.isClosed) return this.#proposals.refusal(...gate.refusal('propose'))
     const { refusal } = this.#rivals
     // A repeated command that the store knows still gets its answer.
     const isKnown = refusal !== null && typeof command.key === 'string' && store.find(command.key) !== null

@@ -20,7 +20,7 @@ for (const [state, differsAt] of [
     }
     const repair = { index: 5, clusterTimeMs: 0, from: 'n2', state, detail: null }
     const instance = { ...instanceOf(noApplication, 'n1'), repair }
-    const own = new OwnDigest(some({ instance, options: { past, observer: { event: () => {} } } }))
+    const own = new OwnDigest(some({ gate: { instance }, options: { past, observer: { event: () => {} } } }))
     for (const digest of [1, 2]) own.digested({ index: 9, position: 8, version: 0, digest })
     assert.equal(own.differsAt, differsAt)
   })

@@ -11,8 +11,7 @@ test('a stop at a later command neither hides nor ends the warning about an earl
   const own = new OwnResults(
     some({
       voters: ['n1'],
-      comparesApplications: true,
-      instance: instanceOf(noApplication, 'n1'),
+      gate: { isCompared: true, instance: instanceOf(noApplication, 'n1') },
       options: { id: 'n1', observer: { event: () => {} } },
     }),
   )

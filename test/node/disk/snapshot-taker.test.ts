@@ -38,7 +38,7 @@ class Bench {
   }
   readonly core = some<Core & { state: 'running' | 'stopped' }>({
     state: 'running',
-    runningRepair: null,
+    gate: { orderedSnapshot: null },
     beginning: { index: 0 },
     options: {
       storage: this.storage,

@@ -134,6 +134,7 @@ export class ReceiverBench {
           observer: { event: (event) => event.type === 'snapshotSkipped' && this.setbacks.push(event.reason) },
         },
         raft: this.#raft,
+        gate: { orderedSnapshot: null },
         nextTurn: async () => {},
         get state() {
           return loop.state

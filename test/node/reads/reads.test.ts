@@ -32,6 +32,7 @@ class Bench {
         observer: { event: () => {} },
       },
       raft: this.#raft,
+      gate: { isClosed: false },
       appliedIndex: () => this.#appliedIndex,
       leaseReadIndex: () => this.leaseReadIndex,
       wakeBy: () => {},

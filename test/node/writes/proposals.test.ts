@@ -35,7 +35,7 @@ class Bench {
       delivery: this.delivery,
       raft: { electionTimeoutMaxMs: leaderPatienceMs },
     }
-    this.proposals = new Proposals(some({ origin, options, store: this.store }))
+    this.proposals = new Proposals(some({ origin, options, store: this.store, gate: { isClosed: false } }))
   }
 
   add(options: AddOptions = {}) {

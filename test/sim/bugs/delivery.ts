@@ -36,7 +36,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
     ...bug(
       'kept result of a set-aside instance given',
       'node/writes/proposals.ts',
-      "pending.kind !== 'store' && this.#core.isSetAside",
+      "pending.kind !== 'store' && this.#core.gate.isClosed",
       'false',
     ),
     directed: 'test/sim/instances/kept-results.test.ts: a repeat that waits while its node is set aside',

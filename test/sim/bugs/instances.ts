@@ -5,7 +5,7 @@ import { bug, bugs, type PlantedBug } from './bug.ts'
 const duties = 'node/application/application-changes.ts'
 const comparer = 'node/application/result-comparer.ts'
 const findings = 'node/application/findings.ts'
-const withholding = 'node/disk/withholding.ts'
+const gate = 'node/shared/gate.ts'
 const ownResults = 'node/application/own-results.ts'
 const loop = 'delivery/loop/loop.ts'
 
@@ -257,7 +257,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     bug(
       'set-aside instance sends snapshots',
       'node/disk/snapshots.ts',
-      'return this.#withholding.appliesTo(to) && !this.#repaired.has(to)',
+      'return this.#core.gate.withholdsSnapshot(to, this.#ordered.has(to))',
       'return false',
     ),
   ),
@@ -267,7 +267,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     bug(
       'set-aside instance gives backups',
       'node/disk/snapshots.ts',
-      'if (isSetAsideLater || this.#core.isSetAside) {',
+      'if (isClosedInLog || gate.isClosed) {',
       'if (false) {',
     ),
   ),
@@ -277,7 +277,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     bug(
       'set-aside instance shares kept results',
       'node/writes/known-results.ts',
-      'if (this.#core.isSetAside) return',
+      'if (this.#core.gate.isClosed) return',
       '',
     ),
   ),
@@ -287,7 +287,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     bug(
       'set-aside instance answers barriers',
       'node/reads/reads.ts',
-      'if (this.#core.isSetAside) throw',
+      'if (this.#core.gate.isClosed) throw',
       'if (false) throw',
     ),
   ),
@@ -299,7 +299,7 @@ const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'a node that is set aside refuses a batch with a command as a whole',
-    bug('set-aside node takes a part of a batch', 'node/writes/routing.ts', 'if (setAside) throw', 'if (false) throw'),
+    bug('set-aside node takes a part of a batch', 'node/writes/routing.ts', 'if (refused) throw', 'if (false) throw'),
   ),
   shownBy(
     'differences',
@@ -312,7 +312,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     bug(
       'set-aside instance keeps leading',
       'node/application/application-watch.ts',
-      'this.#isBlocked(nowMs) || this.#core.isSetAside',
+      'this.#isBlocked(nowMs) || this.#core.gate.isClosed',
       'this.#isBlocked(nowMs)',
     ),
   ),
@@ -335,7 +335,7 @@ const repairBugs: readonly PlantedBug[] = [
     bug(
       'repair restores its own snapshot',
       'node/disk/snapshot-taker.ts',
-      'this.#core.runningRepair !== null',
+      'this.#core.gate.orderedSnapshot !== null',
       'false',
     ),
   ),
@@ -455,14 +455,14 @@ const copyBugs: readonly PlantedBug[] = [
   shownBy(
     'copies',
     'a leader that is set aside withholds its snapshot until',
-    bug('writes stop for lack of a copy', withholding, 'Math.min(committedMs, otherSourceMs)', 'otherSourceMs'),
+    bug('writes stop for lack of a copy', gate, 'Math.min(committedMs, otherSourceMs)', 'otherSourceMs'),
   ),
   shownBy(
     'copies',
     'a leader that is set aside withholds its snapshot until',
     bug(
       'set-aside state sent as a needless copy',
-      withholding,
+      gate,
       'before === null || this.#hasOtherSource(nowMs)',
       'before === null',
     ),
