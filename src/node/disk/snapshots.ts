@@ -137,7 +137,7 @@ export class Snapshots {
     this.#senders.get(id)?.offer()
   }
 
-  /** Opens the newest snapshot as a backup. Rejects with SnapshotError. */
+  /** Opens the newest snapshot as a backup. Rejects with SnapshotError, as `read` does once the gate has closed. */
   async openBackup(): Promise<Backup> {
     // A failed disk also stops the node.
     const report = (error: unknown) => {
@@ -145,6 +145,7 @@ export class Snapshots {
       return error
     }
     const { gate } = this.#core
+    const { ticket } = gate
     const isClosedInLog = await gate.isClosedInLog()
     const stored = await this.#core.options.storage.openSnapshot().catch((error: unknown) => {
       report(error)
@@ -159,9 +160,15 @@ export class Snapshots {
     return {
       snapshot: viewOf(stored.file),
       read: (into, position) =>
-        stored.read(into, position).catch((error: unknown) => {
-          throw report(error)
-        }),
+        stored.read(into, position).then(
+          (count) => {
+            if (gate.hasClosedSince(ticket)) throw new SnapshotError(...gate.refusal('finish the backup'))
+            return count
+          },
+          (error: unknown) => {
+            throw report(error)
+          },
+        ),
       close: () => stored.close(),
     }
   }

@@ -44,6 +44,7 @@ export class Gate {
   readonly #core: Uses
   /** Null unless this node leads while it is set aside. */
   #watch: Watch | null = null
+  #closedTurns = 0
 
   constructor(core: Uses) {
     this.#core = core
@@ -62,6 +63,16 @@ export class Gate {
   get isClosed(): boolean {
     const hasFindings = this.#core.store.application.instances.length > 0
     return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
+  }
+
+  /** Take a ticket with any state that leaves only later, and show it to `hasClosedSince` then. */
+  get ticket(): number {
+    return this.#closedTurns
+  }
+
+  /** A repair opens the gate again, but what the instance gave before the repair is still wrong. */
+  hasClosedSince(ticket: number): boolean {
+    return this.isClosed || ticket !== this.#closedTurns
   }
 
   /** A node that has restarted without a majority has a finding in its log, but not yet in its store. */
@@ -110,6 +121,7 @@ export class Gate {
   /** Call it after each turn. */
   observe(): void {
     const { raft, store, options } = this.#core
+    if (this.isClosed) this.#closedTurns++
     const before = this.#watch
     this.#watch = null
     if (!this.isClosed || raft.role.name !== 'leader' || store.version < since.inheritedFindings) return

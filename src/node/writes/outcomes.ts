@@ -4,7 +4,7 @@
 import { ProposalError, type ProposalErrorCode } from '../../base/errors.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { AppliedCommand, CommandResult, CommittedCommand, ProposalCounters } from '../contract.ts'
-import { whyResultIsWithheld } from '../shared/gate.ts'
+import { type Gate, whyResultIsWithheld } from '../shared/gate.ts'
 import type { Pending, PendingProposals } from './pending.ts'
 
 export class Outcomes {
@@ -134,13 +134,14 @@ export class Outcomes {
 }
 
 /** The gate can close while the first results of a batch wait for the last one. They may then be wrong. */
-export function withoutResults(
+export function passGate(
+  gate: Gate,
   answers: readonly (AppliedCommand | ProposalError)[],
-  lines: readonly number[],
+  tickets: readonly (number | undefined)[],
 ): readonly (AppliedCommand | ProposalError)[] {
-  const withheld = new Set(lines)
   return answers.map((answer, at) => {
-    if (answer instanceof ProposalError || !withheld.has(at)) return answer
+    const ticket = tickets[at]
+    if (ticket === undefined || !gate.hasClosedSince(ticket) || answer instanceof ProposalError) return answer
     const { index, term } = answer
     const sentence = unknownResultText(index, whyResultIsWithheld)
     return new ProposalError('result-unknown', 'committed', sentence, { index, term })

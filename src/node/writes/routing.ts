@@ -19,7 +19,7 @@ import {
 import type { Core } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { BatchWait } from './batch-wait.ts'
-import { withoutResults } from './outcomes.ts'
+import { passGate } from './outcomes.ts'
 import { type Answer, Batch } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
@@ -87,13 +87,13 @@ export class Routing implements Duty {
       let left = commands.length
       if (left === 0) resolve(answers)
       const batch = commands.length > 1 ? new Batch() : null
-      /** Lines whose results have come from this node's instance, while the gate was open. */
-      const ownResults: number[] = []
+      /** The gate's ticket for each line whose result has come from this node's instance. */
+      const tickets = new Array<number | undefined>(commands.length)
       commands.forEach((command, at) => {
         this.#take(command, wait, nowMs, timeoutMs, batch, (answer) => {
           answers[at] = answer
-          if (!gate.isClosed && wait === 'applied' && command.kind !== 'store') ownResults.push(at)
-          if (--left === 0) resolve(gate.isClosed ? withoutResults(answers, ownResults) : answers)
+          if (!gate.isClosed && wait === 'applied' && command.kind !== 'store') tickets[at] = gate.ticket
+          if (--left === 0) resolve(passGate(gate, answers, tickets))
         })
       })
     })

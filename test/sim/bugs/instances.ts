@@ -304,7 +304,17 @@ const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'a batch that waits when its node is set aside',
-    bug('batch keeps wrong results', 'node/writes/routing.ts', 'ownResults.push(at)', 'ownResults.push(-1)'),
+    bug('batch keeps wrong results', 'node/writes/routing.ts', 'tickets[at] = gate.ticket', 'void at'),
+  ),
+  shownBy(
+    'differences',
+    'a batch that outlasts a finding',
+    bug('gate forgets that it was closed', gate, ' || ticket !== this.#closedTurns', ''),
+  ),
+  shownBy(
+    'differences',
+    'the download of a backup ends',
+    bug('set-aside instance finishes a backup', 'node/disk/snapshots.ts', 'gate.hasClosedSince(ticket)', 'false'),
   ),
   shownBy(
     'differences',

@@ -116,6 +116,19 @@ test('a batch that waits when its node is set aside keeps only the results of ot
     )
   }))
 
+test('a batch that outlasts a finding withholds the results from before it', () =>
+  play({}, (scene, leader, follower) => {
+    follower.app.goWrong('shown')
+    const index = proposeTelling(scene, follower, 'early-')
+    follower.app.delayMs = 4000
+    const repeat = command(scene.invariants.committed(index)?.entry.key)
+    const batch = follower.node?.proposeBatch([repeat, command('late')], 'applied', 20_000)
+    scene.until('the instance is set aside', () => follower.isSetAside)
+    scene.result(leader.node?.accept(follower.id, 5000))
+    const [early] = scene.result(batch)
+    assert.equal(early instanceof ProposalError && early.code, 'result-unknown')
+  }))
+
 test('a node that is set aside gives its kept results to no other member', () =>
   play({}, (scene, leader, wrong, asking) => {
     const index = setAside(scene, wrong)
@@ -305,6 +318,20 @@ test('a backup that is being opened when its node is set aside is refused', () =
     follower.disk.hungUntilMs = scene.world.nowMs + 1500
     assert.ok(!follower.isSetAside)
     assert.throws(() => scene.result(follower.node?.openBackup()), { code: 'set-aside' })
+  }))
+
+test('the download of a backup ends when its node is set aside, and does not continue after the repair', () =>
+  play({}, (scene, leader, follower) => {
+    propose(scene, follower)
+    const backup = scene.result(follower.node?.openBackup())
+    const read = (from = backup) => scene.result(from.read(Buffer.alloc(8), 0))
+    assert.equal(read(), 8)
+    setAside(scene, follower)
+    assert.throws(read, { code: 'set-aside' })
+    scene.result(leader.node?.repair(follower.id, null, 20_000))
+    scene.until('the instance serves again', () => !follower.isSetAside)
+    assert.throws(read, { code: 'set-aside' })
+    assert.equal(read(scene.result(follower.node?.openBackup())), 8)
   }))
 
 /** Some instances go wrong, and the slow ones keep the right side from a majority. */
