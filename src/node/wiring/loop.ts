@@ -9,6 +9,7 @@ import { Core, type NodeOptions, type Turns } from '../shared/core.ts'
 import { deliverySource } from './delivery-source.ts'
 import { dutiesOf } from './duties.ts'
 import { createParts, type Parts } from './parts.ts'
+import { PeerEvents } from './peer-events.ts'
 import { Ticks } from './ticks.ts'
 
 export class Loop implements Turns {
@@ -36,7 +37,7 @@ export class Loop implements Turns {
   async start(): Promise<void> {
     const { storage, transport, delivery, observer } = this.#options
     const { raft } = this.core
-    const { storeApplier, readers, rivals, peerEvents } = this.parts
+    const { storeApplier, readers, rivals } = this.parts
     const { index, configuration } = raft.log.configuration
     observer.event({ type: 'configuration', index, configuration })
     this.parts.contacts.update(this.#options.clock.monotonicMs())
@@ -50,7 +51,7 @@ export class Loop implements Turns {
     delivery?.start(deliverySource(this.core, this.parts), readers)
     this.parts.listeners.storeLoaded()
     this.#options.listener?.start(deliverySource(this.core, this.parts), readers)
-    await transport.start(peerEvents)
+    await transport.start(new PeerEvents(this.core, this.parts))
     // The node may have been stopped, or have failed, in the meantime.
     if (this.core.state !== 'new') return
     this.core.become('running')

@@ -49,7 +49,6 @@ import { LeaderChanges } from '../writes/leader-changes.ts'
 import { Proposals } from '../writes/proposals.ts'
 import { Routing } from '../writes/routing.ts'
 import { Skipping } from '../writes/skipping.ts'
-import { PeerEvents } from './peer-events.ts'
 
 export type Parts = Readonly<ReturnType<typeof createParts>>
 
@@ -166,6 +165,5 @@ export function createParts(core: Core) {
   }
   const status = new Status(core, parts)
   const reporter = new Reporter(core, reports, relay, status)
-  const peerEvents = new PeerEvents(core, { ...parts, reporter })
-  return { ...parts, status, reporter, peerEvents, timeRecorder: new TimeRecorder(core, routing) }
+  return { ...parts, status, reporter, timeRecorder: new TimeRecorder(core, routing) }
 }

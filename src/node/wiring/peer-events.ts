@@ -6,60 +6,17 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Fork, Testimony } from '../../raft/fork.ts'
 import type { Message } from '../../raft/messages.ts'
-import type { Inquiries } from '../application/inquiries.ts'
-import type { ResultComparer } from '../application/result-comparer.ts'
-import type { Readers } from '../applying/readers.ts'
-import type { Installation } from '../disk/installation.ts'
-import type { Saves } from '../disk/saves.ts'
-import type { Snapshots } from '../disk/snapshots.ts'
-import { type Forks, testify } from '../members/forks.ts'
-import type { KnownPeers } from '../members/known-peers.ts'
-import type { MemberReports } from '../members/member-reports.ts'
-import type { Membership } from '../members/membership.ts'
-import type { Rivals } from '../members/rivals.ts'
-import type { Roster } from '../members/roster.ts'
+import { testify } from '../members/forks.ts'
 import type { PeerMessage } from '../peer-messages.ts'
 import type { KnownConfigurations, Standing, TransportEvents } from '../ports.ts'
-import type { Timekeeper } from '../services/timekeeper.ts'
 import type { Core } from '../shared/core.ts'
-import type { Lags } from '../shared/lag.ts'
-import type { Fetcher } from '../standby/fetcher.ts'
-import type { Relay } from '../standby/relay.ts'
-import type { Reporter } from '../status/reporter.ts'
-import type { ResultsOfOthers } from '../writes/known-results.ts'
-import type { Proposals } from '../writes/proposals.ts'
-import type { Routing } from '../writes/routing.ts'
-import type { Skipping } from '../writes/skipping.ts'
-
-interface Neighbours {
-  readonly proposals: Proposals
-  readonly routing: Routing
-  readonly resultsOfOthers: ResultsOfOthers
-  readonly readers: Readers
-  readonly lags: Lags
-  readonly skipping: Skipping
-  readonly membership: Membership
-  readonly reports: MemberReports
-  readonly reporter: Reporter
-  readonly roster: Roster
-  readonly fetcher: Fetcher
-  readonly relay: Relay
-  readonly rivals: Rivals
-  readonly forks: Forks
-  readonly knownPeers: KnownPeers
-  readonly saves: Saves
-  readonly installation: Installation
-  readonly snapshots: Snapshots
-  readonly timekeeper: Timekeeper
-  readonly resultComparer: ResultComparer
-  readonly inquiries: Inquiries
-}
+import type { Parts } from './parts.ts'
 
 export class PeerEvents implements TransportEvents {
   readonly #core: Core
-  readonly #neighbours: Neighbours
+  readonly #neighbours: Parts
 
-  constructor(core: Core, neighbours: Neighbours) {
+  constructor(core: Core, neighbours: Parts) {
     this.#core = core
     this.#neighbours = neighbours
   }
