@@ -2,17 +2,17 @@
 
 import { since } from '../../base/cluster-version.ts'
 import { nodeName } from '../../raft/configuration.ts'
-import type { NodeId } from '../../raft/entry.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { QuoteRequest, QuoteResponse } from '../peer-messages.ts'
 import type { ComparedInstance, ComparedStates, InstanceReport, Quote } from '../shared/application-views.ts'
 import type { Core } from '../shared/core.ts'
+import { Questions } from '../shared/questions.ts'
 import type { ReportedInstance } from './findings.ts'
 import type { Instances } from './instances.ts'
 import type { OwnResults } from './own-results.ts'
 import type { Repairs } from './repairs.ts'
 
-type Uses = Pick<Core, 'options' | 'raft' | 'store' | 'voters'>
+type Uses = Pick<Core, 'options' | 'raft' | 'state' | 'store' | 'voters'>
 
 interface Neighbours {
   readonly instances: Instances
@@ -24,7 +24,7 @@ interface Neighbours {
 export class Inquiries {
   readonly #core: Uses
   readonly #neighbours: Neighbours
-  readonly #asked = new Set<{ readonly index: number; readonly quotes: Map<NodeId, Quote> }>()
+  readonly #questions = new Questions<QuoteResponse>()
 
   constructor(core: Uses, neighbours: Neighbours) {
     this.#core = core
@@ -48,28 +48,25 @@ export class Inquiries {
 
   /** See Node.quoteResults. */
   async quoteResults(index: number): Promise<ReadonlyMap<string, Quote>> {
-    const { instances, ownResults, repairs, contacts } = this.#neighbours
+    const { instances, ownResults, contacts } = this.#neighbours
     const { raft, store, options } = this.#core
     const { id: from, clock, transport } = options
     const timeoutMs = options.raft.electionTimeoutMinMs
-    const deadlineMs = clock.monotonicMs() + timeoutMs
-    const inquiry = { index, quotes: new Map([[from, ownResults.quotes.of(index)]]) }
-    // Of 200 members, only the voters and those that differ have something to add.
+    const quotes = new Map([[from, ownResults.quotes.of(index)]])
+    // A cluster may have 200 members, so ask only the voters and the members whose results have differed.
     const ids = instances.all(clock.monotonicMs()).flatMap(({ id, report }) => {
       const isNamed = store.application.instances.some(({ member, finding }) => member === id && finding !== null)
       const matters = this.#core.voters.includes(id) || isNamed || Boolean(report?.pastDifference)
       return matters && report !== null && store.version >= since.instances ? [id] : []
     })
     contacts.reach(ids, timeoutMs)
-    const askMissing = () => {
-      const missing = ids.filter((id) => !inquiry.quotes.has(id))
+    const round = () => {
+      const missing = ids.filter((id) => !quotes.has(id))
       for (const to of missing) transport.send({ type: 'QuoteRequest', from, to, term: raft.currentTerm, index })
-      return missing.length === 0
+      return missing.length > 0 && this.#core.state === 'running' ? options.raft.heartbeatIntervalMs / 6 : null
     }
-    this.#asked.add(inquiry)
-    await repairs.until(askMissing, () => deadlineMs - clock.monotonicMs())
-    this.#asked.delete(inquiry)
-    return new Map([...inquiry.quotes].map(([id, quote]) => [nodeName(id), quote]))
+    await this.#questions.ask(clock, { key: index, timeoutMs, round, take: (got) => quotes.set(got.from, got.quote) })
+    return new Map([...quotes].map(([id, quote]) => [nodeName(id), quote]))
   }
 
   requested({ from: to, term, index }: QuoteRequest): void {
@@ -78,8 +75,8 @@ export class Inquiries {
     transport.send({ type: 'QuoteResponse', from, to, term, index, quote })
   }
 
-  answered({ from, index, quote }: QuoteResponse): void {
-    for (const inquiry of this.#asked) if (inquiry.index === index) inquiry.quotes.set(from, quote)
+  answered(response: QuoteResponse): void {
+    this.#questions.answered(response.index, response)
   }
 }
 

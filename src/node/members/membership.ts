@@ -19,6 +19,7 @@ import type {
   Newcomer,
 } from '../peer-messages.ts'
 import type { Core } from '../shared/core.ts'
+import { Questions } from '../shared/questions.ts'
 import type { MemberChanges } from './member-changes.ts'
 import { idOf } from './member-changes.ts'
 
@@ -36,18 +37,13 @@ const noLeader: MembersAnswer = {
 /** More orders than the leader can answer while a copy of one of them is still on its way. */
 const maxHandled = 200
 
-interface Asked {
-  answer: MembersAnswer | null
-  wake: () => void
-}
-
 export class Membership {
   readonly #core: Uses
   readonly #memberChanges: MemberChanges
-  readonly #asked = new Map<number, Asked>()
+  readonly #questions = new Questions<MembersAnswer>()
   /** Answers of this node as a leader, by the sender and id of the request. The oldest answer comes first. */
   readonly #handled = new Map<string, MembersAnswer>()
-  /** The requests that it has not answered yet. None is forgotten, because each repeat would then begin it again. */
+  /** Requests that this leader is still carrying out. A repeated request must not begin the change again. */
   readonly #inProgress = new Set<string>()
   #lastRequestId: number
 
@@ -92,12 +88,11 @@ export class Membership {
   async #ask(order: MembersOrder, timeoutMs: number): Promise<MembersAnswer | null> {
     const { raft, options } = this.#core
     const { id, transport, clock } = options
-    const deadlineMs = clock.monotonicMs() + timeoutMs
     const requestId = ++this.#lastRequestId
-    const asked: Asked = { answer: null, wake: () => {} }
-    this.#asked.set(requestId, asked)
+    const answers: MembersAnswer[] = []
     let mayTakeEffect = false
-    for (let leftMs = timeoutMs; leftMs > 0 && asked.answer === null && this.#core.state !== 'stopped'; ) {
+    const round = (leftMs: number) => {
+      if (leftMs <= 0 || answers.length > 0 || this.#core.state === 'stopped') return null
       const { leader, currentTerm: term } = raft
       if (leader !== null) {
         const ends = { from: id, to: leader, term, requestId } as const
@@ -106,21 +101,15 @@ export class Membership {
         if (leader === id) this.requested(request)
         else transport.send(request)
       }
-      await new Promise<void>((resolve) => {
-        asked.wake = resolve
-        clock.after(Math.min(options.raft.heartbeatIntervalMs, leftMs), resolve)
-      })
-      leftMs = deadlineMs - clock.monotonicMs()
+      return Math.min(options.raft.heartbeatIntervalMs, leftMs)
     }
-    this.#asked.delete(requestId)
-    return asked.answer ?? (mayTakeEffect ? null : noLeader)
+    await this.#questions.ask(clock, { key: requestId, timeoutMs, round, take: (answer) => answers.push(answer) })
+    return answers.at(-1) ?? (mayTakeEffect ? null : noLeader)
   }
 
   answered({ requestId, answer }: Pick<MembersResponse, 'requestId' | 'answer'>): void {
-    const asked = this.#asked.get(requestId)
-    if (asked === undefined) return
-    asked.answer = answer
-    asked.wake()
+    this.#questions.answered(requestId, answer)
+    this.#questions.wake(requestId)
   }
 
   requested({ from, term, requestId, order, timeoutMs }: MembersRequest): void {
@@ -153,6 +142,6 @@ export class Membership {
 
   /** The node has stopped: ends all requests. */
   stop(): void {
-    for (const { wake } of this.#asked.values()) wake()
+    this.#questions.wake()
   }
 }

@@ -13,6 +13,7 @@ import type { Contacts } from '../members/contacts.ts'
 import type { CommandStateRequest, CommandStateResponse } from '../peer-messages.ts'
 import type { Reads } from '../reads/reads.ts'
 import type { Core } from '../shared/core.ts'
+import { Questions } from '../shared/questions.ts'
 import type { Routing } from './routing.ts'
 
 type Uses = Pick<Core, 'members' | 'options' | 'raft' | 'readLog' | 'receiver' | 'store'>
@@ -29,19 +30,12 @@ interface Neighbours {
 
 export class Skipping {
   readonly #core: Uses
-  readonly #routing: Routing
-  readonly #reads: Reads
-  readonly #snapshotTaker: SnapshotTaker
-  readonly #contacts: Contacts
-  /** Answers of the members to open requests, by the index of the entry that holds the command. */
-  readonly #asked = new Map<number, Map<NodeId, CommandState>>()
+  readonly #neighbours: Neighbours
+  readonly #questions = new Questions<Pick<CommandStateResponse, 'from' | 'state'>>()
 
-  constructor(core: Uses, { routing, reads, snapshotTaker, contacts }: Neighbours) {
+  constructor(core: Uses, neighbours: Neighbours) {
     this.#core = core
-    this.#routing = routing
-    this.#reads = reads
-    this.#snapshotTaker = snapshotTaker
-    this.#contacts = contacts
+    this.#neighbours = neighbours
   }
 
   /** See Node.skip. */
@@ -51,7 +45,7 @@ export class Skipping {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
     // Another node may know of the commit before this one, even if this one leads.
-    if (index > store.appliedIndex) await this.#reads.barrier('store', leftMs(), 'read-index')
+    if (index > store.appliedIndex) await this.#neighbours.reads.barrier('store', leftMs(), 'read-index')
     await this.#mustBeSkippable(index)
     if (mode === 'strict') this.#mustBeNext(index)
     const hold = await this.#propose({ op: 'hold', index }, leftMs())
@@ -95,7 +89,7 @@ export class Skipping {
   answered({ from, heldAt, state }: CommandStateResponse): void {
     // Release 0.7 gives this answer for a listener, whatever that listener has taken.
     const isSilent = state === 'no-application' && this.#core.store.listeners.members.includes(from)
-    this.#asked.get(heldAt)?.set(from, isSilent ? 'unknown' : state)
+    this.#questions.answered(heldAt, { from, state: isSilent ? 'unknown' : state })
   }
 
   async #mustBeSkippable(index: number): Promise<void> {
@@ -129,22 +123,21 @@ export class Skipping {
     const { raft, options } = this.#core
     const { id, transport, clock } = options
     const members = this.#core.members.map((member) => member.id)
-    this.#contacts.reach(members, timeoutMs)
+    this.#neighbours.contacts.reach(members, timeoutMs)
     const listeners = this.#core.store.listeners.members
     const deciding = members.filter((member) => mode === 'strict' || !listeners.includes(member))
     const states = new Map<NodeId, CommandState>()
-    this.#asked.set(heldAt, states)
-    const deadlineMs = clock.monotonicMs() + timeoutMs
     void this.#ownState(index).then((state) => states.set(id, state))
-    for (let round = 0; clock.monotonicMs() < deadlineMs; round++) {
-      if ((round < briefRounds ? members : deciding).every((member) => states.has(member))) break
+    const round = (leftMs: number, earlierRounds: number) => {
+      const awaited = earlierRounds < briefRounds ? members : deciding
+      if (leftMs <= 0 || awaited.every((member) => states.has(member))) return null
       for (const to of members) {
         if (to === id || states.has(to)) continue
         transport.send({ type: 'CommandStateRequest', from: id, to, term: raft.currentTerm, index, heldAt })
       }
-      await new Promise<void>((resolve) => clock.after(options.raft.heartbeatIntervalMs, resolve))
+      return options.raft.heartbeatIntervalMs
     }
-    this.#asked.delete(heldAt)
+    await this.#questions.ask(clock, { key: heldAt, timeoutMs, round, take: (got) => states.set(got.from, got.state) })
     return new Map(members.map((member) => [nodeName(member), states.get(member) ?? 'unknown']))
   }
 
@@ -155,13 +148,14 @@ export class Skipping {
     const state = await receiver.stateOfCommand(index).catch((): CommandState => 'unknown')
     if (state === 'applied' || delivery === null) return state
     // An application that has restarted without its state gets it back from the newest snapshot, with this command.
-    await this.#snapshotTaker.finished()
+    await this.#neighbours.snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
     return index <= snapshotIndex ? 'applied' : state
   }
 
   #propose(command: Exclude<StoreCommand, { readonly op: 'set' }>, timeoutMs: number): Promise<AppliedCommand> {
-    return this.#routing.propose({ kind: 'store', payload: encodeStoreCommand(command) }, 'applied', timeoutMs)
+    const payload = encodeStoreCommand(command)
+    return this.#neighbours.routing.propose({ kind: 'store', payload }, 'applied', timeoutMs)
   }
 }
 
