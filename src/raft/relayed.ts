@@ -7,7 +7,7 @@ import type { CommittedEntries, InstallSnapshot } from './messages.ts'
 import { becomeFollower, isSelfVoter, type RaftOptions, type RaftState } from './state.ts'
 
 /** A relay answers within the shortest election timeout, and a change to another relay takes some more time. */
-export function relayTimeoutMs({ electionTimeoutMaxMs }: Pick<RaftOptions, 'electionTimeoutMaxMs'>): number {
+function relayTimeoutMs({ electionTimeoutMaxMs }: Pick<RaftOptions, 'electionTimeoutMaxMs'>): number {
   return 3 * electionTimeoutMaxMs
 }
 

@@ -7,9 +7,10 @@ import type { Application } from '../delivery/application.ts'
 import type { Listener } from '../node/ports.ts'
 import { systemClock } from '../node/wiring/system-clock.ts'
 import { replacedStatesIn } from '../storage/replaced-states.ts'
+import type { CacheFileOptions } from '../storage/small-files/cache-file.ts'
 import { Cursor } from '../storage/small-files/cursor.ts'
 import { openListenerFile } from '../storage/small-files/listener-file.ts'
-import { ResultsFile, type ResultsFileOptions } from '../storage/small-files/results-file.ts'
+import { ResultsFile } from '../storage/small-files/results-file.ts'
 import type { DurableStorage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/logger.ts'
 import { leaveApplication } from './former-application.ts'
@@ -63,13 +64,13 @@ export async function openReceivers(
     suspicion: cursor.suspicion,
     positionHook: cursor.positionHook,
     startTerm: storage.recovered.hardState.currentTerm,
-    results: await ResultsFile.open(resultsFileOptions(config, storage, logger)),
+    results: await ResultsFile.open(cacheFileOptions(config, storage, logger)),
     replacedStates: replacedStatesIn(storage.background, dataDir),
   })
   return { application, listener: null }
 }
 
-export function resultsFileOptions({ dataDir }: Config, storage: DurableStorage, logger: Logger): ResultsFileOptions {
+export function cacheFileOptions({ dataDir }: Config, storage: DurableStorage, logger: Logger): CacheFileOptions {
   const warn = (message: string) => logger.warn({ event: 'results-lost' }, message)
   return { disk: storage.background, directory: dataDir, incarnation: storage.identity.incarnation, warn }
 }

@@ -32,7 +32,7 @@ import { encodeEntry } from '../storage/log/record.ts'
 import { KnownPeersFile } from '../storage/small-files/known-peers.ts'
 import type { Identity } from '../storage/small-files/metafile.ts'
 import { PastFile } from '../storage/small-files/past-file.ts'
-import { SymptomsFile } from '../storage/small-files/symptoms-file.ts'
+import { openSmallCaches } from '../storage/small-files/small-caches.ts'
 import { type DurableStorage, openStorage } from '../storage/storage.ts'
 import { Activity, sampleEveryMs } from '../telemetry/activity.ts'
 import { openAuditJournal } from '../telemetry/audit-journal.ts'
@@ -46,7 +46,7 @@ import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { awaitOwnNames } from './late-names.ts'
 import { openFileLimit } from './open-file-limit.ts'
 import { CredentialFiles, readCredentials } from './peer-credentials.ts'
-import { loadDelivery, openReceivers, resultsFileOptions } from './receivers.ts'
+import { cacheFileOptions, loadDelivery, openReceivers } from './receivers.ts'
 import { TokenFile } from './token-file.ts'
 
 const stopSignals = ['SIGTERM', 'SIGINT'] as const
@@ -184,8 +184,8 @@ async function assemble(
     const knownPeers = await KnownPeersFile.open(storage.background, config.dataDir)
     const { application, listener } = await openReceivers(config, { storage, logger, onFatal })
     const isCompared = application !== null && config.compareApplications
-    const past = isCompared ? await PastFile.open(resultsFileOptions(config, storage, logger)) : null
-    const symptomStore = await SymptomsFile.open(storage.background, config.dataDir)
+    const past = isCompared ? await PastFile.open(cacheFileOptions(config, storage, logger)) : null
+    const caches = await openSmallCaches(storage.background, config.dataDir)
     const { identity } = storage
     const join = (newcomer: Newcomer) => node.join(newcomer, joinTimeoutMs)
     const answer = answerAsMember(identity, () => node.cluster(), join)
@@ -224,7 +224,7 @@ async function assemble(
       delivery: application?.delivery ?? null,
       listener,
       past,
-      symptomStore,
+      caches,
       digest: commandDigest,
       clock: systemClock,
       random: Math.random,

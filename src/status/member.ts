@@ -136,7 +136,6 @@ export const MemberReport = Type.Object({
   isLeaving: Type.Optional(Type.Literal(true, { description: 'It stops, and leaves the cluster (LEAVE_ON_STOP)' })),
 })
 export type MemberReport = View<typeof MemberReport>
-export type UnreachedMember = NonNullable<MemberReport['unreached']>[number]
 export type StoreDigest = NonNullable<MemberReport['digests']>[number]
 export type SnapshotTurn = NonNullable<MemberReport['snapshotTurn']>
 

@@ -6,7 +6,7 @@ import { type Disk, withFile } from './disk/disk.ts'
 import type { Space } from './disk/space.ts'
 import { isReplacedStateName } from './replaced-states.ts'
 import { resultsName } from './small-files/results-file.ts'
-import { symptomsName } from './small-files/symptoms-file.ts'
+import { smallCacheNames } from './small-files/small-caches.ts'
 import type { SnapshotStore } from './snapshots/snapshot-store.ts'
 
 interface Files {
@@ -34,7 +34,7 @@ export async function eraseFiles(
     await forgetAnswers()
     if (!isOpen()) return null
     space.dropPast()
-    for (const name of [symptomsName, resultsName, ...names.filter(isErasureMark)]) space.remove(name)
+    for (const name of [...smallCacheNames, resultsName, ...names.filter(isErasureMark)]) space.remove(name)
     await snapshots.dropBefore(index)
     await space.removed()
     names = await disk.list(directory)

@@ -1,7 +1,7 @@
 // Reads and writes unsigned little-endian numbers of 32 and 48 bits. The methods of Buffer have range checks and calls
 // that cost several times as much on the hot path. 48 bits are exact in a JavaScript number.
 
-export const maxU48 = 0xffff_ffff_ffff
+const maxU48 = 0xffff_ffff_ffff
 
 /** Whether an index, term or time leaves enough room to count on: at most half of the range of 48 bits. */
 export function isCount(value: unknown, least: number, most = 2 ** 47): value is number {

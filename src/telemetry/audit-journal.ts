@@ -56,7 +56,7 @@ export function printLine(logger: Logger, line: Told, index: number | null): voi
   logger.info({ event: 'audit', ...fields }, sentence)
 }
 
-export const positionName = 'audit-position'
+const positionName = 'audit-position'
 const digits = 16
 
 /** `lastIndex` ends the log at this start. Without the file, as after a restore, earlier lines count as printed. */

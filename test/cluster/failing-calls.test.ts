@@ -9,7 +9,6 @@ import { test } from 'node:test'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { createClient } from '../../src/client/client.ts'
-import { symptomsName } from '../../src/storage/small-files/symptoms-file.ts'
 
 test('after a restart, a node still reports the calls that have failed before it', async (t) => {
   let answers = true
@@ -23,7 +22,7 @@ test('after a restart, a node still reports the calls that have failed before it
   await createClient({ url: apiUrl, onError() {} }).propose({ any: 'command' })
   const failing = async () => (await cluster.status(id))?.members[0]?.report?.failing ?? null
   await until('the report', failing)
-  await until('its save', () => readFileSync(`${dataDir}/${symptomsName}`, 'utf8').includes('"verdict":{'))
+  await until('its save', () => readFileSync(`${dataDir}/failing-calls`, 'utf8').includes('"verdict":{'))
 
   // The next process gets no answer, so it has no failures of its own.
   answers = false

@@ -5,7 +5,7 @@
 import type { Configuration, Member } from '../../raft/configuration.ts'
 import type { MemberChange } from '../../raft/membership.ts'
 
-export const defaultMaxVoters = 5
+const defaultMaxVoters = 5
 /** Lost machines never shrink a cluster below this, because two voters survive no failure. */
 export const minVoters = 3
 /** Beyond this number, lost members leave the list before their day is over. */

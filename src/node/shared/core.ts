@@ -15,6 +15,7 @@ import { type Digest, Store } from '../../store/store.ts'
 import type { LeaderView, Reader } from '../contract.ts'
 import type {
   Beginning,
+  Caches,
   Clock,
   Delivery,
   KnownConfigurations,
@@ -26,7 +27,6 @@ import type {
   Receiver,
   Run,
   Storage,
-  SymptomStore,
   Transport,
 } from '../ports.ts'
 import { Clocks } from './clocks.ts'
@@ -55,8 +55,7 @@ export interface NodeOptions {
   readonly listener?: Listener | null
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
   readonly past?: PastStore | null
-  /** Saves the counts of failed calls. Without it, a restart resets them to zero. */
-  readonly symptomStore?: SymptomStore | null
+  readonly caches?: Caches | null
   /** Distinguishes commands with the same idempotency key. */
   readonly digest: Digest
   readonly clock: Clock

@@ -1,7 +1,21 @@
 // Decides whether most calls of one kind have failed for ten seconds. It has no timer, and a success only raises a
 // counter. So a healthy node pays almost nothing for it.
 
-import type { TallyMark as Mark, SavedTally } from '../ports.ts'
+/** The totals of one kind of call, just after a failure. */
+interface Mark {
+  readonly atMs: number
+  readonly failures: number
+  readonly successes: number
+}
+
+/** The state of a FailureTally. Its times are relative to the time of the save. */
+export interface SavedTally {
+  readonly successes: number
+  readonly last: Mark
+  readonly lastError: string
+  readonly marks: readonly Mark[]
+  readonly verdict: Mark | null
+}
 
 const windowMs = 10_000
 const markEveryMs = 500

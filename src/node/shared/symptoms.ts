@@ -3,9 +3,10 @@
 
 import { ProposalError, type ReadError } from '../../base/errors.ts'
 import type { AppliedCommand, CallKind, FailingCalls, NewCommand } from '../contract.ts'
-import type { Clock, SavedTallies } from '../ports.ts'
-import { FailureTally } from './failure-tally.ts'
+import type { Clock } from '../ports.ts'
+import { FailureTally, type SavedTally } from './failure-tally.ts'
 
+export type SavedTallies = Readonly<Record<string, SavedTally>>
 type CallError = ProposalError | ReadError
 
 /** A little less than the API's default, because a request may spend some of its time before it gets here. */

@@ -3,10 +3,11 @@
 
 import type { NodeOptions } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
-import type { Symptoms } from '../shared/symptoms.ts'
+import type { SavedTallies, Symptoms } from '../shared/symptoms.ts'
 
-type Uses = Pick<NodeOptions, 'clock' | 'symptomStore'>
+type Uses = Pick<NodeOptions, 'clock' | 'caches'>
 
+const cacheName = 'failing-calls'
 const saveEveryMs = 1000
 /** When the clock has gone back further than this, the age of the saved counts is unknown. */
 const maxStepBackMs = 10_000
@@ -17,33 +18,30 @@ export class SymptomKeeper implements Duty {
   readonly #symptoms: Symptoms
   #isStored = false
   #checkedMs = Number.NEGATIVE_INFINITY
-  #saving: Promise<void> | null = null
+  #isSaving = false
 
   constructor(options: Uses, symptoms: Symptoms) {
     this.#options = options
     this.#symptoms = symptoms
-    const { clock, symptomStore } = options
-    if (!symptomStore?.found) return
+    const { clock, caches } = options
+    const found = caches?.found(cacheName) as { unixMs: number; tallies: SavedTallies } | null
+    if (!found) return
     this.#isStored = true
-    const ageMs = clock.unixMs() - symptomStore.found.unixMs
-    if (ageMs >= -maxStepBackMs) symptoms.restore(symptomStore.found.tallies, Math.max(ageMs, 0))
+    const ageMs = clock.unixMs() - found.unixMs
+    if (ageMs >= -maxStepBackMs) symptoms.restore(found.tallies, Math.max(ageMs, 0))
   }
 
   /** A node whose calls succeed writes nothing. */
   tick(nowMs: number): void {
-    const { clock, symptomStore } = this.#options
-    if (!symptomStore || this.#saving !== null || nowMs - this.#checkedMs < saveEveryMs) return
+    const { clock, caches } = this.#options
+    if (!caches || this.#isSaving || nowMs - this.#checkedMs < saveEveryMs) return
     this.#checkedMs = nowMs
     const tallies = this.#symptoms.save(nowMs)
     if (tallies === null && !this.#isStored) return
     this.#isStored = tallies !== null
-    this.#saving = symptomStore.save(tallies && { unixMs: clock.unixMs(), tallies }).then(() => {
-      this.#saving = null
+    this.#isSaving = true
+    void caches.save(cacheName, tallies && { unixMs: clock.unixMs(), tallies }).then(() => {
+      this.#isSaving = false
     })
-  }
-
-  /** Resolves when no save is in progress. */
-  async settled(): Promise<void> {
-    await this.#saving
   }
 }

@@ -7,6 +7,7 @@ import { LeftSessions } from '../services/sessions/left-sessions.ts'
 import { Sweeper } from '../services/sweeper.ts'
 import type { Core } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
+import { SymptomKeeper } from '../status/symptom-keeper.ts'
 import type { Parts } from './parts.ts'
 import { Unrest } from './unrest.ts'
 
@@ -44,7 +45,7 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.relay,
     parts.contacts,
     parts.status,
-    parts.symptomKeeper,
+    new SymptomKeeper(options, parts.symptoms),
     parts.storeComparer,
     ...(options.delivery === null ? [] : [parts.resultComparer, parts.repairs]),
     // The report includes what the duties above have found.

@@ -170,8 +170,8 @@ export class Loop implements Turns {
 
   /** Transfers leadership, lets requests in progress finish, and closes everything. `graceMs` bounds the wait. */
   async stop(graceMs: number): Promise<void> {
-    const { transport, storage } = this.#options
-    const { proposals, knownPeers, ownResults, symptomKeeper } = this.parts
+    const { transport, storage, caches } = this.#options
+    const { proposals, knownPeers, ownResults } = this.parts
     if (this.core.state === 'running') {
       this.core.become('stopping')
       proposals.refuseQueued()
@@ -180,7 +180,7 @@ export class Loop implements Turns {
     if (this.core.state === 'stopped') return
     this.core.halt()
     await Promise.allSettled([this.core.receiver?.close()])
-    await Promise.allSettled([transport.close(), knownPeers.close(), ownResults.save(), symptomKeeper.settled()])
+    await Promise.allSettled([transport.close(), knownPeers.close(), ownResults.save(), caches?.settled()])
     await Promise.allSettled([storage.close()])
   }
 

@@ -43,7 +43,6 @@ import { Fetcher } from '../standby/fetcher.ts'
 import { Relay } from '../standby/relay.ts'
 import { Reporter } from '../status/reporter.ts'
 import { Status } from '../status/status.ts'
-import { SymptomKeeper } from '../status/symptom-keeper.ts'
 import { ResultsOfOthers } from '../writes/known-results.ts'
 import { LeaderChanges } from '../writes/leader-changes.ts'
 import { Proposals } from '../writes/proposals.ts'
@@ -57,7 +56,6 @@ export function createParts(core: Core) {
   const { id, clock } = core.options
   const lags = new Lags()
   const symptoms = new Symptoms(clock)
-  const symptomKeeper = new SymptomKeeper(core.options, symptoms)
   const proposals = new Proposals(core)
   const reports = new MemberReports(core)
   const snapshots = new Snapshots(core, (to) => listeners.snapshotFor(to))
@@ -94,10 +92,10 @@ export function createParts(core: Core) {
     listeners,
     symptoms,
   })
-  const forgetAnswers = (index: number) => {
+  const forgetAnswers = async (index: number) => {
     readers.deliveries.forgetAnswers(index)
     symptoms.forgetErrors()
-    return symptomKeeper.settled()
+    await core.options.caches?.settled()
   }
   const eraser = new Eraser(core, { snapshotTaker, installation, listeners, forgetAnswers })
   const storeDigests = new StoreDigests(core)
@@ -122,7 +120,6 @@ export function createParts(core: Core) {
   const parts = {
     lags,
     symptoms,
-    symptomKeeper,
     eraser,
     listeners,
     proposals,

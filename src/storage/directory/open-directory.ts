@@ -25,7 +25,7 @@ import { Metafile, metafileName } from '../small-files/metafile.ts'
 import { newcomerFiles } from '../small-files/newcomer-file.ts'
 import { pastName } from '../small-files/past-file.ts'
 import { resultsName } from '../small-files/results-file.ts'
-import { symptomsName } from '../small-files/symptoms-file.ts'
+import { smallCacheNames } from '../small-files/small-caches.ts'
 import { SnapshotEncoder, snapshotId, snapshotName } from '../snapshots/snapshot-file.ts'
 import { isIncomingName, writeSnapshot } from '../snapshots/snapshot-store.ts'
 import {
@@ -214,7 +214,8 @@ function refuseOnFullDisk(
 export function isRemains(name: string): boolean {
   const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
   return (
-    [metafileName, cursorName, listenerName, resultsName, pastName, symptomsName, restoringName].includes(finished) ||
+    [metafileName, cursorName, listenerName, resultsName, pastName, restoringName].includes(finished) ||
+    smallCacheNames.includes(finished) ||
     (finished !== name && isReplacedStateName(name)) ||
     segmentNumber(finished) !== null ||
     snapshotId(finished) !== null ||

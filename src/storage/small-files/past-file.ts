@@ -1,49 +1,57 @@
 // The hashes of the application's results, saved for the next start: at an orderly stop, and when a replay has stopped
-// delivery. Other nodes have the same hashes, so an error of this file only warns. The first line may also hold the
-// application's last digest, which is saved immediately.
-//
-//   {"version":1,"incarnation":"…","stoppedAt":null}<newline>   the hashes   CRC-32 of all before it (uint32)
+// delivery. The hashes are the body of this cache file, and its checksum is a uint32. The first line holds `stoppedAt`
+// and the application's last digest, which is saved immediately.
 
-import { crc32 } from 'node:zlib'
-import { messageOf } from '../../base/errors.ts'
-import { fieldsOf, isIndex, parseJson } from '../../json/json.ts'
+import { fieldsOf, isIndex } from '../../json/json.ts'
 import type { Past, PastDigest, PastStore } from '../../node/ports.ts'
-import { createDurably, readWhole, unlessMissing } from '../disk/disk.ts'
-import { SteadyWriter } from '../disk/steady-writer.ts'
-import type { ResultsFileOptions } from './results-file.ts'
+import { unlessMissing } from '../disk/disk.ts'
+import { type CacheFile, type CacheFileOptions, type CacheFormat, cacheFile } from './cache-file.ts'
 
 export const pastName = 'results-past'
 
+const format: CacheFormat = {
+  name: pastName,
+  fallback: 'A replay is compared with the results of the other members instead.',
+  encodeChecksum(checksum) {
+    const bytes = Buffer.alloc(4)
+    bytes.writeUInt32LE(checksum)
+    return bytes
+  },
+  checksumOffset: (bytes) => bytes.length - 4,
+}
+
 export class PastFile implements PastStore {
-  readonly #options: ResultsFileOptions
+  readonly #file: CacheFile
   #found: Past | null = null
   /** The hashes that the file must keep when the digest changes. */
   #kept: Past | null = null
   #digest: PastDigest | null = null
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(options: ResultsFileOptions) {
-    this.#options = options
+  private constructor(options: CacheFileOptions) {
+    this.#file = cacheFile(options, format)
   }
 
-  /** Reads the file. Unless it holds a stop, its hashes are removed, because they are outdated from now on. */
-  static async open(options: ResultsFileOptions): Promise<PastFile> {
-    const file = new PastFile(options)
-    await file.#inTurn('use', async () => {
-      const { disk, directory } = options
-      if (!(await disk.list(directory)).includes(pastName)) return
-      let past: Past | null = null
-      try {
-        const { digest, ...found } = decode(await readWhole(disk, file.#path), options.incarnation)
-        file.#digest = digest
-        past = found
-      } finally {
-        if ((past?.stoppedAt ?? null) === null) await file.#dropHashes()
-        else file.#kept = past
-      }
-      file.#found = past
-    })
-    return file
+  /** Reads the file. Its hashes become outdated now, so they are removed, unless a replay has stopped delivery. */
+  static async open(options: CacheFileOptions): Promise<PastFile> {
+    const past = new PastFile(options)
+    await past.#inTurn('use', () => past.#take())
+    return past
+  }
+
+  async #take(): Promise<void> {
+    if (!(await this.#file.exists())) return
+    let past: Past | null = null
+    try {
+      const { fields, body } = this.#file.decode(await this.#file.read())
+      const { digest, stoppedAt } = fields
+      this.#digest = decodeDigest(digest)
+      past = { hashes: body, stoppedAt: isIndex(stoppedAt) ? stoppedAt : null }
+    } finally {
+      if ((past?.stoppedAt ?? null) === null) await this.#dropHashes()
+      else this.#kept = past
+    }
+    this.#found = past
   }
 
   load(): Past | null {
@@ -73,48 +81,17 @@ export class PastFile implements PastStore {
   }
 
   async #write({ hashes, stoppedAt }: Past): Promise<void> {
-    const { disk, directory, incarnation } = this.#options
-    const head = Buffer.from(
-      `${JSON.stringify({ version: 1, incarnation, stoppedAt, digest: this.#digest ?? undefined })}\n`,
-    )
-    const checksum = Buffer.alloc(4)
-    checksum.writeUInt32LE(crc32(Buffer.concat([head, hashes])))
-    await createDurably(disk, directory, pastName, async (file) => {
-      const writer = new SteadyWriter(file)
-      for (const part of [head, hashes, checksum]) await writer.write(part)
-    })
+    await this.#file.write({ stoppedAt, digest: this.#digest ?? undefined }, [hashes])
   }
 
   async #remove(): Promise<void> {
-    const { disk, directory } = this.#options
-    await disk.remove(this.#path).catch(unlessMissing)
-    await disk.syncDirectory(directory)
+    await this.#file.remove().catch(unlessMissing)
+    await this.#file.syncDirectory()
   }
 
   #inTurn(verb: string, work: () => Promise<void>): Promise<void> {
-    this.#saving = this.#saving.then(work).catch((error: unknown) => {
-      const effect = 'A replay is compared with the results of the other members instead.'
-      this.#options.warn(`Cannot ${verb} ${this.#path}: ${messageOf(error)}. ${effect}`)
-    })
+    this.#saving = this.#saving.then(work).catch((error: unknown) => this.#file.warn(verb, error))
     return this.#saving
-  }
-
-  get #path(): string {
-    return `${this.#options.directory}/${pastName}`
-  }
-}
-
-function decode(bytes: Buffer, ownIncarnation: string): Past & { readonly digest: PastDigest | null } {
-  const content = bytes.subarray(0, -4)
-  if (bytes.length < 4 || crc32(content) !== bytes.readUInt32LE(content.length)) throw new Error('it is damaged')
-  const end = content.indexOf('\n')
-  const head = parseJson(content.toString('utf8', 0, end))
-  const { version, incarnation, stoppedAt, digest } = fieldsOf<Record<string, unknown>>(head)
-  if (version !== 1 || incarnation !== ownIncarnation) throw new Error('another node or version wrote it')
-  return {
-    hashes: content.subarray(end + 1),
-    stoppedAt: isIndex(stoppedAt) ? stoppedAt : null,
-    digest: decodeDigest(digest),
   }
 }
 

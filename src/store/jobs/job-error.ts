@@ -8,7 +8,7 @@ const causes: Readonly<Record<string, string>> = {
 }
 
 /** The attempt whose error the job shows. A job that has since got as far as a wait is past that error. */
-export function failedAttemptOf({ state, runs }: Job): Attempt | undefined {
+function failedAttemptOf({ state, runs }: Job): Attempt | undefined {
   if (state === 'done' || (runs.unrecorded !== undefined && (state === 'failed' || isPast(runs.unrecorded))))
     return undefined
   const last = runs.history.findLast((attempt) => causeOf(attempt) !== null || isPast(attempt))

@@ -5,11 +5,11 @@ import { test } from 'node:test'
 import type { Clock } from '../../../src/node/ports.ts'
 import { Symptoms } from '../../../src/node/shared/symptoms.ts'
 import { SymptomKeeper } from '../../../src/node/status/symptom-keeper.ts'
-import { SymptomsFile, symptomsName } from '../../../src/storage/small-files/symptoms-file.ts'
+import { openSmallCaches } from '../../../src/storage/small-files/small-caches.ts'
 import { MemoryDisk } from '../../storage/memory-disk.ts'
 
 const directory = '/data'
-const path = `${directory}/${symptomsName}`
+const path = `${directory}/failing-calls`
 const failures = 'x'.repeat(12)
 
 function newMachine() {
@@ -25,13 +25,13 @@ function newMachine() {
     const startMs = unixMs
     const clock = { unixMs: () => unixMs, monotonicMs: () => unixMs - startMs } as Clock
     const symptoms = new Symptoms(clock)
-    const symptomStore = await SymptomsFile.open(machine.mount(), directory)
-    const keeper = new SymptomKeeper({ clock, symptomStore }, symptoms)
+    const caches = await openSmallCaches(machine.mount(), directory)
+    const keeper = new SymptomKeeper({ clock, caches }, symptoms)
     for (const step of pattern) {
       unixMs += 1000
       if (step !== ' ') symptoms.delivered(step === 'x' ? 'an error\nof two lines' : null)
       keeper.tick(clock.monotonicMs())
-      await keeper.settled()
+      await caches.settled()
     }
     return symptoms.isFailing('deliveries', clock.monotonicMs())
   }

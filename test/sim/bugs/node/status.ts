@@ -18,7 +18,12 @@ export const untrueStatuses: readonly PlantedBug[] = [
     ' || this.#isOver(this.#verdict, nowMs)',
     '',
   ),
-  bug('failing calls forgotten at a restart', 'node/wiring/duties.ts', 'parts.symptomKeeper,', ''),
+  bug(
+    'failing calls forgotten at a restart',
+    'node/wiring/duties.ts',
+    'new SymptomKeeper(options, parts.symptoms),',
+    '',
+  ),
 ].map((each) => ({ ...each, directed: 'test/sim/status/truth.test.ts: the status shows' }))
 
 export const nodeStatusBugs: readonly PlantedBug[] = [

@@ -1,0 +1,65 @@
+// A large file whose content other nodes know too, so its errors only warn.
+//
+//   {"version":1,"incarnation":"…", further fields}<newline>   the body   CRC-32 of all before it
+
+import { crc32 } from 'node:zlib'
+import { messageOf } from '../../base/errors.ts'
+import { fieldsOf, parseJson } from '../../json/json.ts'
+import { createDurably, type Disk, readWhole } from '../disk/disk.ts'
+import { SteadyWriter } from '../disk/steady-writer.ts'
+
+export interface CacheFileOptions {
+  /** A disk for slow work. */
+  readonly disk: Disk
+  readonly directory: string
+  /** Incarnation of the data directory. A file with another incarnation is ignored. */
+  readonly incarnation: string
+  readonly warn: (message: string) => void
+}
+
+export interface CacheFormat {
+  readonly name: string
+  /** The sentence of a warning that says what the node does without the file. */
+  readonly fallback: string
+  encodeChecksum(checksum: number): Buffer
+  checksumOffset(bytes: Buffer): number
+}
+
+export type CacheFile = ReturnType<typeof cacheFile>
+
+export function cacheFile({ disk, directory, incarnation, warn }: CacheFileOptions, format: CacheFormat) {
+  const path = `${directory}/${format.name}`
+  return {
+    exists: async () => (await disk.list(directory)).includes(format.name),
+    read: () => readWhole(disk, path),
+    remove: () => disk.remove(path),
+    syncDirectory: () => disk.syncDirectory(directory),
+    warn: (verb: string, error: unknown) => warn(`Cannot ${verb} ${path}: ${messageOf(error)}. ${format.fallback}`),
+
+    write(fields: object, body: Iterable<Uint8Array>): Promise<void> {
+      const head = Buffer.from(`${JSON.stringify({ version: 1, incarnation, ...fields })}\n`)
+      return createDurably(disk, directory, format.name, async (file) => {
+        const writer = new SteadyWriter(file)
+        let checksum = crc32(head)
+        await writer.write(head)
+        for (const part of body) {
+          // For an empty array, zlib may return 0 instead of the checksum so far.
+          if (part.length > 0) checksum = crc32(part, checksum)
+          await writer.write(part)
+        }
+        await writer.write(format.encodeChecksum(checksum))
+      })
+    },
+
+    decode(bytes: Buffer) {
+      const content = bytes.subarray(0, format.checksumOffset(bytes))
+      if (!format.encodeChecksum(crc32(content)).equals(bytes.subarray(content.length)))
+        throw new Error('it is damaged')
+      const end = content.indexOf('\n')
+      const fields = fieldsOf<Record<string, unknown>>(parseJson(content.toString('utf8', 0, end)))
+      const { version, incarnation: writer } = fields
+      if (version !== 1 || writer !== incarnation) throw new Error('another node or version wrote it')
+      return { fields, body: content.subarray(end + 1) }
+    },
+  }
+}
