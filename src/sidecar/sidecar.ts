@@ -15,7 +15,7 @@ import { withPlaces } from '../config/problems.ts'
 import { readTokens } from '../config/tokens.ts'
 import type { Application } from '../delivery/application.ts'
 import { answerAsMember } from '../founding/member.ts'
-import { RaftNode } from '../node/node.ts'
+import { createNode, type RaftNode } from '../node/node.ts'
 import type { Newcomer } from '../node/peer-messages.ts'
 import type { Discovery } from '../node/shared/core.ts'
 import { defaultStoreBytes, heapShortage, memoryShortage, usableHeapBytes } from '../node/shared/heap.ts'
@@ -211,7 +211,7 @@ async function assemble(
       certificates: () => credentials?.dates?.all(systemClock.unixMs()) ?? [],
     })
     const audit = openAuditJournal(logger, config.dataDir, storage.recovered.lastIndex)
-    const node: RaftNode = new RaftNode({
+    const node: RaftNode = createNode({
       id: identity.nodeId,
       storage,
       incarnation: storage.identity.incarnation,
