@@ -3,6 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createWaitingApi } from '../api/waiting.ts'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import type { Address, Config } from '../config/config.ts'
@@ -134,10 +135,6 @@ export async function findCluster(
 
 function newIncarnation(): string {
   return randomBytes(8).toString('hex')
-}
-
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }
 
 /**

@@ -1,5 +1,6 @@
 // The body of a batch, with one JSON text per line. A long one is read over several turns of the event loop.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Refusal } from '../http/problem.ts'
 import { commandTooLarge } from './body.ts'
 import { lineEndsAdvice, readOne } from './several-values.ts'
@@ -47,8 +48,4 @@ function isBlank(rest: Buffer): boolean {
 
 export function tooLarge(what: string): Refusal {
   return new Refusal('batch-too-large', `The batch has ${what}: send it in parts.`)
-}
-
-export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }

@@ -1,12 +1,13 @@
 // POST /v1/commands/batch: many commands, one per line, proposed together after all of them were checked. The check and
 // the answer yield to the event loop, because a large batch would otherwise delay heartbeats.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../../base/errors.ts'
 import type { AppliedCommand, NewCommand, ProposalWait } from '../../node/contract.ts'
 import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
 import { requireJson } from '../bodies/json-body.ts'
-import { maxBatchBytes, maxBatchKeyLength, nextTurn, readLines, tooLarge } from '../bodies/lines.ts'
+import { maxBatchBytes, maxBatchKeyLength, readLines, tooLarge } from '../bodies/lines.ts'
 import { answerWrite, commandText, resultText } from '../http/answer.ts'
 import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'

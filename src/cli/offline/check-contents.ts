@@ -1,6 +1,7 @@
 // Reads the store of a backup as the restored node will read it, so that `restore` refuses a backup that would stop the
 // node later.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { newestVersion } from '../../base/cluster-version.ts'
 import { InvalidSnapshotError } from '../../base/errors.ts'
 import type { CheckedBackup } from '../../storage/directory/restore-directory.ts'
@@ -43,8 +44,4 @@ async function load(disk: ReadOnlyDisk, { path, verified }: CheckedBackup): Prom
   } finally {
     await source.close()
   }
-}
-
-export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }

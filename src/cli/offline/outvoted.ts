@@ -1,13 +1,13 @@
 // Whether a data directory says that its own instance of the application differs from the majority. `recover` would
 // make that state the state of the whole new cluster.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { InvalidSnapshotError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { Survivor } from '../../storage/directory/survivor.ts'
 import { type ApplicationRecord, type Instance, noApplication, withCommand } from '../../store/application.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import { decodeStore } from '../../store/snapshot.ts'
-import { nextTurn } from './check-contents.ts'
 
 export async function outvotedWarning(survivor: Survivor): Promise<string | null> {
   const { nodeId } = survivor.identity

@@ -2,6 +2,7 @@
 
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import { beginningAfter } from '../../founding/beginning.ts'
 import { type Continuation, continueUntil, describeMoment } from '../../founding/until.ts'
@@ -11,7 +12,7 @@ import { logDirectoryFor } from '../../storage/directory/old-directories.ts'
 import { nodeDisk } from '../../storage/disk/node-disk.ts'
 import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
 import { usageError } from '../failure.ts'
-import { checkContents, nextTurn } from './check-contents.ts'
+import { checkContents } from './check-contents.ts'
 import { parsePoint } from './point.ts'
 
 export interface UntilSettings {
