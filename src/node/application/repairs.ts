@@ -101,7 +101,7 @@ export class Repairs implements Duty {
       if (!(await this.propose({ op: 'repair', member, from }, leftMs())))
         throw choice.refusal('it or its source takes part in another repair. Try again when that has ended')
     }
-    await this.until(() => current().repair?.state !== 'running', leftMs)
+    await this.#until(() => current().repair?.state !== 'running', leftMs)
     const status = repairOf(current())
     if (status === null) throw new RepairError('unknown-member', `${attempt}: it has left the cluster`)
     return status
@@ -111,7 +111,7 @@ export class Repairs implements Duty {
   async askForDigests(leftMs: () => number): Promise<boolean> {
     if (!this.#instances.some(({ report }) => report?.machine?.digest)) return false
     await this.propose({ op: 'compare-instances' }, leftMs())
-    await this.until(() => !this.#instances.some((instance) => owesDigest(this.#core, instance)), leftMs)
+    await this.#until(() => !this.#instances.some((instance) => owesDigest(this.#core, instance)), leftMs)
     return true
   }
 
@@ -152,7 +152,7 @@ export class Repairs implements Duty {
   }
 
   /** Resolves when the condition holds, the time is over, or the node stops. */
-  async until(holds: () => boolean, leftMs: () => number): Promise<void> {
+  async #until(holds: () => boolean, leftMs: () => number): Promise<void> {
     const { clock, raft } = this.#core.options
     while (!holds() && leftMs() > 0 && this.#core.state === 'running')
       await new Promise<void>((resolve) => clock.after(raft.heartbeatIntervalMs / 6, resolve))
