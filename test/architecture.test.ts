@@ -61,7 +61,8 @@ describe('the check reports', () => {
       'if (own.isSetAside) f()',
       'this file knows no findings or repairs: ask node/shared/gate.ts',
     ],
-    ['src/node/disk/a.ts', 'function f(core: Core) {}', 'a part gets only what it uses: write Pick<Core, …>'],
+    ['src/node/disk/a.ts', 'function f(core: Core) {}', 'a part gets only what it uses: write CoreWith<…>'],
+    ['src/node/disk/a.ts', "type Uses = Pick<Core, 'options'>", 'a part gets only what it uses: write CoreWith<…>'],
     ['src/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
     ['src/node/a.ts', "import type { X } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
     [

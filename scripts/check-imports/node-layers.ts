@@ -31,9 +31,9 @@ export function checkNodeLayers(file: string, target: string): string | null {
 /** Code that some files of the node must not contain. */
 const forbidden = [
   {
-    files: /^src\/node\/(?!wiring\/|node\.ts)/,
-    code: /: Core\b/g,
-    rule: 'a part gets only what it uses: write Pick<Core, …>',
+    files: /^src\/node\/(?!wiring\/|node\.ts|shared\/core\.ts)/,
+    code: /: Core\b|Pick<\s*Core,[^>]*'options'|Core\['options'\]|: NodeOptions\b/g,
+    rule: 'a part gets only what it uses: write CoreWith<…>',
   },
   {
     files: /^src\/node\/(reads\/|writes\/|disk\/|shared\/core\.ts)/,
@@ -45,7 +45,7 @@ const forbidden = [
 export function checkNodeCode(file: string, source: string): readonly { line: number; rule: string }[] {
   return forbidden
     .filter(({ files }) => files.test(file))
-    .flatMap(({ code, rule }) => linesWith(source, code).map(({ line }) => ({ line, rule })))
+    .flatMap(({ code, rule }) => linesWith(source, code, 'code').map(({ line }) => ({ line, rule })))
 }
 
 function rankOf(folder: string): number {

@@ -50,8 +50,10 @@ export function readImports(source: string): readonly Import[] {
 export function linesWith(
   source: string,
   pattern: RegExp,
+  /** `code` also searches the strings. */
+  within: 'bare' | 'code' = 'bare',
 ): readonly { readonly line: number; readonly text: string }[] {
-  return [...blank(source).bare.matchAll(pattern)].map((match) => ({
+  return [...blank(source)[within].matchAll(pattern)].map((match) => ({
     line: lineAt(source, match.index),
     text: match[0],
   }))

@@ -7,12 +7,12 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { ApplicationCommand } from '../../store/application.ts'
 import { DigestTally } from '../members/digest-tally.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type DigestVerdict, judgeInstances, type ReportedInstance } from './findings.ts'
 import { type Instances, readyVersion } from './instances.ts'
 import { hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
-type Uses = Pick<Core, 'configurations' | 'knownIds' | 'options' | 'raft' | 'store' | 'voters'>
+type Uses = CoreWith<'configurations' | 'knownIds' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'observer'>
 
 export class ApplicationChanges {
   readonly #core: Uses

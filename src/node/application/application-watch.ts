@@ -1,11 +1,11 @@
 // Judges whether an application is fit to stand beside the leader, where a load balancer sends all requests.
 
 import type { ApplicationStatus, MemberReport } from '../contract.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Symptoms } from '../shared/symptoms.ts'
 
-type Uses = Pick<Core, 'gate' | 'options' | 'raft'>
+type Uses = CoreWith<'gate' | 'raft', 'delivery' | 'listener'>
 
 /** An application that restarts quickly keeps its leader. */
 const maxFailingMs = 3000

@@ -5,10 +5,10 @@ import { since } from '../../base/cluster-version.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Installation } from '../disk/installation.ts'
 import type { Reads } from '../reads/reads.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Repairs } from './repairs.ts'
 
-type Uses = Pick<Core, 'gate' | 'options' | 'store'>
+type Uses = CoreWith<'gate' | 'store'>
 
 export interface CopyParts {
   readonly installation: Installation

@@ -5,14 +5,14 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { QuoteRequest, QuoteResponse } from '../peer-messages.ts'
 import type { ComparedInstance, ComparedStates, InstanceReport, Quote } from '../shared/application-views.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { Questions } from '../shared/questions.ts'
 import type { ReportedInstance } from './findings.ts'
 import type { Instances } from './instances.ts'
 import type { OwnResults } from './own-results.ts'
 import type { Repairs } from './repairs.ts'
 
-type Uses = Pick<Core, 'options' | 'raft' | 'state' | 'store' | 'voters'>
+type Uses = CoreWith<'raft' | 'state' | 'store' | 'voters', 'clock' | 'transport'>
 
 interface Neighbours {
   readonly instances: Instances

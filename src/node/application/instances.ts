@@ -13,13 +13,16 @@ import type {
   RepairStatus,
   VersionHolder,
 } from '../shared/application-views.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { describeFinding } from './finding-text.ts'
 import type { ReportedInstance } from './findings.ts'
 import type { OwnResults } from './own-results.ts'
 import type { ResultComparer } from './result-comparer.ts'
 
-type Uses = Pick<Core, 'beginning' | 'gate' | 'members' | 'options' | 'peer' | 'raft' | 'store' | 'voters'>
+type Uses = CoreWith<
+  'beginning' | 'gate' | 'members' | 'peer' | 'raft' | 'store' | 'voters',
+  'delivery' | 'observer' | 'storage'
+>
 
 /** An application that takes longer to answer may have been stopped or replaced. */
 const maxAnswerMs = 5000

@@ -16,13 +16,13 @@ import type { ListenerStatus } from '../contract.ts'
 import type { DiskWatch } from '../disk/disk-watch.ts'
 import { isNearlyFull } from '../disk/disk-watch.ts'
 import type { MemberReports } from '../members/member-reports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
 import { some } from '../shared/problem.ts'
 
-type Uses = Pick<
-  Core,
-  'beginning' | 'firstIndex' | 'listenerDelays' | 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'store'
+type Uses = CoreWith<
+  'beginning' | 'firstIndex' | 'listenerDelays' | 'members' | 'peer' | 'raft' | 'startedMs' | 'store',
+  'clock' | 'listener' | 'storage'
 >
 
 const warnOfGapMs = 24 * 60 * 60 * 1000

@@ -2,9 +2,9 @@
 // changed rules that reach no result. A difference only warns, because a release may also change just its digest.
 
 import type { PastDigest, TakenDigest } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'gate' | 'options'>
+type Uses = CoreWith<'gate', 'observer' | 'past'>
 
 export class OwnDigest {
   readonly #core: Uses

@@ -5,12 +5,12 @@ import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { ComparisonState, PastDifference } from '../shared/application-views.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { OwnDigest } from './own-digest.ts'
 import { Quotes } from './quotes.ts'
 import { ResultHashes } from './result-hashes.ts'
 
-type Uses = Pick<Core, 'firstIndex' | 'gate' | 'options' | 'store' | 'voters'>
+type Uses = CoreWith<'firstIndex' | 'gate' | 'store' | 'voters', 'delivery' | 'observer' | 'past'>
 
 export class OwnResults {
   readonly hashes = new ResultHashes()

@@ -19,14 +19,17 @@ import type { Snapshots } from '../disk/snapshots.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { Reads } from '../reads/reads.ts'
 import type { RepairStatus } from '../shared/application-views.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { Routing } from '../writes/routing.ts'
 import { accepted, type ReportedInstance } from './findings.ts'
 import { type Instances, repairOf } from './instances.ts'
 import { owesDigest, SourceChoice } from './source-choice.ts'
 
-type Uses = Pick<Core, 'knownIds' | 'members' | 'options' | 'state' | 'store' | 'voters'>
+type Uses = CoreWith<
+  'knownIds' | 'members' | 'state' | 'store' | 'voters',
+  'clock' | 'delivery' | 'observer' | 'storage'
+>
 
 interface Neighbours {
   readonly instances: Instances

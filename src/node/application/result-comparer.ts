@@ -9,13 +9,13 @@ import { instanceOf } from '../../store/application.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { HashesRequest, HashesResponse } from '../peer-messages.ts'
 import type { Dissent } from '../shared/application-views.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { OwnResults } from './own-results.ts'
 import { chunkBytes, forEachHash } from './result-hashes.ts'
 import { hasInheritedFinding } from './witnesses.ts'
 
-type Uses = Pick<Core, 'appliedIndex' | 'gate' | 'knownIds' | 'options' | 'peer' | 'raft' | 'store' | 'voters'>
+type Uses = CoreWith<'appliedIndex' | 'gate' | 'knownIds' | 'peer' | 'raft' | 'store' | 'voters', 'transport'>
 
 /** One answer covers 16,384 indexes or more, in 80 KiB. */
 const chunksInAnswer = 64

@@ -3,11 +3,11 @@
 import { versionAt } from '../../store/application.ts'
 import type { Readers } from '../applying/readers.ts'
 import type { MachineRules } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type CopyParts, recordCopy } from './copies.ts'
 import type { OwnResults } from './own-results.ts'
 
-type Uses = Pick<Core, 'gate' | 'options' | 'store'>
+type Uses = CoreWith<'gate' | 'store', 'storage'>
 
 interface Parts extends CopyParts {
   readonly readers: Readers

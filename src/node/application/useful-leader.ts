@@ -9,10 +9,10 @@ import { instanceOf } from '../../store/application.ts'
 import { type ApplicationWatch, isCurrent, isWorking } from '../application/application-watch.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import { sortedBy } from '../members/voter-plan.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 
-type Uses = Pick<Core, 'enqueue' | 'gate' | 'members' | 'options' | 'raft' | 'store' | 'voters'>
+type Uses = CoreWith<'enqueue' | 'gate' | 'members' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'transport'>
 
 /** Members that restart together are back within this time, and a transfer has succeeded or failed. */
 const patienceMs = 3000

@@ -9,16 +9,16 @@ import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Events } from '../members/events.ts'
 import type { DeliveryAttempt, DeliveryEvents, ListenerEvents } from '../ports.ts'
 import type { Reads } from '../reads/reads.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { Deliveries } from '../shared/deliveries.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Symptoms } from '../shared/symptoms.ts'
 import type { Proposals } from '../writes/proposals.ts'
 import type { Routing } from '../writes/routing.ts'
 
-type Uses = Pick<
-  Core,
-  'configurations' | 'connectedMembers' | 'guard' | 'options' | 'raft' | 'schedule' | 'state' | 'store'
+type Uses = CoreWith<
+  'configurations' | 'connectedMembers' | 'guard' | 'raft' | 'schedule' | 'state' | 'store',
+  'clock' | 'delivery' | 'listener' | 'observer' | 'storage' | 'transport'
 >
 
 interface Neighbours {

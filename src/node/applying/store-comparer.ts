@@ -5,11 +5,11 @@ import type { StoreDigests } from '../applying/store-digests.ts'
 import type { StoreComparison, StoreDifference } from '../contract.ts'
 import { DigestTally, type Witness } from '../members/digest-tally.ts'
 import type { MemberReports } from '../members/member-reports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { some } from '../shared/problem.ts'
 
-type Uses = Pick<Core, 'members' | 'options'>
+type Uses = CoreWith<'members', 'observer'>
 
 export class StoreComparer implements Duty {
   readonly runsOn = 'every node'

@@ -8,9 +8,9 @@ import type { StoreCopy } from '../../store/snapshot.ts'
 import type { StoreResult } from '../../store/store.ts'
 import { digestOfStore } from '../../store/store-digest.ts'
 import type { StoreDigest } from '../contract.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'members' | 'nextTurn' | 'options' | 'state' | 'store'>
+type Uses = CoreWith<'members' | 'nextTurn' | 'state' | 'store', 'observer' | 'storage'>
 
 /** A slow member still finds its index among these, and so does a node that has restarted. */
 const keptDigests = 4

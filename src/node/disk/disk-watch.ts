@@ -2,11 +2,11 @@
 
 import type { DiskStatus } from '../contract.ts'
 import type { DiskRoom } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 
-type Uses = Pick<Core, 'options' | 'raft'>
+type Uses = CoreWith<'raft', 'observer' | 'storage'>
 
 const measureEveryMs = 10_000
 /** A single slow write says little about the disk. */

@@ -4,13 +4,13 @@
 
 import { nodeName } from '../../raft/configuration.ts'
 import type { ErasureDelay, ErasureReport } from '../../status/erasure.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { some } from '../shared/problem.ts'
 import type { Installation } from './installation.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 
-type Uses = Pick<Core, 'beginning' | 'fail' | 'firstIndex' | 'gate' | 'options' | 'store'>
+type Uses = CoreWith<'beginning' | 'fail' | 'firstIndex' | 'gate' | 'store', 'delivery' | 'storage'>
 
 interface Neighbours {
   readonly snapshotTaker: SnapshotTaker

@@ -15,11 +15,14 @@ import { decodeStore } from '../../store/snapshot.ts'
 import type { Events } from '../members/events.ts'
 import type { SnapshotChunk, SnapshotOffer } from '../peer-messages.ts'
 import type { IncomingSnapshot, SnapshotFile } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { windowBytes } from './snapshot-sender.ts'
 import { viewOf } from './snapshots.ts'
 
-type Uses = Pick<Core, 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'options' | 'raft' | 'state' | 'store'>
+type Uses = CoreWith<
+  'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'raft' | 'state' | 'store',
+  'delivery' | 'observer' | 'storage' | 'transport'
+>
 
 interface Transfer {
   readonly from: NodeId

@@ -2,10 +2,10 @@
 // because even an idle node has enough of them.
 
 import { since } from '../../base/cluster-version.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 
-type Uses = Pick<Core, 'options' | 'raft' | 'store' | 'unixMs'>
+type Uses = CoreWith<'raft' | 'store' | 'unixMs', 'storage'>
 
 const checkEveryMs = 10_000
 const keepMs = 48 * 3_600_000

@@ -5,9 +5,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { FatalError, messageOf, SnapshotError } from '../../base/errors.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
 import type { SnapshotFile } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'options' | 'store'>
+type Uses = CoreWith<'store', 'delivery' | 'storage'>
 
 export class ReusablePart {
   readonly #core: Uses

@@ -10,14 +10,17 @@ import { encodeStore } from '../../store/snapshot.ts'
 import type { SnapshotTurn } from '../contract.ts'
 import type { Events } from '../members/events.ts'
 import type { SnapshotFile } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { whyNoSnapshotIsTaken } from '../shared/gate.ts'
 import { ReusablePart } from './reusable-part.ts'
 import type { SnapshotTurns } from './snapshot-turns.ts'
 import { viewOf } from './snapshots.ts'
 
-type Uses = Pick<Core, 'beginning' | 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'options' | 'raft' | 'state' | 'store'>
+type Uses = CoreWith<
+  'beginning' | 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'raft' | 'state' | 'store',
+  'clock' | 'delivery' | 'observer' | 'storage' | 'transport'
+>
 
 /**
  * A snapshot above this size waits until the log has grown by its size. Otherwise a large store would be written again

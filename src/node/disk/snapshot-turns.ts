@@ -5,9 +5,9 @@
 
 import type { SnapshotTurn } from '../contract.ts'
 import type { MemberReports } from '../members/member-reports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'options' | 'peer' | 'voters'>
+type Uses = CoreWith<'peer' | 'voters', 'delivery' | 'storage'>
 
 /** A voter whose application hangs must not make the logs of the others grow indefinitely. */
 const maxWaitMs = 60_000

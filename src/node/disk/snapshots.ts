@@ -8,10 +8,13 @@ import type { Backup, SnapshotView } from '../contract.ts'
 import { testify } from '../members/forks.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
 import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { SnapshotSender } from './snapshot-sender.ts'
 
-type Uses = Pick<Core, 'enqueue' | 'fail' | 'gate' | 'members' | 'options' | 'raft' | 'state'>
+type Uses = CoreWith<
+  'enqueue' | 'fail' | 'gate' | 'members' | 'raft' | 'state',
+  'clock' | 'observer' | 'storage' | 'transport'
+>
 
 type SnapshotChoice = (to: NodeId) => 'held' | 'newest'
 

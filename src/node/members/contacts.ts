@@ -5,10 +5,10 @@
 import { isMember, isVoter, nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Peer } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 
-type Uses = Pick<Core, 'isManaged' | 'members' | 'options' | 'raft' | 'voters'>
+type Uses = CoreWith<'isManaged' | 'members' | 'raft' | 'voters', 'clock' | 'transport'>
 
 export interface Reachability {
   readonly connected: boolean

@@ -7,10 +7,10 @@ import { hasDeparted, nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Departures } from '../../status/node.ts'
 import type { RosterCommand } from '../../store/roster.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { MemberReports } from './member-reports.ts'
 
-type Uses = Pick<Core, 'members' | 'options' | 'raft' | 'store' | 'unixMs'>
+type Uses = CoreWith<'members' | 'raft' | 'store' | 'unixMs'>
 
 const warnForMs = 24 * 60 * 60 * 1000
 

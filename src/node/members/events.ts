@@ -4,9 +4,9 @@
 import type { NodeId } from '../../raft/entry.ts'
 import type { Leadership, NodeChange } from '../contract.ts'
 import type { Reads } from '../reads/reads.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'appliedIndex' | 'leader' | 'options' | 'raft' | 'schedule'>
+type Uses = CoreWith<'appliedIndex' | 'leader' | 'raft' | 'schedule', 'observer'>
 
 interface KnownLeader {
   readonly id: NodeId | null

@@ -15,9 +15,9 @@ import type { Message, Received } from '../../raft/messages.ts'
 import { historyOfSnapshot } from '../../raft/snapshot.ts'
 import type { ForkedPeer } from '../contract.ts'
 import type { SnapshotOffer } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'options' | 'raft'>
+type Uses = CoreWith<'raft', 'clock' | 'transport'>
 
 /** A refused node dials again within two seconds. After this time without a refusal, it has stopped. */
 const reportForMs = 10_000

@@ -4,10 +4,10 @@ import { TransferError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { LeaderView } from '../contract.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Events } from './events.ts'
 
-type Uses = Pick<Core, 'enqueue' | 'leader' | 'members' | 'options' | 'state'>
+type Uses = CoreWith<'enqueue' | 'leader' | 'members' | 'state', 'clock'>
 
 /** `to` is a name, or null. Resolves with the new leader. Rejects with TransferError. */
 export async function transferLeadership(

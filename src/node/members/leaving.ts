@@ -2,10 +2,10 @@
 // a successor for its vote, and takes it off the list (voter-plan.ts).
 
 import { hasDeparted, isVoter } from '../../raft/configuration.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { minVoters } from './voter-plan.ts'
 
-type Uses = Pick<Core, 'leaving' | 'options' | 'raft' | 'schedule' | 'state'>
+type Uses = CoreWith<'leaving' | 'raft' | 'schedule' | 'state', 'clock'>
 
 /** Resolves with null when this node has left, and otherwise with the reason why it stays a member, as a clause. */
 export async function leave(core: Uses, timeoutMs: number): Promise<string | null> {

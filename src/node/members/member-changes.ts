@@ -16,13 +16,13 @@ import type { NodeId } from '../../raft/entry.ts'
 import { changed, type MemberChange, type MembershipOutcome, type MembershipRefusal } from '../../raft/membership.ts'
 import type { MembershipChange, Tolerance } from '../contract.ts'
 import type { MembersAnswer, MembersOrder, Newcomer } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { MemberReports } from './member-reports.ts'
 import type { Roster } from './roster.ts'
 import { wantedVoters } from './voter-plan.ts'
 
-type Uses = Pick<Core, 'members' | 'options' | 'peer' | 'raft' | 'schedule' | 'unixMs'>
+type Uses = CoreWith<'members' | 'peer' | 'raft' | 'schedule' | 'unixMs', 'clock' | 'storage' | 'transport'>
 
 /** The wanted change. */
 export type Wanted =

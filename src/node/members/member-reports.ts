@@ -5,9 +5,9 @@ import { hasDeparted, nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { MemberProgress, MemberReport } from '../contract.ts'
 import type { MemberReportMessage, RelayedReport, RelayedReports } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'clocks' | 'members' | 'options' | 'peer' | 'raft'>
+type Uses = CoreWith<'clocks' | 'members' | 'peer' | 'raft', 'clock' | 'transport'>
 
 /** Longer than a working connection ever delays a report. */
 const maxSilenceMs = 3000

@@ -18,12 +18,12 @@ import type {
   MembersResponse,
   Newcomer,
 } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { Questions } from '../shared/questions.ts'
 import type { MemberChanges } from './member-changes.ts'
 import { idOf } from './member-changes.ts'
 
-type Uses = Pick<Core, 'fail' | 'members' | 'options' | 'raft' | 'state' | 'store'>
+type Uses = CoreWith<'fail' | 'members' | 'raft' | 'state' | 'store', 'clock' | 'transport'>
 
 /** Share of the time that the leader may use, so that its answer still arrives in time. */
 const leaderShare = 0.8

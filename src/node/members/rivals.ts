@@ -29,15 +29,14 @@ import { hasDeparted, isOnlyVoter, isVoter, nodeName, quorum } from '../../raft/
 import type { NodeId } from '../../raft/entry.ts'
 import type { FoundCluster, OtherCluster } from '../contract.ts'
 import type { ClusterState, Visited } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import type { Contacts } from './contacts.ts'
 import { remedyFor } from './known-peers.ts'
 import type { MemberReports } from './member-reports.ts'
 import type { Membership } from './membership.ts'
 
-type Uses = Pick<
-  Core,
+type Uses = CoreWith<
   | 'configurations'
   | 'enqueue'
   | 'fail'
@@ -45,11 +44,11 @@ type Uses = Pick<
   | 'holdsQuorum'
   | 'isManaged'
   | 'members'
-  | 'options'
   | 'raft'
   | 'schedule'
   | 'state'
-  | 'voters'
+  | 'voters',
+  'clock' | 'transport'
 >
 
 /** What two clusters compare. */

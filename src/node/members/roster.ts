@@ -6,7 +6,7 @@ import type { NodeId } from '../../raft/entry.ts'
 import type { Leader } from '../../raft/role.ts'
 import type { RosterCommand } from '../../store/roster.ts'
 import type { MemberReportMessage } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Contacts } from './contacts.ts'
@@ -14,20 +14,19 @@ import { changeOfRoster } from './departures.ts'
 import type { MemberReports } from './member-reports.ts'
 import { type Observed, planChanges } from './voter-plan.ts'
 
-type Uses = Pick<
-  Core,
+type Uses = CoreWith<
   | 'enqueue'
   | 'guard'
   | 'hurry'
   | 'isLeaving'
   | 'isManaged'
   | 'members'
-  | 'options'
   | 'peer'
   | 'raft'
   | 'state'
   | 'store'
-  | 'unixMs'
+  | 'unixMs',
+  'transport'
 >
 
 /** A day by default, because `replaceAfterMs` is a minute. */

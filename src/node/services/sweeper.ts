@@ -1,11 +1,11 @@
 // The store learns the time only from entries. So the leader appends a `sweep` when something in the store is due, such
 // as a delayed job or the end of a key.
 
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { ownChange, type Routing } from '../writes/routing.ts'
 
-type Uses = Pick<Core, 'clusterTimeMs' | 'options' | 'raft' | 'store' | 'unixMs'>
+type Uses = CoreWith<'clusterTimeMs' | 'raft' | 'store' | 'unixMs', 'storage'>
 
 /** After a crash, a cluster continues at the time of its last entry. Without such entries, TTLs would restart. */
 export const recordTimeEveryMs = 10_000

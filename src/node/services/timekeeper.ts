@@ -4,12 +4,12 @@
 import { since } from '../../base/cluster-version.ts'
 import { isMember } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { ownChange, type Routing } from '../writes/routing.ts'
 import { freeAfterMs, silentAfterMs } from './sessions/local-session.ts'
 
-type Uses = Pick<Core, 'beginning' | 'commonVersion' | 'options' | 'raft' | 'store'>
+type Uses = CoreWith<'beginning' | 'commonVersion' | 'raft' | 'store'>
 
 export class Timekeeper implements Duty {
   readonly runsOn = 'ready leader'

@@ -33,19 +33,14 @@ import { Clocks } from './clocks.ts'
 import { Gate } from './gate.ts'
 import { ListenerDelays } from './listener-delays.ts'
 
-export interface NodeOptions {
-  readonly id: NodeId
+/** What a part sees: these members of the core, these ports, and all settings. Example: `CoreWith<'raft', 'clock'>`. */
+export type CoreWith<Key extends Exclude<keyof Core, 'options'>, Port extends keyof Ports = never> = Pick<Core, Key> & {
+  readonly options: Omit<NodeOptions, keyof Ports> & Pick<Ports, Port>
+}
+
+/** The options through which a node reaches the outside world. */
+interface Ports {
   readonly storage: Storage
-  /** Incarnation of the data directory. */
-  readonly incarnation: string
-  /** Index of the configuration that added this node, or 0 for a founding member. */
-  readonly joinedIndex: number
-  /** Default: the log of the cluster begins at 0. */
-  readonly beginning?: Beginning
-  /** Where else members may be, and how this cluster differs from others. */
-  readonly discovery: Discovery
-  /** This start of the process on the data directory. */
-  readonly run: Run
   /** Keeps what is known about the other nodes across restarts. */
   readonly knownPeers: KnownPeerStore
   readonly transport: Transport
@@ -56,13 +51,29 @@ export interface NodeOptions {
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
   readonly past?: PastStore | null
   readonly caches?: Caches | null
-  /** Distinguishes commands with the same idempotency key. */
-  readonly digest: Digest
   readonly clock: Clock
   /** Returns a number in [0, 1). */
   readonly random: () => number
-  readonly encodeEntry: EncodeEntry
   readonly observer: NodeObserver
+  /** Called once, when the node has stopped because of a fatal error. */
+  readonly onFatal: (error: FatalError) => void
+}
+
+export interface NodeOptions extends Ports {
+  readonly id: NodeId
+  /** Incarnation of the data directory. */
+  readonly incarnation: string
+  /** Index of the configuration that added this node, or 0 for a founding member. */
+  readonly joinedIndex: number
+  /** Default: the log of the cluster begins at 0. */
+  readonly beginning?: Beginning
+  /** Where else members may be, and how this cluster differs from others. */
+  readonly discovery: Discovery
+  /** This start of the process on the data directory. */
+  readonly run: Run
+  /** Distinguishes commands with the same idempotency key. */
+  readonly digest: Digest
+  readonly encodeEntry: EncodeEntry
   readonly raft: Omit<RaftOptions, 'id' | 'recovered' | 'saved' | 'encodeEntry' | 'random'>
   readonly snapshots: {
     /** Number of applied entries between two snapshots. */
@@ -98,8 +109,6 @@ export interface NodeOptions {
   readonly zone?: string | null
   /** URL of this node's application, for `leader()`. */
   readonly appUrl: string | null
-  /** Called once, when the node has stopped because of a fatal error. */
-  readonly onFatal: (error: FatalError) => void
 }
 
 /** How this node finds other clusters. */

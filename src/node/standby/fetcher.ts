@@ -11,11 +11,14 @@ import type { MemberReports } from '../members/member-reports.ts'
 import { sortedBy } from '../members/voter-plan.ts'
 import type { FetchEntries } from '../peer-messages.ts'
 import { type Reads, usedForMs } from '../reads/reads.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import type { Proposals } from '../writes/proposals.ts'
 
-type Uses = Pick<Core, 'isLeaving' | 'isManaged' | 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'voters'>
+type Uses = CoreWith<
+  'isLeaving' | 'isManaged' | 'members' | 'peer' | 'raft' | 'startedMs' | 'voters',
+  'clock' | 'delivery' | 'listener' | 'transport'
+>
 
 /** A source that does not name a leader is avoided for this many of the longest election timeouts. */
 const avoidFactor = 5

@@ -2,9 +2,9 @@
 
 import { nodeName } from '../../raft/configuration.ts'
 import type { BackupsStatus } from '../contract.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'members' | 'options' | 'store'>
+type Uses = CoreWith<'members' | 'store', 'storage'>
 
 export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
   const { newest, lastFailure, failing, maxAgeMs } = core.store.backups

@@ -3,9 +3,9 @@
 import { nodeName } from '../../raft/configuration.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import { freeAfterMs } from '../services/sessions/local-session.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 
-type Uses = Pick<Core, 'members' | 'options' | 'peer' | 'raft' | 'startedMs' | 'store' | 'voters'>
+type Uses = CoreWith<'members' | 'peer' | 'raft' | 'startedMs' | 'store' | 'voters'>
 
 /** Kubernetes caches a name for 30 s. The limit keeps one broken link from taking a working node out of service. */
 const meetWithinMs = 120_000

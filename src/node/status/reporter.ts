@@ -6,12 +6,12 @@ import { isVoter } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { RelayedReport } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { Relay } from '../standby/relay.ts'
 import type { Status } from './status.ts'
 
-type Uses = Pick<Core, 'isLeaving' | 'isManaged' | 'isStopping' | 'members' | 'options' | 'raft' | 'voters'>
+type Uses = CoreWith<'isLeaving' | 'isManaged' | 'isStopping' | 'members' | 'raft' | 'voters', 'clock' | 'transport'>
 
 const tellEveryMs = 500
 /** Each member gets the reports of all members, so the pause grows with their number: 7.5 s with 50 members. */

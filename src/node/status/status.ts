@@ -35,7 +35,7 @@ import { describeLargestMeta } from '../services/jobs/meta-status.ts'
 import { describeQueues } from '../services/jobs/queue-status.ts'
 import { describeRoom } from '../services/jobs/room-status.ts'
 import type { ScheduleWatch } from '../services/schedules/schedule-watch.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Symptoms } from '../shared/symptoms.ts'
@@ -44,8 +44,7 @@ import type { Proposals } from '../writes/proposals.ts'
 import { describeBackups } from './backup-status.ts'
 import { restartsInSession, unmetVoters } from './recent-start.ts'
 
-type Uses = Pick<
-  Core,
+type Uses = CoreWith<
   | 'beginning'
   | 'clocks'
   | 'firstIndex'
@@ -55,13 +54,13 @@ type Uses = Pick<
   | 'isStopping'
   | 'leader'
   | 'members'
-  | 'options'
   | 'peer'
   | 'raft'
   | 'startedMs'
   | 'store'
   | 'unixMs'
-  | 'voters'
+  | 'voters',
+  'clock' | 'delivery' | 'storage' | 'transport'
 >
 
 /** A member reports within a moment after it has connected. */

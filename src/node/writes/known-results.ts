@@ -8,10 +8,10 @@ import type { CommandResult } from '../contract.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { ForwardedProposal, ResultsRequest } from '../peer-messages.ts'
 import type { Delivery, KeptResult } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 
-type Uses = Pick<Core, 'gate' | 'members' | 'options' | 'raft'>
+type Uses = CoreWith<'gate' | 'members' | 'raft', 'delivery' | 'transport'>
 
 export type KnownResult =
   | { readonly type: 'known'; readonly result: CommandResult }

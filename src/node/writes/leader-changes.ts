@@ -5,11 +5,11 @@ import type { ApplicationCommand } from '../../store/application.ts'
 import { encodeStoreCommand, type StoreCommand } from '../../store/command.ts'
 import type { ListenersCommand } from '../../store/listeners.ts'
 import type { RosterCommand } from '../../store/roster.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { ownChange, type Routing } from './routing.ts'
 
-type Uses = Pick<Core, 'clusterTimeMs' | 'commonVersion' | 'options' | 'raft' | 'store'>
+type Uses = CoreWith<'clusterTimeMs' | 'commonVersion' | 'raft' | 'store', 'storage'>
 
 type Change =
   | ApplicationCommand

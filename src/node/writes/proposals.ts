@@ -15,14 +15,14 @@ import type {
 } from '../contract.ts'
 import type { ForwardedProposal, ForwardRefused } from '../peer-messages.ts'
 import type { KeptResult } from '../ports.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { minStarvedMs } from '../shared/listener-delays.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
 import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
 
-type Uses = Pick<Core, 'gate' | 'listenerDelays' | 'options' | 'origin' | 'store' | 'wakeBy'>
+type Uses = CoreWith<'gate' | 'listenerDelays' | 'origin' | 'store' | 'wakeBy', 'delivery' | 'listener'>
 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'

@@ -16,7 +16,7 @@ import {
   type ForwardRepeated,
   maxForwardedProposals,
 } from '../peer-messages.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { BatchWait } from './batch-wait.ts'
 import { passGate } from './outcomes.ts'
@@ -24,7 +24,7 @@ import { type Answer, Batch } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
 
-type Uses = Pick<Core, 'gate' | 'options' | 'origin' | 'raft' | 'schedule' | 'state' | 'store' | 'unixMs'>
+type Uses = CoreWith<'gate' | 'origin' | 'raft' | 'schedule' | 'state' | 'store' | 'unixMs', 'clock' | 'transport'>
 
 export class Routing implements Duty {
   readonly runsOn = 'every node'

@@ -12,11 +12,14 @@ import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { CommandStateRequest, CommandStateResponse } from '../peer-messages.ts'
 import type { Reads } from '../reads/reads.ts'
-import type { Core } from '../shared/core.ts'
+import type { CoreWith } from '../shared/core.ts'
 import { Questions } from '../shared/questions.ts'
 import type { Routing } from './routing.ts'
 
-type Uses = Pick<Core, 'members' | 'options' | 'raft' | 'readLog' | 'receiver' | 'store'>
+type Uses = CoreWith<
+  'members' | 'raft' | 'readLog' | 'receiver' | 'store',
+  'clock' | 'delivery' | 'storage' | 'transport'
+>
 
 /** How many times a member is asked, if the decision does not depend on its answer. */
 const briefRounds = 4

@@ -2,13 +2,13 @@
 
 import type { Entry } from '../../../raft/entry.ts'
 import type { JobObserver } from '../../../store/jobs/queues.ts'
-import type { Core } from '../../shared/core.ts'
+import type { CoreWith } from '../../shared/core.ts'
 import type { Service } from '../../shared/service.ts'
 import { JobHistory } from './job-history.ts'
 import { JobWatchers } from './job-watchers.ts'
 import { workflowObserver } from './workflow-events.ts'
 
-type Uses = Pick<Core, 'options' | 'store'>
+type Uses = CoreWith<'store', 'clock' | 'observer'>
 
 export class Jobs implements Service {
   readonly watchers = new JobWatchers()

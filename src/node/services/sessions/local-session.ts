@@ -11,10 +11,10 @@ import { defaultSettings, type QueueSettings } from '../../../store/jobs/setting
 import type { Claim } from '../../../store/locks.ts'
 import type { Notice } from '../../../store/sessions.ts'
 import type { HeldLock, JobAttempt, LostReason, SessionListener } from '../../contract.ts'
-import type { Core } from '../../shared/core.ts'
+import type { CoreWith } from '../../shared/core.ts'
 import type { Routing } from '../../writes/routing.ts'
 
-type Uses = Pick<Core, 'beginning' | 'options' | 'store'>
+type Uses = CoreWith<'beginning' | 'store', 'clock'>
 
 /** These are not settings, because members with different values would break the proof in sessions.ts. */
 export const validMs = 7500

@@ -20,14 +20,14 @@ import type { TableResult } from '../../../store/apply-to-tables.ts'
 import { encodeStoreCommand } from '../../../store/command.ts'
 import type { SessionListener } from '../../contract.ts'
 import type { Reads } from '../../reads/reads.ts'
-import type { Core } from '../../shared/core.ts'
+import type { CoreWith } from '../../shared/core.ts'
 import { type Duty, never } from '../../shared/duty.ts'
 import type { Service } from '../../shared/service.ts'
 import type { Relay } from '../../standby/relay.ts'
 import type { Routing } from '../../writes/routing.ts'
 import { freeAfterMs, LocalSession, validMs } from './local-session.ts'
 
-type Uses = Pick<Core, 'beginning' | 'enqueue' | 'guard' | 'hurry' | 'options' | 'raft' | 'schedule' | 'store'>
+type Uses = CoreWith<'beginning' | 'enqueue' | 'guard' | 'hurry' | 'raft' | 'schedule' | 'store', 'clock'>
 
 const askEveryMs = 1000
 /** A question may be this much earlier, and so shares the wake-up of a heartbeat. */

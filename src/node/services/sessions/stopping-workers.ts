@@ -3,10 +3,10 @@
 
 import { encodeStoreCommand } from '../../../store/command.ts'
 import type { MemberReports } from '../../members/member-reports.ts'
-import type { Core } from '../../shared/core.ts'
+import type { CoreWith } from '../../shared/core.ts'
 import type { Routing } from '../../writes/routing.ts'
 
-type Uses = Pick<Core, 'options' | 'peer' | 'raft' | 'state' | 'store' | 'voters'>
+type Uses = CoreWith<'peer' | 'raft' | 'state' | 'store' | 'voters', 'clock'>
 
 /** Time for a worker to give up its slots, and after its last job to end its session. */
 const noticeMs = 500
