@@ -1,8 +1,9 @@
-// `node --import tsx scripts/check-imports.ts`: checks imports, the width of comments, and the use of clocks and other
-// globals in pure folders. Prints each violation as file:line and the rule, and exits with 1 if there is one.
+// `node --import tsx scripts/check-imports.ts`: checks imports, exported names, the width of comments, and the use of
+// clocks and other globals in pure folders. Prints each violation as file:line and the rule, and then exits with 1.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { checkCommentWidth } from './check-imports/comment-width.ts'
+import { checkExportedNames } from './check-imports/exported-names.ts'
 import { addsRoutes, checkFile } from './check-imports/rules.ts'
 
 const sources = ['src', 'test', 'scripts'].flatMap((folder) =>
@@ -13,9 +14,12 @@ const sources = ['src', 'test', 'scripts'].flatMap((folder) =>
 )
 const routeFiles = sources.filter(({ source }) => addsRoutes(source)).map(({ path }) => path)
 
-for (const { path, source } of sources) {
-  for (const { file, line, rule } of [...checkFile(path, source, routeFiles), ...checkCommentWidth(path, source)]) {
-    console.error(`${file}:${line}: ${rule}`)
-    process.exitCode = 1
-  }
+const violations = sources.flatMap(({ path, source }) => [
+  ...checkFile(path, source, routeFiles),
+  ...checkCommentWidth(path, source),
+])
+
+for (const { file, line, rule } of [...violations, ...checkExportedNames(sources)]) {
+  console.error(`${file}:${line}: ${rule}`)
+  process.exitCode = 1
 }

@@ -1,7 +1,7 @@
 // The status of a healthy follower in a cluster of three, which each test can change.
 // Only this file lists every field, so a new field needs a default here and no change in other tests.
 
-import { describe, type StatusResponse } from '../src/api/cluster/status.ts'
+import { describeStatus, type StatusResponse } from '../src/api/cluster/status.ts'
 import { since } from '../src/base/cluster-version.ts'
 import type {
   ApplicationStatus,
@@ -238,5 +238,5 @@ export const settings: DiagnosisSettings = {
 export function statusOf(change: Partial<NodeStatus> = {}): StatusResponse {
   const status = nodeStatus(change)
   const problems = findProblems(status, settings).map((problem) => ({ ...problem, sinceMs }))
-  return { cluster: 'orders', version: '0.1.0', ...describe(status, problems) }
+  return { cluster: 'orders', version: '0.1.0', ...describeStatus(status, problems) }
 }

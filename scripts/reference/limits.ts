@@ -1,12 +1,12 @@
 // docs/reference/limits.md. Each number is imported from the constant that enforces it.
 
-import { maxBatchBytes, maxLines } from '../../src/api/bodies/lines.ts'
+import { maxBatchBodyBytes, maxLines } from '../../src/api/bodies/lines.ts'
 import { maxLimit, maxTimeoutMs } from '../../src/api/http/parameters.ts'
 import { maxOtherStreams, maxSessionStreams } from '../../src/api/http/stream-slots.ts'
-import { maxWaits } from '../../src/api/jobs/job-waits.ts'
-import { maxResultBytes as maxOutputBytes } from '../../src/cli/programs/job-handlers.ts'
+import { maxAwaited } from '../../src/api/jobs/job-waits.ts'
+import { maxJobResultBytes } from '../../src/cli/programs/job-handlers.ts'
 import { maxEventChars } from '../../src/client/calls/event-stream.ts'
-import { maxMembers as maxFounders } from '../../src/config/members.ts'
+import { maxFounders } from '../../src/config/members.ts'
 import { settings } from '../../src/config/settings.ts'
 import { formatSize } from '../../src/config/size.ts'
 import { maxResultBytes } from '../../src/delivery/results.ts'
@@ -44,7 +44,7 @@ export function limitsPage(): string {
       ['One command or transaction, including the value of a key, or the data or result of a job', commandBytes],
       ['Changes in one transaction', number(limits.changes)],
       ['Conditions in one transaction', number(limits.changes)],
-      ['One batch', `${number(maxLines)} lines and ${size(maxBatchBytes)}`],
+      ['One batch', `${number(maxLines)} lines and ${size(maxBatchBodyBytes)}`],
       ['Nesting of JSON', `${maxJsonDepth} levels`],
       ['Keys that one call deletes by prefix', number(maxDeletedKeys)],
       ['Result of a command that is kept for a repeated request', size(maxResultBytes)],
@@ -77,7 +77,7 @@ export function limitsPage(): string {
         'Running jobs in one session of the TypeScript client',
         `about ${number(runningJobs)}, if they have the longest ids`,
       ],
-      ['Result of a job under `raft-sidecar work`', `${size(maxOutputBytes)}. Longer output is truncated.`],
+      ['Result of a job under `raft-sidecar work`', `${size(maxJobResultBytes)}. Longer output is truncated.`],
     ]),
     ...section('A cluster', [
       ['Members', number(maxMembers)],
@@ -93,7 +93,7 @@ export function limitsPage(): string {
     ...section('A node', [
       ['Sessions', number(maxSessionStreams)],
       ['Other streams and waiting reads', number(maxOtherStreams)],
-      ['Waits for the results of jobs', number(maxWaits)],
+      ['Waits for the results of jobs', number(maxAwaited)],
       ['Writes that wait for their answer', setting('MAX_PENDING_PROPOSALS')],
       ['Total size of those writes', setting('MAX_PENDING_BYTES')],
       ['The `timeout` of one HTTP request', `${maxTimeoutMs / 1000} s`],

@@ -3,12 +3,12 @@
 import { QueueSettingsRequest, showSettings } from '../../src/api/jobs/queue-settings.ts'
 import { ScheduleRequest } from '../../src/api/jobs/schedules.ts'
 import { jobSettingRows } from '../../src/protocol/job-options.ts'
-import { defaultSettings, publicName, type SettingName, settingRows } from '../../src/store/jobs/settings.ts'
+import { defaultSettings, publicName, type QueueSetting, settingRows } from '../../src/store/jobs/settings.ts'
 import type { DocumentedTypes, Property } from './documented-types.ts'
 import { code, number, page, sentence, table } from './markdown.ts'
 
 /** What is too long for `--help`. It is here and not in the store's table, which is part of the node. */
-const queueNotes: Readonly<Partial<Record<SettingName, string>>> = {
+const queueNotes: Readonly<Partial<Record<QueueSetting, string>>> = {
   attempts: 'After the last attempt fails, the job is `failed`.',
   minBackoffMs: 'Up to a quarter is added as jitter, so that retries spread out.',
   maxRunMs: 'An attempt that runs longer fails.',

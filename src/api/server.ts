@@ -14,7 +14,7 @@ import { addDifferences } from './application/differences.ts'
 import { addRepair } from './application/repair.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
 import { BodyBudget } from './bodies/body-budget.ts'
-import { ApiRequest, addChannel } from './channel/upgrade.ts'
+import { addChannel, UpgradableRequest } from './channel/upgrade.ts'
 import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
 import { addCaller } from './cluster/caller.ts'
@@ -268,7 +268,7 @@ function createListener(
   }
   const app: FastifyInstance = Fastify({
     logger: false,
-    http: { IncomingMessage: ApiRequest },
+    http: { IncomingMessage: UpgradableRequest },
     keepAliveTimeout: keepAliveTimeoutMs,
     requestTimeout: requestTimeoutMs,
     // The hook below answers with problem+json.

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http'
 import { boundConnections, statusConnections } from './http/connections.ts'
 import { opening, wantsEvents } from './http/event-stream.ts'
 import { listenOnAll } from './http/listen.ts'
-import { outcomeOf, problemText, rowOf } from './http/problem.ts'
+import { outcomeFieldOf, problemText, rowOf } from './http/problem.ts'
 import type { ApiOptions } from './options.ts'
 import type { Api } from './server.ts'
 
@@ -32,7 +32,7 @@ export function createWaitingApi(
       const [status, , retryAfterS] = rowOf('not-founded')
       response.writeHead(status, { 'content-type': 'application/problem+json', 'retry-after': `${retryAfterS}` })
       response.end(
-        problemText({ code: 'not-founded', detail: why(), ...outcomeOf(request.method ?? '', 'not_applied') }),
+        problemText({ code: 'not-founded', detail: why(), ...outcomeFieldOf(request.method ?? '', 'not_applied') }),
       )
     })
     boundConnections(server, statusConnections, options.openFileLimit)

@@ -9,7 +9,7 @@ import type { Session } from '../client/session/session.ts'
 import { Transactions } from '../client/transactions.ts'
 import { maxChanges } from '../protocol/transaction-limits.ts'
 import { forProducers, patiently } from './options.ts'
-import type { Answer } from './plan.ts'
+import type { PlanAnswer } from './plan.ts'
 
 interface Parts {
   readonly caller: Caller
@@ -49,7 +49,7 @@ export class AddingOrder {
   }
 
   /** Sends the transaction after all earlier ones. `prepare` runs once before each request. */
-  send(changes: readonly string[], options: CallOptions, prepare: Turn['prepare']): Promise<Answer> {
+  send(changes: readonly string[], options: CallOptions, prepare: Turn['prepare']): Promise<PlanAnswer> {
     const line = jsonOfChanges(changes)
     return this.#enter(line.length, options, (left) => this.#transactions.send(line, left), prepare, changes)
   }

@@ -6,7 +6,7 @@ import { addDeduplicated } from './deduplicated-adds.ts'
 import { addChild } from './flows/flow-adding.ts'
 import { awaitFlowOf, restOfFlow } from './flows/partial-flows.ts'
 import { readAll } from './reading/reading-together.ts'
-import { additionOf } from './records.ts'
+import { addChangeOf } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 type Entry = Parameters<IQueueBackend['addJobs']>[0][number]
@@ -14,7 +14,7 @@ type Entry = Parameters<IQueueBackend['addJobs']>[0][number]
 export const adding = {
   async addJob(queue, job, jobId) {
     if (!isSimple(job)) return await addAfterReading(queue, job, jobId)
-    return (await addTogether(queue, [JSON.stringify(additionOf(queue.storeName, job, jobId))]))[0] as string
+    return (await addTogether(queue, [JSON.stringify(addChangeOf(queue.storeName, job, jobId))]))[0] as string
   },
 
   async addJobs(queue, entries, onAdded?: (index: number, id: string) => void) {
@@ -49,7 +49,7 @@ function* partsOfBulk(queue: SidecarQueue, entries: readonly Entry[]) {
   }
   for (const [at, { job, jobId }] of entries.entries()) {
     if (isSimple(job))
-      run.push({ text: JSON.stringify(additionOf(queue.storeName, job, jobId)), id: jobId || undefined, at })
+      run.push({ text: JSON.stringify(addChangeOf(queue.storeName, job, jobId)), id: jobId || undefined, at })
     else {
       yield* endRun()
       yield () => ({ first: at, added: addAfterReading(queue, job, jobId).then((id) => [id]) })

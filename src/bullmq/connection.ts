@@ -10,16 +10,16 @@ import { forgetUnused } from './forget-unused.ts'
 import type { SidecarOptions } from './options.ts'
 import { QueueLimits } from './queue-limits.ts'
 import { Holds } from './workers/holds.ts'
-import { Takes } from './workers/takes.ts'
+import { ManualTakes } from './workers/takes.ts'
 
-export class Connection {
+export class SidecarConnection {
   readonly caller: Caller
   readonly transactions: Transactions
   readonly session: Session
   readonly kv: KeyValue
   readonly limits: QueueLimits
   readonly holds: Holds
-  readonly #takes = new Map<string, Takes>()
+  readonly #takes = new Map<string, ManualTakes>()
   readonly #orders = new Map<string, AddingOrder>()
   #wasReached = false
   #turn: Promise<void> | null = null
@@ -42,9 +42,9 @@ export class Connection {
     return this.#turn
   }
 
-  takesOf(storeName: string): Takes {
+  takesOf(storeName: string): ManualTakes {
     if (!this.#takes.has(storeName)) forgetUnused(this.#takes, (takes) => takes.closeIfUnused())
-    const takes = this.#takes.get(storeName) ?? new Takes(this, storeName)
+    const takes = this.#takes.get(storeName) ?? new ManualTakes(this, storeName)
     this.#takes.set(storeName, takes)
     return takes
   }
@@ -80,15 +80,15 @@ export class Connection {
 
 export class SharedConnection {
   readonly #options: SidecarOptions
-  #current: Connection | null = null
+  #current: SidecarConnection | null = null
   #users = 0
 
   constructor(options: SidecarOptions) {
     this.#options = options
   }
 
-  enter(): Connection {
-    this.#current ??= new Connection(this.#options)
+  enter(): SidecarConnection {
+    this.#current ??= new SidecarConnection(this.#options)
     this.#users++
     return this.#current
   }

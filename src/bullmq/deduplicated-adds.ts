@@ -6,13 +6,13 @@ import { deferred } from '../client/calls/waiting.ts'
 import { maxChanges } from '../protocol/transaction-limits.ts'
 import { changesHolder, planDeduplication } from './deduplication.ts'
 import { awaitFlowOf } from './flows/partial-flows.ts'
-import type { Fields, Plan } from './plan.ts'
-import { additionOf } from './records.ts'
+import type { ApiFields, Plan } from './plan.ts'
+import { addChangeOf } from './records.ts'
 import { type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
 
 interface Add {
   readonly job: JobJson
-  readonly addition: Fields
+  readonly addition: ApiFields
   /** The program's id, or the number once it is drawn. */
   id: string | undefined
   hasFailed: boolean
@@ -29,7 +29,7 @@ const groups = new WeakMap<object, { readonly adds: Add[]; length: number }>()
 /** Resolves with the id of the job, or with that of the job that keeps it out. */
 export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: string | undefined): Promise<string> {
   const { promise, resolve, reject } = deferred<string>()
-  const add = { job, addition: additionOf(queue.storeName, job, id), id, hasFailed: false, resolve, reject }
+  const add = { job, addition: addChangeOf(queue.storeName, job, id), id, hasFailed: false, resolve, reject }
   const order = queue.connection.orderOf(queue.storeName)
   const group = order.lastWaiting && groups.get(order.lastWaiting)
   if (group !== undefined && group.adds.length < maxChanges && group.length + job.data.length <= maxLength) {

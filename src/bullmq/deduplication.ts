@@ -5,8 +5,8 @@
 import type { DeduplicationOptions, JobsOptions } from 'bullmq'
 
 import { hashOf, isStorableKey } from './names.ts'
-import { durationOf, type Plan } from './plan.ts'
-import { additionOf, dueTimeOf, type Ending, type JobRecord, type NewJob } from './records.ts'
+import { apiDuration, type Plan } from './plan.ts'
+import { addChangeOf, dueTimeOf, type Ending, type JobRecord, type NewJob } from './records.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 /** BullMQ has `reschedule` from 6.9 on. */
@@ -57,7 +57,7 @@ class Keys {
   }
 
   planClaim(plan: Plan, claim: Claim, time: 'restarts' | 'goes on'): void {
-    const ttl = claim.ttlMs === undefined ? undefined : durationOf(claim.ttlMs)
+    const ttl = claim.ttlMs === undefined ? undefined : apiDuration(claim.ttlMs)
     this.planUnchanged(plan)
     plan.changes.push({ set: this.#names[0], value: claim, ttl })
     if (ttl !== undefined && time === 'restarts') plan.changes.push({ set: this.#names[1], value: true, ttl })
@@ -184,7 +184,7 @@ export async function planEndOfDeduplicated(queue: SidecarQueue, { id, meta }: E
     // Its delay counts from now.
     const { timestamp: _, ...opts } = next.opts
     keys.planClaim(plan, { job: next.id }, 'restarts')
-    plan.changes.push(additionOf(queue.storeName, { ...next, opts, timestamp: Date.now() }, next.id))
+    plan.changes.push(addChangeOf(queue.storeName, { ...next, opts, timestamp: Date.now() }, next.id))
   } else if (keys.current?.ttlMs === undefined) keys.planDeletion(plan)
   else keys.planClaim(plan, { ...claim, hasEnded: true }, 'goes on')
 }

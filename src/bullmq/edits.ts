@@ -5,7 +5,7 @@ import { inTurn } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
 import { isInFlow, removeTree } from './flows/flow-removal.ts'
 import { planRetryInFlow, readParent } from './flows/flows.ts'
-import { durationOf, type Fields, type Plan } from './plan.ts'
+import { type ApiFields, apiDuration, type Plan } from './plan.ts'
 import { readTogether } from './reading/reading-together.ts'
 import { countsAfterRetry, type JobRecord, metaWithData, stateOf } from './records.ts'
 import { sendInAttempt } from './reserve.ts'
@@ -28,7 +28,7 @@ export const edits = {
 
   async changeDelay(queue, id, delay) {
     await inTurn(queue, id, async () => {
-      if (await updateIf(queue, id, { state: 'delayed' }, { delay: durationOf(delay), meta: { delay } })) return
+      if (await updateIf(queue, id, { state: 'delayed' }, { delay: apiDuration(delay), meta: { delay } })) return
       if ((await queue.job(id)) === null) throw refusals.missingJob(id, 'changeDelay')
       throw refusals.notInState(id, 'changeDelay', 'delayed')
     })
@@ -86,11 +86,11 @@ export const edits = {
   },
 } satisfies Methods
 
-function placeOf(isLifo: boolean): Fields {
+function placeOf(isLifo: boolean): ApiFields {
   return isLifo ? { toFront: true } : { toBack: true }
 }
 
-async function updateIf(queue: SidecarQueue, id: string, condition: Fields, change: Fields): Promise<boolean> {
+async function updateIf(queue: SidecarQueue, id: string, condition: ApiFields, change: ApiFields): Promise<boolean> {
   const { storeName } = queue
   const changes = [{ updateJob: id, queue: storeName, ...change }]
   return (await queue.transact({ if: [{ job: id, queue: storeName, ...condition }], changes })).succeeded
@@ -101,7 +101,7 @@ async function update(
   queue: SidecarQueue,
   id: string,
   command: string,
-  decide: (record: JobRecord, plan: Plan) => Fields | Promise<Fields>,
+  decide: (record: JobRecord, plan: Plan) => ApiFields | Promise<ApiFields>,
 ): Promise<void> {
   await queue.optimistically(async (plan) => {
     const record = await queue.job(id)

@@ -1,7 +1,7 @@
 // The errors that programs know from BullMQ on Redis. They match the texts and the codes, so both are the same here.
 
 import { ConnectionClosedError, UnrecoverableError } from 'bullmq'
-import { hasCode } from '../client/error.ts'
+import { failedWith } from '../client/error.ts'
 
 /** In each of these, `command` is the name of the script that would have refused. */
 export const refusals = {
@@ -42,5 +42,5 @@ export function refuseUnknownFields(option: string, value: unknown, known: reado
 
 /** BullMQ takes only this class as the end of a connection. Any other error would fail a job. */
 export function forBullmq(error: unknown): unknown {
-  return hasCode(error, 'client-closed') ? new ConnectionClosedError(undefined, error as Error) : error
+  return failedWith(error, 'client-closed') ? new ConnectionClosedError(undefined, error as Error) : error
 }

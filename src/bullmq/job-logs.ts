@@ -2,14 +2,14 @@
 // numbers, so conditions on the first and the last one tell whether another process has changed them.
 
 import type { JobProgress } from 'bullmq'
-import { hasCode } from '../client/error.ts'
+import { failedWith } from '../client/error.ts'
 import { inTurn, lastEditOf } from './edit-order.ts'
 import { refusals } from './errors.ts'
-import type { Fields, Plan } from './plan.ts'
-import type { Meta } from './records.ts'
+import type { ApiFields, Plan } from './plan.ts'
+import type { BullMeta } from './records.ts'
 import { senderFor, tryInAttempt } from './reserve.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
-import type { Hold } from './workers/holds.ts'
+import type { TakenJob } from './workers/holds.ts'
 
 interface Lines {
   /** Number of the oldest line. */
@@ -38,7 +38,7 @@ const maxDeleted = 1800
 /** The notes that still take calls, by the function of their turn. */
 const open = new WeakMap<object, Notes>()
 /** What this process has last written, so that a handler does not read its whole log for each line. */
-const written = new WeakMap<Hold, Lines>()
+const written = new WeakMap<TakenJob, Lines>()
 
 export const jobLogs = {
   async updateProgress(queue, id, progress) {
@@ -132,7 +132,7 @@ async function report(queue: SidecarQueue, id: string, progress: unknown): Promi
   }
   const ofAttempt = await tryInAttempt(queue, id, plan).catch((error) => {
     // Progress is soon outdated, so a job does not wait for room to save it.
-    if (!hasCode(error, 'store-full')) throw error
+    if (!failedWith(error, 'store-full')) throw error
     connection.caller.report(error)
     return { succeeded: true }
   })
@@ -153,7 +153,7 @@ function changed({ first, sizes }: Lines, added: readonly string[], keep: number
   return { after, patch: { meta, deleteMeta } }
 }
 
-function conditionsOf({ first, sizes: { length } }: Lines): readonly Fields[] {
+function conditionsOf({ first, sizes: { length } }: Lines): readonly ApiFields[] {
   if (length === 0) return [{ lacksMeta: 'logs' }]
   return [
     { hasMeta: prefix + first, lacksMeta: prefix + (first - 1) },
@@ -161,12 +161,12 @@ function conditionsOf({ first, sizes: { length } }: Lines): readonly Fields[] {
   ]
 }
 
-function linesOf(meta: Meta | undefined): Lines {
+function linesOf(meta: BullMeta | undefined): Lines {
   const { first, texts } = textsOf(meta)
   return { first, sizes: texts.map(sizeOf) }
 }
 
-function textsOf(meta: Meta = {}): { readonly first: number; readonly texts: string[] } {
+function textsOf(meta: BullMeta = {}): { readonly first: number; readonly texts: string[] } {
   const numbers = Object.keys(meta).flatMap((name) => (/^log:\d+$/.test(name) ? Number(name.slice(prefix.length)) : []))
   numbers.sort((a, b) => a - b)
   return { first: numbers[0] ?? 0, texts: numbers.map((number) => String(meta[prefix + number])) }

@@ -3,15 +3,15 @@
 
 import type { TransactionResponse } from '../client/transactions.ts'
 
-/** A condition or a change as the API takes it: durations are texts, see `durationOf`. */
-export type Fields = Readonly<Record<string, unknown>>
+/** A condition or a change as the API takes it: durations are texts, see `apiDuration`. */
+export type ApiFields = Readonly<Record<string, unknown>>
 
 export interface Plan {
-  readonly if: Fields[]
-  readonly changes: Fields[]
+  readonly if: ApiFields[]
+  readonly changes: ApiFields[]
 }
 
-export interface ChangeResult {
+export interface PlanResult {
   readonly id?: string
   readonly existed?: boolean
   readonly modifiedIndex?: number
@@ -22,13 +22,13 @@ export interface ChangeResult {
   readonly limited?: boolean
 }
 
-export type Answer = Omit<TransactionResponse, 'results'> & { readonly results: readonly ChangeResult[] }
+export type PlanAnswer = Omit<TransactionResponse, 'results'> & { readonly results: readonly PlanResult[] }
 
 /** The largest number and the longest duration that the store takes. */
 export const maxCount = 10_000_000
 export const maxDurationMs = 3650 * 24 * 60 * 60 * 1000
 
-export function durationOf(durationMs: number): string {
+export function apiDuration(durationMs: number): string {
   return `${Math.min(Math.max(Math.ceil(durationMs) || 0, 0), maxDurationMs)}ms`
 }
 

@@ -3,19 +3,19 @@
 
 import type { QueueResponse } from '../api/jobs/queues.ts'
 import type { Caller, CallOptions } from '../client/calls/caller.ts'
-import { call, requestOf } from '../client/calls/request.ts'
+import { requestOf, retried } from '../client/calls/request.ts'
 import { nowMs } from '../client/clock.ts'
-import { hasCode } from '../client/error.ts'
+import { failedWith } from '../client/error.ts'
 import { forgetUnused } from './forget-unused.ts'
-import { durationOf, maxCount, maxDurationMs } from './plan.ts'
+import { apiDuration, maxCount, maxDurationMs } from './plan.ts'
 import { warnOfIgnored } from './warnings.ts'
 
 const noLimits = JSON.stringify({
   attempts: maxCount,
   minBackoff: '0s',
   maxBackoff: '0s',
-  maxRun: durationOf(maxDurationMs),
-  keepResults: durationOf(maxDurationMs),
+  maxRun: apiDuration(maxDurationMs),
+  keepResults: apiDuration(maxDurationMs),
   maxResults: maxCount,
   maxFailed: maxCount,
   keepData: maxCount,
@@ -49,13 +49,13 @@ export class QueueLimits {
 
   async #check(storeName: string, options: CallOptions): Promise<void> {
     const path = `/v1/queues/${storeName}`
-    const { settings } = await this.#caller.call<QueueResponse, CallOptions>('info', `GET ${path}`, options, call)
+    const { settings } = await this.#caller.call<QueueResponse, CallOptions>('info', `GET ${path}`, options, retried)
     if (settings.attempts !== maxCount) {
       // The backoff has no meaning for BullMQ, so it shows whether the other limits are an operator's choice.
       const wasLifted = settings.maxBackoff === '0s'
       if (wasLifted) warnOfIgnored(`The setting attempts of ${storeName}`, "BullMQ uses each job's option attempts")
       const limits = wasLifted ? JSON.stringify({ attempts: maxCount }) : noLimits
-      await this.#caller.write('configure', `PUT ${path}`, options, call, limits)
+      await this.#caller.write('configure', `PUT ${path}`, options, retried, limits)
     }
     // A node of release 0.5 does not show this setting.
     if (settings.wholeJobs === false) await this.#keepJobsWhole(path, options)
@@ -65,10 +65,10 @@ export class QueueLimits {
 
   /** BullMQ knows neither an id without its job, nor a job without its data. */
   async #keepJobsWhole(path: string, options: CallOptions): Promise<void> {
-    const request = requestOf('configure', `PUT ${path}`, options, call, '{"wholeJobs":true}')
+    const request = requestOf('configure', `PUT ${path}`, options, retried, '{"wholeJobs":true}')
     await this.#caller.writeRequest(request, { ...options, awaitsUpgrade: false }).catch((error) => {
       // Jobs must not wait for a rolling upgrade. A later check tries again.
-      if (!hasCode(error, 'upgrade-pending')) throw error
+      if (!failedWith(error, 'upgrade-pending')) throw error
     })
   }
 }

@@ -1,7 +1,7 @@
 // The metadata of a queue. Its pause and its global concurrency are settings of the queue, and the rest is one key.
 
 import { nextTurn } from '../client/clock.ts'
-import { durationOf, type Fields } from './plan.ts'
+import { type ApiFields, apiDuration } from './plan.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
 type Metadata = Readonly<Record<string, string>>
@@ -15,7 +15,7 @@ export const queueMetadata = {
   async setQueueMeta(queue, { concurrency, ...values }) {
     if (concurrency !== undefined) await queue.configure({ concurrency: Number(concurrency) })
     if (values.max !== undefined && values.duration !== undefined)
-      await queue.configure({ rate: `${values.max}/${durationOf(Number(values.duration))}` })
+      await queue.configure({ rate: `${values.max}/${apiDuration(Number(values.duration))}` })
     const texts = Object.fromEntries(Object.entries(values).map(([field, value]) => [field, String(value)]))
     const before = await rewrite(queue, (stored) => ({ ...stored, ...texts }))
     return Object.keys(texts).filter((field) => !(field in before)).length
@@ -24,7 +24,7 @@ export const queueMetadata = {
   async removeQueueMetaFields(queue, fields) {
     const before = await read(queue, fields)
     const had = fields.filter((field) => field in before)
-    const settings: Fields = {
+    const settings: ApiFields = {
       ...(had.includes('concurrency') && { concurrency: null }),
       ...(had.includes('max') && { rate: null }),
     }

@@ -1,11 +1,11 @@
 // Rate limits and the pause of a queue. All are settings of the queue, so they hold for each of its workers.
 
 import { inBackgroundAfter } from '../client/clock.ts'
-import { hasCode } from '../client/error.ts'
+import { failedWith } from '../client/error.ts'
 import { refuseUnknownFields } from './errors.ts'
 import { limiterFields } from './option-uses.ts'
 import { withoutNulls } from './parameters.ts'
-import { durationOf, type Fields } from './plan.ts'
+import { type ApiFields, apiDuration } from './plan.ts'
 import { queueMetadata } from './queue-metadata.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 import { warnOfIgnored } from './warnings.ts'
@@ -31,7 +31,7 @@ export async function followLimiter(queue: SidecarQueue): Promise<void> {
 async function applyLimiter(queue: SidecarQueue): Promise<void> {
   const limiter = withoutNulls(queue.options.limiter)
   const [key, rateKey] = [queue.key('limiter'), queue.key('limiter-rate')]
-  const rate = limiter?.max !== undefined ? `${limiter.max}/${durationOf(Math.abs(limiter.duration))}` : null
+  const rate = limiter?.max !== undefined ? `${limiter.max}/${apiDuration(Math.abs(limiter.duration))}` : null
   const current = (await queue.info()).settings.rate
   if (rate === null && current === null) return
   if ((await queueMetadata.getQueueMetaField(queue, 'max')) !== null) return
@@ -43,12 +43,12 @@ async function applyLimiter(queue: SidecarQueue): Promise<void> {
     if (shown === current && (await kv.get(key, queue.callOptions)) === null) await queue.configure({ rate })
     return
   }
-  const changes: Fields[] = [{ set: key, value: true, ttl: durationOf(3 * checkEveryMs) }]
+  const changes: ApiFields[] = [{ set: key, value: true, ttl: apiDuration(3 * checkEveryMs) }]
   if (asked !== rate || shown !== current)
     changes.push({ set: rateKey, value: [rate, (await queue.configure({ rate })).settings.rate] })
   await queue.change(...changes).catch((error) => {
     // Only workers can empty a full store. The rate is set, and a later check adds the keys.
-    if (!hasCode(error, 'store-full')) throw error
+    if (!failedWith(error, 'store-full')) throw error
   })
 }
 
@@ -62,7 +62,7 @@ export const rateLimits = {
     await queue.change(queue.event(paused ? 'paused' : 'resumed', {}))
   },
   async setRateLimit(queue, durationMs) {
-    await queue.configure({ pauseFor: durationOf(durationMs) })
+    await queue.configure({ pauseFor: apiDuration(durationMs) })
   },
   async removeRateLimitKey(queue) {
     const wasLimited = (await limitedForMs(queue)) > 0

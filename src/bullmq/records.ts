@@ -4,10 +4,10 @@ import type { JobJson, JobsOptions, ParentKeys } from 'bullmq'
 import type { JobResponse } from '../api/jobs/job-response.ts'
 import { hashOf } from './names.ts'
 import { checkJobOptions } from './option-uses.ts'
-import { durationOf, type Fields, maxDurationMs } from './plan.ts'
+import { type ApiFields, apiDuration, maxDurationMs } from './plan.ts'
 
 /** The entries of a job's meta. Flows and logs have further ones. */
-export interface Meta {
+export interface BullMeta {
   readonly opts?: JobsOptions
   /** Only for a name that the store does not take. */
   readonly name?: string
@@ -36,7 +36,7 @@ export interface Meta {
   readonly [name: string]: unknown
 }
 
-export type JobRecord = Omit<JobResponse, 'meta'> & { readonly meta?: Meta }
+export type JobRecord = Omit<JobResponse, 'meta'> & { readonly meta?: BullMeta }
 
 /** The event `job` of a session. */
 export interface StartedJob {
@@ -49,7 +49,7 @@ export interface StartedJob {
   readonly lost?: number
   readonly addedAt?: string
   readonly startedAt?: string
-  readonly meta?: Meta
+  readonly meta?: BullMeta
   readonly data: unknown
 }
 
@@ -57,7 +57,7 @@ export interface StartedJob {
 export interface Ending {
   readonly id: string
   /** As at the start of the attempt in round 0. After a condition has failed, it is read again. */
-  readonly meta: Meta
+  readonly meta: BullMeta
   readonly round: number
   readonly state: 'completed' | 'failed'
   /** The result, or the reason of the failure. */
@@ -66,13 +66,13 @@ export interface Ending {
   readonly isRemoved: boolean
 }
 
-/** What `additionOf` needs of a job. */
+/** What `addChangeOf` needs of a job. */
 export type NewJob = Pick<JobJson, 'name' | 'data' | 'opts' | 'timestamp' | 'parent' | 'repeatJobKey'>
 
 const storableName = /^[^\p{Surrogate}\r\n\uFEFF]{1,100}$/u
 
 /** The change that adds the job. Without an id, it gets the next number of its queue. */
-export function additionOf(storeName: string, job: NewJob, id?: string, moreMeta?: Fields): Fields {
+export function addChangeOf(storeName: string, job: NewJob, id?: string, moreMeta?: ApiFields): ApiFields {
   const { name, opts, timestamp, parent, repeatJobKey } = job
   const { delay = 0, priority, lifo } = opts
   checkJobOptions(opts)
@@ -100,8 +100,8 @@ export function additionOf(storeName: string, job: NewJob, id?: string, moreMeta
 }
 
 /** Without a timestamp of the program, the delay counts from now, whatever the clock of this machine says. */
-export function dueTimeOf({ delay = 0, timestamp }: JobsOptions): Fields {
-  if (!timestamp) return { delay: durationOf(delay) }
+export function dueTimeOf({ delay = 0, timestamp }: JobsOptions): ApiFields {
+  if (!timestamp) return { delay: apiDuration(delay) }
   return { at: new Date(Math.min(Math.max(timestamp + delay, 0), Date.now() + maxDurationMs)).toISOString() }
 }
 
@@ -143,7 +143,7 @@ export function jobJsonOfStarted(started: StartedJob): JobJson {
   return job
 }
 
-function commonOf({ id, name, data, priority, addedAt }: JobRecord | StartedJob, meta: Meta): JobJson {
+function commonOf({ id, name, data, priority, addedAt }: JobRecord | StartedJob, meta: BullMeta): JobJson {
   const { opts = { attempts: 0 }, parent } = meta
   return {
     id,
@@ -170,18 +170,18 @@ function commonOf({ id, name, data, priority, addedAt }: JobRecord | StartedJob,
   } as unknown as JobJson
 }
 
-export function metaWithData(record: JobRecord, data: unknown): Meta {
+export function metaWithData(record: JobRecord, data: unknown): BullMeta {
   return { data, ...(record.data !== undefined && { replacedData: hashOf(JSON.stringify(record.data)) }) }
 }
 
-function dataOf(stored: unknown, { data, replacedData }: Meta): unknown {
+function dataOf(stored: unknown, { data, replacedData }: BullMeta): unknown {
   if (data === undefined) return stored
   const isEdited = stored !== undefined && replacedData !== undefined && hashOf(JSON.stringify(stored)) !== replacedData
   return isEdited ? stored : data
 }
 
 /** The counts for `updateJob` with `retry`, after which the record counts its attempts from 0. */
-export function countsAfterRetry(record: JobRecord, resetsMade = false, resetsStarted = false): Meta {
+export function countsAfterRetry(record: JobRecord, resetsMade = false, resetsStarted = false): BullMeta {
   const { attemptsMade, attemptsStarted } = jobJsonOf(record)
   return { attemptsMade: resetsMade ? 0 : attemptsMade, otherStarts: resetsStarted ? 0 : attemptsStarted }
 }

@@ -3,11 +3,11 @@
 // and the next worker does so. Afterwards the key names a later run, so a repeated attempt adds nothing.
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq'
-import { hasCode } from '../client/error.ts'
+import { failedWith } from '../client/error.ts'
 import { inTurn } from './edit-order.ts'
 import { refusals, unsupported } from './errors.ts'
-import { durationOf, type Plan } from './plan.ts'
-import { additionOf, type JobRecord } from './records.ts'
+import { apiDuration, type Plan } from './plan.ts'
+import { addChangeOf, type JobRecord } from './records.ts'
 import { senderFor } from './reserve.ts'
 import type { Methods, SidecarQueue } from './sidecar-queue.ts'
 
@@ -58,7 +58,7 @@ export const schedulers = {
       return (await inTurn(queue, keyOf(queue, id), () => queue.optimistically(decide))).value
     } catch (error) {
       // Workers upsert when they start, and only they can make room.
-      const isFull = hasCode(error, 'store-full') || hasCode(error, 'queue-full')
+      const isFull = failedWith(error, 'store-full') || failedWith(error, 'queue-full')
       const run = isFull ? await runOfUnchanged(queue, template) : undefined
       if (run === undefined) throw error
       return run
@@ -266,7 +266,7 @@ async function planRun(
   const jobId = runIdOf(scheduler)
   const job = { name, data, timestamp, repeatJobKey: id, opts: { ...options, jobId, delay, timestamp } }
   // The time comes from the clock of this process, so the run must not be due before that clock reaches it.
-  const addition = { ...additionOf(queue.storeName, job, jobId), at: undefined, delay: durationOf(delay) }
+  const addition = { ...addChangeOf(queue.storeName, job, jobId), at: undefined, delay: apiDuration(delay) }
   plan.changes.push({ set: keyOf(queue, id), value: scheduler }, addition)
   return [jobId, delay]
 }

@@ -3,14 +3,14 @@
 import type { IQueueBackend, WorkerOptions } from 'bullmq'
 import type { QueueResponse } from '../api/jobs/queues.ts'
 import type { CallOptions } from '../client/calls/caller.ts'
-import { call } from '../client/calls/request.ts'
+import { retried } from '../client/calls/request.ts'
 import { backoffMs } from '../client/calls/retries.ts'
 import { after } from '../client/clock.ts'
-import { hasCode } from '../client/error.ts'
-import type { Connection } from './connection.ts'
+import { failedWith } from '../client/error.ts'
+import type { SidecarConnection } from './connection.ts'
 import { splitLast, storeNameOf } from './names.ts'
 import { forProducers, patiently } from './options.ts'
-import { type Answer, type ChangeResult, type Fields, type Plan, transactionJson } from './plan.ts'
+import { type ApiFields, type Plan, type PlanAnswer, type PlanResult, transactionJson } from './plan.ts'
 import type { JobRecord } from './records.ts'
 
 /** Methods of BullMQ's backend, each with its queue as the first argument. backend.ts joins those of all subjects. */
@@ -21,7 +21,7 @@ export type Methods = {
 }
 
 export class SidecarQueue {
-  readonly connection: Connection
+  readonly connection: SidecarConnection
   readonly prefix: string
   readonly name: string
   /** `PREFIX:NAME` */
@@ -34,7 +34,7 @@ export class SidecarQueue {
   /** What the backend does when it closes, before it leaves the connection. */
   readonly atClose: (() => void | Promise<void>)[] = []
 
-  constructor(connection: Connection, prefix: string, name: string, options: object, isWorker: boolean) {
+  constructor(connection: SidecarConnection, prefix: string, name: string, options: object, isWorker: boolean) {
     this.connection = connection
     this.prefix = prefix
     this.name = name
@@ -78,26 +78,26 @@ export class SidecarQueue {
     try {
       return await this.read(`GET /v1/jobs/${this.storeName}/${encodeURIComponent(id)}`)
     } catch (error) {
-      if (hasCode(error, 'job-not-found')) return null
+      if (failedWith(error, 'job-not-found')) return null
       throw error
     }
   }
 
   info(): Promise<QueueResponse> {
-    return this.connection.caller.call('info', `GET /v1/queues/${this.storeName}`, this.callOptions, call)
+    return this.connection.caller.call('info', `GET /v1/queues/${this.storeName}`, this.callOptions, retried)
   }
 
-  configure(settings: Fields): Promise<QueueResponse> {
+  configure(settings: ApiFields): Promise<QueueResponse> {
     return this.write(`PUT /v1/queues/${this.storeName}`, {}, settings)
   }
 
   /** The change that sends an event to every `QueueEvents` of this queue. */
-  event(event: string, data: Fields): Fields {
+  event(event: string, data: ApiFields): ApiFields {
     return { publish: this.storeName, event, data }
   }
 
   /** Sends one transaction. The queues to which it adds jobs get their limits first. */
-  async transact(plan: Partial<Plan>): Promise<Answer> {
+  async transact(plan: Partial<Plan>): Promise<PlanAnswer> {
     const { limits, transactions } = this.connection
     for (const { addJob } of plan.changes ?? []) {
       if (addJob !== undefined) await limits.lift(addJob as string, this.callOptions)
@@ -105,7 +105,7 @@ export class SidecarQueue {
     return await transactions.send(transactionJson(plan), this.callOptions)
   }
 
-  async change(...changes: Fields[]): Promise<readonly ChangeResult[]> {
+  async change(...changes: ApiFields[]): Promise<readonly PlanResult[]> {
     return (await this.transact({ changes })).results
   }
 
@@ -116,7 +116,7 @@ export class SidecarQueue {
   async optimistically<Value>(
     decide: (plan: Plan, round: number) => Value | Promise<Value>,
     send = (plan: Plan) => this.transact(plan),
-  ): Promise<{ readonly value: Value; readonly results: readonly ChangeResult[] }> {
+  ): Promise<{ readonly value: Value; readonly results: readonly PlanResult[] }> {
     for (let round = 0; ; round++) {
       const plan: Plan = { if: [], changes: [] }
       const value = await decide(plan, round)

@@ -28,7 +28,7 @@ export function usageError(message: string): CliFailure {
   return new CliFailure(cliExitCodes.usage, 'usage', message)
 }
 
-export interface Failure {
+export interface FailureReport {
   readonly exitCode: number
   /** Stable code for scripts. If the sidecar answered, it is the code of the answer. */
   readonly code: string
@@ -48,16 +48,16 @@ const fatalCodes: Readonly<Record<ExitCode, string>> = {
 }
 
 /** Where a command looked for the sidecar. */
-export interface Place {
+export interface SidecarPlace {
   readonly api: string | null
   /** A systemd service, or null. */
   readonly instance: string | null
 }
 
 /** For commands that need no sidecar. */
-export const nowhere: Place = { api: null, instance: null }
+export const nowhere: SidecarPlace = { api: null, instance: null }
 
-export function failureOf(error: unknown, place: Place): Failure {
+export function failureReportOf(error: unknown, place: SidecarPlace): FailureReport {
   if (error instanceof SidecarError) {
     const { code, outcome, committed } = error
     return { exitCode: exitCodeOf(error), code, outcome, committed, message: messageOf(error, place) }
@@ -114,7 +114,7 @@ export function serviceAdvice(instance: string): string {
   return `\`systemctl status raft-sidecar@${instance}\` says whether the service runs`
 }
 
-function messageOf(error: SidecarError, { api, instance }: Place): string {
+function messageOf(error: SidecarError, { api, instance }: SidecarPlace): string {
   const { code, outcome, status, message, cause, committed } = error
   const text = message.replace(/\.$/, '')
   if (Object.hasOwn(finalErrors, code)) return text

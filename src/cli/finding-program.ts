@@ -2,8 +2,8 @@
 
 import { Option } from 'commander'
 import { withFilters } from './commands/job-filters.ts'
-import { type AllOptions, cancel, follow, listJobs, retry, runNow } from './commands/job-lists.ts'
-import { jobStates } from './commands/queues.ts'
+import { type AllOptions, cancel, followJobs, listJobs, retry, runNow } from './commands/job-lists.ts'
+import { shownStates } from './commands/queues.ts'
 import type { CliEnvironment } from './environment.ts'
 import { parseCount, parseName } from './input.ts'
 import { type Builders, examples } from './job-and-lock-program.ts'
@@ -17,7 +17,7 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
 
   withFilters(timed('jobs', 'show, search or count the jobs of a queue', 30))
     .argument('<queue>', 'name of the queue', parseName)
-    .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
+    .addOption(new Option('--state <state>', 'only jobs in this state').choices(shownStates))
     .addOption(new Option('--order <order>', 'sort by time instead of by state').choices(['oldest', 'newest']))
     .option('--limit <count>', 'at most this many jobs', parseCount)
     .addOption(new Option('--count', 'print only their number').conflicts(['order', 'limit']))
@@ -65,7 +65,7 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
       new Option(
         '--state <state>',
         'only jobs in this state, instead of all unfinished jobs; `--state done` alone also frees the ids of ended jobs',
-      ).choices(jobStates),
+      ).choices(shownStates),
     )
     .addHelpText(
       'after',
@@ -77,5 +77,5 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[id]', 'id of the job', parseName)
     .addHelpText('after', examples('follow mails', 'follow videos upload-7'))
-    .action(call(follow, true))
+    .action(call(followJobs, true))
 }

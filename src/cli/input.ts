@@ -8,7 +8,7 @@ import { withScheme } from '../client/calls/addresses.ts'
 import { roles } from '../config/roles.ts'
 import { readDurationMs, unitsMs } from '../protocol/duration.ts'
 import { CliFailure, usageError } from './failure.ts'
-import { json } from './number-text.ts'
+import { losslessJson } from './number-text.ts'
 
 /** Largest valid value of MAX_COMMAND_BYTES. */
 const commandLimit = { bytes: 16 * 1024 * 1024, text: '16 MiB, the limit for a command' }
@@ -17,11 +17,11 @@ const linesLimit = { bytes: 256 * 1024 * 1024, text: '256 MiB: split it' }
 const maxTokenBytes = 65_536
 
 /** The JSON value that the text holds; undefined when it is not JSON. */
-export function parseJson(text: string): unknown {
+export function parseInput(text: string): unknown {
   try {
     // Refuses what only resembles a number, such as 10.0.0.1 and 007.
     JSON.parse(text)
-    return json.parse(text)
+    return losslessJson.parse(text)
   } catch {
     return undefined
   }
@@ -29,7 +29,7 @@ export function parseJson(text: string): unknown {
 
 /** Text that is not JSON is a string. */
 export function parseValue(text: string): unknown {
-  const value = parseJson(text)
+  const value = parseInput(text)
   return value === undefined ? text : value
 }
 
@@ -40,7 +40,7 @@ export function parseDocument(text: string, what: string, advice = 'quote it for
   } catch (error) {
     throw usageError(`${what} is not JSON (${messageOf(error)}): ${advice}`)
   }
-  return json.parse(text)
+  return losslessJson.parse(text)
 }
 
 /** The data of a job. A mistyped object must not become a string, which would fail much later in a worker. */
@@ -66,7 +66,7 @@ export function given<Options extends object>(options: Options) {
 }
 
 export function parseCommand(text: string): unknown {
-  const value = parseJson(text)
+  const value = parseInput(text)
   if (value === undefined)
     throw usageError(`Not JSON: ${text.slice(0, 80)}; quote it for the shell, or send bytes with --bytes-file`)
   return value
@@ -103,7 +103,7 @@ export async function readText(argument: string, stdin: AsyncIterable<Uint8Array
 }
 
 /** `-` is standard input. */
-export async function readLines(path: string, stdin: AsyncIterable<Uint8Array>): Promise<readonly string[]> {
+export async function readInputLines(path: string, stdin: AsyncIterable<Uint8Array>): Promise<readonly string[]> {
   const bytes = await readBytes(path, stdin, linesLimit)
   if (!isUtf8(bytes) || bytes.includes(0)) throw usageError(`${nameOf(path)} is not UTF-8 text: convert it to UTF-8`)
   // Files that were joined have a byte order mark each.

@@ -11,11 +11,11 @@ import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
 import { withSettings } from './commands/queue-settings.ts'
 import { deleteQueue, listQueues, showQueue } from './commands/queues.ts'
 import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
-import { send } from './commands/send.ts'
-import { type WorkOptions, work } from './commands/work.ts'
+import { sendToJob } from './commands/send.ts'
+import { type WorkFlags, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
 import { parseDurationMs, parseName, parsePriority, parseSlots, parseUrl } from './input.ts'
-import type { Answer } from './sidecar-call.ts'
+import type { Printout } from './sidecar-call.ts'
 
 /** How program.ts declares a command that calls the sidecar. */
 export interface Builders {
@@ -23,7 +23,7 @@ export interface Builders {
   /** Also adds --timeout. */
   timed(usage: string, description: string, seconds?: number): Command
   call<Given extends unknown[]>(
-    work: (client: Client, ...given: Given) => Answer,
+    work: (client: Client, ...given: Given) => Printout,
     survivesRestarts?: boolean,
   ): (...given: unknown[]) => Promise<void>
 }
@@ -98,7 +98,7 @@ ${examples(
     )
     .action(
       call(
-        (client, queue: string, program: string[], options: WorkOptions) =>
+        (client, queue: string, program: string[], options: WorkFlags) =>
           work(client, queue, program, options, environment),
         true,
       ),
@@ -120,7 +120,7 @@ ${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid
     .action(
       call(
         (client, queue: string, id: string, name: string, text: string | undefined, options: TimeoutOption) =>
-          send(client, { queue, id, name, text }, options, environment),
+          sendToJob(client, { queue, id, name, text }, options, environment),
         true,
       ),
     )

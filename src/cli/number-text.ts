@@ -11,11 +11,11 @@ class NumberText {
   }
 }
 
-export const json = createJson(
+export const losslessJson = createJson(
   (digits) => (String(Number(digits)) === digits ? undefined : new NumberText(digits)),
   (value) => (value instanceof NumberText ? value.digits : undefined),
 )
 
-export function jsonOf(value: unknown): string {
-  return json.stringify(value) ?? 'null'
+export function toJson(value: unknown): string {
+  return losslessJson.stringify(value) ?? 'null'
 }

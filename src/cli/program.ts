@@ -7,16 +7,17 @@ import { newPeerSecret } from '../config/config.ts'
 import { addCheckHooksCommand } from './check-hooks-program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'
-import { defaultMaxAge, type SnapshotOptions, snapshot } from './commands/backup.ts'
+import { defaultMaxAge, type SnapshotFlags, snapshot } from './commands/backup.ts'
 import { type CommandLogOptions, listCommands } from './commands/command-log.ts'
 import {
   deleteKeys,
   getKey,
   listKeys,
-  type ProposeOptions,
+  type ProposeFlags,
   propose,
-  type SetOptions,
+  type SetFlags,
   type StatusOptions,
+  sendTransaction,
   setKey,
   showLeader,
   showMembers,
@@ -24,14 +25,13 @@ import {
   showWhy,
   skip,
   type TimeoutOption,
-  transact,
   transfer,
   watchKeys,
 } from './commands/commands.ts'
 import { listDeliveries, redeliver } from './commands/deliveries.ts'
 import { compare, repair } from './commands/differences.ts'
-import { erase } from './commands/erase.ts'
-import { addMember, changeRole, removeMembers, voters } from './commands/membership.ts'
+import { eraseCluster } from './commands/erase.ts'
+import { addMember, changeRole, removeMembers, voterLimit } from './commands/membership.ts'
 import { resume } from './commands/resume.ts'
 import { showSafeToStop } from './commands/safe-to-stop.ts'
 import { bashCompletion } from './completion.ts'
@@ -56,12 +56,12 @@ import {
   readText,
 } from './input.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './job-and-lock-program.ts'
-import { type Answer, type CommonOptions, callSidecar, printFailure, runHere } from './sidecar-call.ts'
+import { type CommonOptions, callSidecar, type Printout, printFailure, runHere } from './sidecar-call.ts'
 import { printable } from './terminal.ts'
 
 const jsonHelp = 'print each answer as one line of JSON; errors go to standard error, also as JSON'
 
-type ProposalOptions = ProposeOptions & { readonly bytesFile?: string }
+type ProposalOptions = ProposeFlags & { readonly bytesFile?: string }
 
 /** Options of `restore` and `recover`. */
 interface ClusterOptions {
@@ -136,7 +136,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
   // Commander passes the arguments of a command, then its options, then the command itself.
   const optionsIn = (given: readonly unknown[]) => given.at(-2) as CommonOptions
   const call =
-    <Given extends unknown[]>(work: (client: Client, ...given: Given) => Answer, survivesRestarts = false) =>
+    <Given extends unknown[]>(work: (client: Client, ...given: Given) => Printout, survivesRestarts = false) =>
     async (...given: unknown[]) =>
       done(
         await callSidecar(
@@ -148,7 +148,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       )
   /** For a command that needs no sidecar. Its module is loaded only when it runs. */
   const here =
-    <Given extends unknown[]>(load: () => Promise<(...given: Given) => Answer>) =>
+    <Given extends unknown[]>(load: () => Promise<(...given: Given) => Printout>) =>
     async (...given: unknown[]) =>
       done(await runHere(environment, optionsIn(given), async () => (await load())(...(given as Given))))
 
@@ -216,7 +216,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   change('voters', 'show which members vote, or set how many do at most')
     .argument('[limit]', '3, 5, 7 or 9; a cluster begins with 5', parseVoters)
-    .action(call(voters))
+    .action(call(voterLimit))
 
   change('add', 'add a node that waits to join, and show its progress until it votes or stands by')
     .argument('<address>', 'the peer address of the node, as host:port')
@@ -355,7 +355,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       'a JSON value; any other text is stored as a string: 5 is a number, five and \'"5"\' are strings; - is standard input',
     )
     .action(
-      call(async (client, key: string, value: string, options: SetOptions) =>
+      call(async (client, key: string, value: string, options: SetFlags) =>
         setKey(client, key, await readText(value, environment.stdin), options),
       ),
     )
@@ -376,7 +376,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     )
     .action(
       call(async (client, json: string, options: TimeoutOption) =>
-        transact(client, await readText(json, environment.stdin), options),
+        sendTransaction(client, await readText(json, environment.stdin), options),
       ),
     )
 
@@ -401,8 +401,8 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       ]),
     )
     .action(
-      call((client, file: string | undefined, options: SnapshotOptions & { readonly erase?: boolean }) =>
-        options.erase ? erase(client, file) : snapshot(client, file, options),
+      call((client, file: string | undefined, options: SnapshotFlags & { readonly erase?: boolean }) =>
+        options.erase ? eraseCluster(client, file) : snapshot(client, file, options),
       ),
     )
 

@@ -5,9 +5,9 @@ import { type Client, createClient } from '../client/client.ts'
 import type { ClientConfig } from '../config/config.ts'
 import type { CliEnvironment } from './environment.ts'
 import { cliExitCodes } from './exit-codes.ts'
-import { CliFailure, failureOf, nowhere, type Place } from './failure.ts'
+import { CliFailure, failureReportOf, nowhere, type SidecarPlace } from './failure.ts'
 import { readToken } from './input.ts'
-import { json, jsonOf } from './number-text.ts'
+import { losslessJson, toJson } from './number-text.ts'
 import { printable, printableJson } from './terminal.ts'
 
 export interface OutputOptions {
@@ -29,7 +29,7 @@ interface Target {
 }
 
 /** One answer, or a stream of them. */
-export type Answer = Printed | Promise<Printed> | AsyncIterable<Printed>
+export type Printout = Printed | Promise<Printed> | AsyncIterable<Printed>
 
 /**
  * Prints `json` with --json, otherwise `text`, unless it is missing. A string in `json` is JSON already. `failure` or
@@ -55,11 +55,11 @@ const clearScreen = '\u001b[H\u001b[2J'
 export async function callSidecar(
   environment: CliEnvironment,
   options: CommonOptions,
-  call: (client: Client) => Answer,
+  call: (client: Client) => Printout,
   survivesRestarts: boolean,
 ): Promise<number> {
   const { instance = null } = options
-  let place: Place = { api: options.api ?? null, instance }
+  let place: SidecarPlace = { api: options.api ?? null, instance }
   let client: Client | null = null
   try {
     const { api, token, node } = await targetOf(environment, options)
@@ -69,7 +69,7 @@ export async function callSidecar(
       url: api,
       onError,
       retryUnreachable: survivesRestarts,
-      json,
+      json: losslessJson,
       ...(token === null ? {} : { token }),
     })
     // A user should see immediately that no sidecar runs, so the command does not wait for one.
@@ -87,7 +87,7 @@ export async function callSidecar(
 export async function runHere(
   environment: CliEnvironment,
   options: OutputOptions,
-  work: () => Promise<Answer>,
+  work: () => Promise<Printout>,
 ): Promise<number> {
   try {
     return await print(environment, options, await work())
@@ -103,7 +103,7 @@ export async function runHere(
 async function onlyFrom(
   client: Client,
   { cluster, id }: NonNullable<ClientConfig['node']>,
-  { api, instance }: Place,
+  { api, instance }: SidecarPlace,
 ): Promise<Client> {
   const status: Client['status'] = async (options) => {
     const answer = await client.status(options)
@@ -124,11 +124,11 @@ async function onlyFrom(
 }
 
 /** Resolves with the exit code. Rejects with the `failure` of an answer if there is one. */
-async function print(environment: CliEnvironment, options: OutputOptions, answer: Answer): Promise<number> {
+async function print(environment: CliEnvironment, options: OutputOptions, answer: Printout): Promise<number> {
   let exitCode: number = cliExitCodes.ok
   for await (const printed of Symbol.asyncIterator in answer ? answer : [answer]) {
     const { text, failure, replaces = false } = printed
-    const line = typeof printed.json === 'string' ? printed.json : jsonOf(printed.json)
+    const line = typeof printed.json === 'string' ? printed.json : toJson(printed.json)
     const screen = `${replaces ? clearScreen : ''}${printable(withLineEnd(text ?? ''))}`
     if ((options.json ? printed.json : text) !== undefined)
       await environment.stdout(options.json ? `${printableJson(line)}\n` : screen)
@@ -146,9 +146,9 @@ export function printFailure(
   environment: CliEnvironment,
   options: OutputOptions,
   error: unknown,
-  place: Place = nowhere,
+  place: SidecarPlace = nowhere,
 ): number {
-  const { exitCode, code, message, outcome, committed } = failureOf(error, place)
+  const { exitCode, code, message, outcome, committed } = failureReportOf(error, place)
   const line = options.json
     ? printableJson(JSON.stringify({ error: { code, message, outcome, ...committed } }))
     : `raft-sidecar: ${printable(message)}`

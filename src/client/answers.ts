@@ -1,14 +1,14 @@
 // Types of the client's answers. Most are those of the API.
 
-import type { Events } from '../api/cluster/events.ts'
+import type { ClusterEvents } from '../api/cluster/events.ts'
 import type { TransferResponse } from '../api/cluster/leader.ts'
 import type { DeliveriesResponse } from '../api/commands/deliveries.ts'
 import type { CommandResponse } from '../api/commands/schemas.ts'
 import type { KvEvents } from '../api/keys/kv-stream.ts'
 
 export type {
+  CommandResults,
   ComparisonResponse as Comparison,
-  ResultsResponse as CommandResults,
 } from '../api/application/differences.ts'
 export type { AcceptResponse as Accepted } from '../api/application/repair.ts'
 export type { RepairResponse as Repair } from '../api/application/schemas.ts'
@@ -72,6 +72,6 @@ export interface Job<Data = unknown> {
 
 type EventOf<All> = { readonly [Type in keyof All]: { readonly type: Type; readonly data: All[Type] } }[keyof All]
 
-export type ClusterEvent = EventOf<Events>
+export type ClusterEvent = EventOf<ClusterEvents>
 
 export type KeyEvent = EventOf<KvEvents>

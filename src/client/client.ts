@@ -17,17 +17,17 @@ import type {
 } from './answers.ts'
 import { type Backup, openBackup, type Snapshot, type SnapshotOptions, snapshotTimeoutMs } from './backup.ts'
 import {
+  answerErrorOf,
   Caller,
   type CallOptions,
   type ClientOptions,
   nowTimeoutMs,
   type OnceOptions,
-  problemOf,
 } from './calls/caller.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
-import { type ApiRequest, call, once, requestOf } from './calls/request.ts'
-import type { Node } from './calls/send.ts'
-import { ChildrenError, CompactedError, ConditionFailedError, hasCode, JobError, SidecarError } from './error.ts'
+import { type ApiRequest, once, requestOf, retried } from './calls/request.ts'
+import type { Endpoint } from './calls/send.ts'
+import { ChildrenError, CompactedError, ConditionFailedError, failedWith, JobError, SidecarError } from './error.ts'
 import { createJobAndLockCalls, type JobAndLockCalls } from './job-and-lock-calls.ts'
 import { createKeyValue, type KeyValue } from './key-value.ts'
 import {
@@ -241,7 +241,7 @@ export interface Client extends JobAndLockCalls, Operations {
 }
 
 const clusterEvents = ['leader', 'membership', 'snapshot', 'health'] as const
-const membership = { ...call, dryRun: '?dryRun' } as const
+const membership = { ...retried, dryRun: '?dryRun' } as const
 
 export function createClient(options: ClientOptions = {}): Client {
   const known = {
@@ -261,7 +261,7 @@ export function createClient(options: ClientOptions = {}): Client {
   /** An answer of another node would be wrong for the application beside the first one. */
   const toFirst = (request: ApiRequest): ApiRequest => ({ ...request, node: caller.nodes.first })
 
-  async function leader(name: string, options?: NowOptions, node?: Node): Promise<LeaderResponse | null> {
+  async function leader(name: string, options?: NowOptions, node?: Endpoint): Promise<LeaderResponse | null> {
     try {
       return await caller.askOnce({ ...requestOf(name, 'GET /v1/leader', options, once), node }, options)
     } catch (error) {
@@ -291,7 +291,7 @@ export function createClient(options: ClientOptions = {}): Client {
     transaction: (transaction, options) => transactions.run(transaction, options),
     barrier: async (options?: BarrierOptions) =>
       await caller.callRequest<never>(
-        toFirst(requestOf('barrier', 'GET /v1/barrier', options, { ...call, mode: '?mode', wait: '?wait' })),
+        toFirst(requestOf('barrier', 'GET /v1/barrier', options, { ...retried, mode: '?mode', wait: '?wait' })),
         options,
       ),
     leader: (options) => leader('leader', options),
@@ -316,7 +316,7 @@ export function createClient(options: ClientOptions = {}): Client {
     // A repeated request cannot skip another command.
     skip(index, options) {
       // A node of release 0.7 would refuse `strict=false`.
-      const places = { ...call, force: '?force', strict: options?.strict === false ? '' : '?strict' }
+      const places = { ...retried, force: '?force', strict: options?.strict === false ? '' : '?strict' }
       return caller.call('skip', `POST /v1/commands/${index}/skip`, options, places)
     },
     async transfer(to, options) {
@@ -333,7 +333,7 @@ export function createClient(options: ClientOptions = {}): Client {
         try {
           return (await caller.askOnce<{ readonly leader: Leader }>({ ...request, node }, options, timeoutMs)).leader
         } catch (error) {
-          if (!hasCode(error, 'not-leader') && !hasCode(error, 'unreachable')) throw error
+          if (!failedWith(error, 'not-leader') && !failedWith(error, 'unreachable')) throw error
           refusal ??= error
         }
       }
@@ -352,7 +352,7 @@ export function createClient(options: ClientOptions = {}): Client {
       const request = requestOf('ready', 'GET /readyz?verbose', options, once)
       const answer = await caller.exchange(request, options?.timeoutMs ?? nowTimeoutMs, options?.signal)
       // The sidecar reports failed checks with 503. Any other error has a problem document.
-      if (answer.status !== 200 && !answer.text.startsWith('[')) throw problemOf(answer)
+      if (answer.status !== 200 && !answer.text.startsWith('[')) throw answerErrorOf(answer)
       return { ready: answer.status === 200, detail: answer.text }
     },
   }

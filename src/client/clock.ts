@@ -28,7 +28,7 @@ export function nowMs(): number {
  * CLOCK_MONOTONIC, which all processes of a machine share, minus `nowMs`. Null when `hrtime` is another clock: under
  * Bun, Deno and fake timers, it begins with the process. In this order, an error only makes locks end earlier.
  */
-export const machineOffsetMs = ((offsetMs) => (offsetMs > 1000 ? offsetMs : null))(
+export const hostOffsetMs = ((offsetMs) => (offsetMs > 1000 ? offsetMs : null))(
   -nowMs() + Number(process.hrtime.bigint()) / 1e6,
 )
 

@@ -285,7 +285,7 @@ export function closedError(): SidecarError {
   return ownError('client-closed', 'The client is closed')
 }
 
-export function hasCode(error: unknown, code: string): boolean {
+export function failedWith(error: unknown, code: string): boolean {
   return error instanceof SidecarError && error.code === code
 }
 

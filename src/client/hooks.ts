@@ -11,19 +11,19 @@ import { secretOfEnvironment } from './credential.ts'
 import { exactJson, type Json } from './exact-json.ts'
 import { readBatch } from './hooks/batch.ts'
 import { closeLast, liftTimeLimit } from './hooks/connections.ts'
-import { type Apply, type ApplyBatch, Delivery } from './hooks/delivery.ts'
+import { type Apply, type ApplyBatch, CommandApplier } from './hooks/delivery.ts'
 import { type FastifyPlugin, fastifyPlugin } from './hooks/fastify-plugin.ts'
 import { bodyConsumed, openHookBody, readHookBody } from './hooks/hook-body.ts'
 import { type LeadershipChange, readLeadership } from './hooks/leadership.ts'
 import {
+  addReport,
+  type CapabilityOptions,
+  capabilitiesOf,
   checkDigest,
-  describeMachine,
-  type MachineOptions,
   reportKey,
   unknownVersion,
-  withReport,
 } from './hooks/machine.ts'
-import { json, problem, Refusal, type Reply, send } from './hooks/reply.ts'
+import { jsonReply, problem, Refusal, type Reply, sendReply } from './hooks/reply.ts'
 import { SerialQueue } from './hooks/serial-queue.ts'
 import { missingSecretWarning, SignatureCheck } from './hooks/signature.ts'
 import { outgoing, RestoredState, sendParts } from './hooks/state.ts'
@@ -57,7 +57,7 @@ export type HooksOptions = OtherOptions &
       }
   )
 
-interface OtherOptions extends MachineOptions {
+interface OtherOptions extends CapabilityOptions {
   /**
    * Returns the index of the last command that the state contains. Store that index in the same transaction as the
    * state. Omit `position` if the state is in memory and starts empty.
@@ -160,9 +160,9 @@ export function createHooks(options: HooksOptions): Hooks {
     throw new TypeError(
       'Give both `snapshot` and `restore`, or neither: a snapshot is useless if it cannot be restored',
     )
-  const machine = describeMachine(options)
+  const machine = capabilitiesOf(options)
   const signature = secret === undefined ? null : new SignatureCheck(secret)
-  const delivery = new Delivery({ apply, applyBatch, position, json: format, onError })
+  const delivery = new CommandApplier({ apply, applyBatch, position, json: format, onError })
   const server = createServer(handle)
   const stateQueue = new SerialQueue()
   const leadershipQueue = new SerialQueue()
@@ -224,7 +224,7 @@ export function createHooks(options: HooksOptions): Hooks {
       GET: (request, response) => {
         signature?.check(request.headers, '')
         return inTurn(stateQueue, response, async () =>
-          json(200, { position: await delivery.position(), machine: withReport(machine, options[reportKey]?.()) }),
+          jsonReply(200, { position: await delivery.position(), machine: addReport(machine, options[reportKey]?.()) }),
         )
       },
     },
@@ -234,7 +234,7 @@ export function createHooks(options: HooksOptions): Hooks {
         GET: (request, response) => {
           signature?.check(request.headers, '')
           return inTurn(stateQueue, response, async () =>
-            json(200, { position: await delivery.position(), digest: checkDigest(await digest()) }),
+            jsonReply(200, { position: await delivery.position(), digest: checkDigest(await digest()) }),
           )
         },
       },
@@ -252,9 +252,9 @@ export function createHooks(options: HooksOptions): Hooks {
               if (answer.results === null) return { status: 204, body: null }
               return { status: 200, body: `{"results":[${answer.results.join(',')}]}` }
             case 'elsewhere':
-              return json(409, { position: answer.position })
+              return jsonReply(409, { position: answer.position })
             case 'poison':
-              return json(422, { index: answer.index, reason: answer.reason })
+              return jsonReply(422, { index: answer.index, reason: answer.reason })
             default:
               return answer satisfies never
           }
@@ -303,7 +303,7 @@ export function createHooks(options: HooksOptions): Hooks {
         reply = problem(500, error instanceof Error ? error.message : String(error))
       }
     }
-    if (reply !== null) send(response, reply)
+    if (reply !== null) sendReply(response, reply)
   }
 
   async function handle(
@@ -316,14 +316,15 @@ export function createHooks(options: HooksOptions): Hooks {
     const methods = Object.hasOwn(offered, name) ? offered[name] : undefined
     if (methods === undefined) {
       if (next !== undefined) next()
-      else send(response, problem(404, 'There is no such hook'))
+      else sendReply(response, problem(404, 'There is no such hook'))
     } else if (methods === null) {
-      send(response, problem(501, `This application does not offer the hook ${name}`))
+      sendReply(response, problem(501, `This application does not offer the hook ${name}`))
     } else {
       closeLast(request, response)
       const hook = methods[request.method ?? '']
       const allow = Object.keys(methods).join(', ')
-      if (hook === undefined) send(response, { ...problem(405, `The hook ${name} takes ${allow}`), headers: { allow } })
+      if (hook === undefined)
+        sendReply(response, { ...problem(405, `The hook ${name} takes ${allow}`), headers: { allow } })
       else await answer(hook, request, response)
     }
   }

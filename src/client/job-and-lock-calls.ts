@@ -6,14 +6,14 @@ import { type Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type O
 import { itemsOf, type PageOptions, paged, read } from './calls/pages.ts'
 import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
-import { call, jsonOf, once } from './calls/request.ts'
+import { jsonOf, once, retried } from './calls/request.ts'
 import { within } from './calls/waiting.ts'
 import { type Duration, durationText, type JobSettings, withTexts } from './changes.ts'
 import { SidecarError } from './error.ts'
 import { createQueues, type Queue } from './jobs/queue.ts'
 import { Workers } from './jobs/workers.ts'
 import type { ReadOptions } from './key-value.ts'
-import { type HeldLock, type LockOptions, Locks, lockPath } from './session/locks.ts'
+import { type HeldLock, type LockOptions, lockPath, SessionLocks } from './session/locks.ts'
 import { type CurrentSession, Session } from './session/session.ts'
 import type { Transactions } from './transactions.ts'
 
@@ -78,7 +78,7 @@ export function createJobAndLockCalls(
 ): { readonly session: Session; readonly calls: JobAndLockCalls } {
   const { report } = caller
   const session = new Session(caller, options, report)
-  const locks = new Locks(session, report)
+  const locks = new SessionLocks(session, report)
   const workers = new Workers(session, transactions, caller)
   const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`
   let closed: Promise<void> | undefined
@@ -105,15 +105,15 @@ export function createJobAndLockCalls(
     queues: (options) => list('queues', options),
     lock: (name, work, options) => locks.run(name, work, options),
     locks: (options) => itemsOf(caller, 'locks', 'locks', 'GET /v1/locks', options, { ...paged, prefix: '?prefix' }),
-    revokeLock: (name, options) => caller.write('revokeLock', `DELETE ${lockPath(name)}`, options, call),
+    revokeLock: (name, options) => caller.write('revokeLock', `DELETE ${lockPath(name)}`, options, retried),
     async schedule(name, { every, ...schedule }, options) {
       refuseNonNumbers('schedule', { every, ...schedule, ...schedule.job })
       const job = schedule.job && withTexts(schedule.job)
       const body = jsonOf(caller.json, { ...schedule, job, every: every === undefined ? every : durationText(every) })
-      return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, call, body)
+      return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, retried, body)
     },
     async setSchedules(prefix, schedules, options) {
-      refuseUnknown('setSchedules', options, call)
+      refuseUnknown('setSchedules', options, retried)
       // A Map or a promise has no entries, so all schedules would be deleted.
       if (typeof prefix !== 'string' || Object.prototype.toString.call(schedules) !== '[object Object]')
         throw new TypeError(
@@ -132,7 +132,7 @@ export function createJobAndLockCalls(
       for (const name of removed) await calls.unschedule(name, options)
       return { removed }
     },
-    unschedule: (name, options) => caller.write('unschedule', `DELETE ${schedulePath(name)}`, options, call),
+    unschedule: (name, options) => caller.write('unschedule', `DELETE ${schedulePath(name)}`, options, retried),
     schedules: (options) => itemsOf(caller, 'schedules', 'schedules', 'GET /v1/schedules', options, paged),
     session: async (options) => await session.current(refuseUnknown('session', options, once)),
     sessions: (options) => list('sessions', options),

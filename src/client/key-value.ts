@@ -6,7 +6,7 @@ import type { KeyEvent } from './answers.ts'
 import type { Caller, CallOptions } from './calls/caller.ts'
 import { type Alone, Gathering, type Together } from './calls/gathering.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
-import { call, jsonOf } from './calls/request.ts'
+import { jsonOf, retried } from './calls/request.ts'
 import { isTransient } from './calls/retries.ts'
 import { type Duration, durationText } from './changes.ts'
 import { errorOf, SidecarError } from './error.ts'
@@ -66,8 +66,8 @@ export interface KeyValue {
   watch(prefix: string, options?: EventsOptions): AsyncIterable<KeyEvent>
 }
 
-const read = { ...call, consistency: '?consistency' } as const
-const write = { ...call, ifMatch: 'if-match', idempotencyKey: 'idempotency-key' } as const
+const read = { ...retried, consistency: '?consistency' } as const
+const write = { ...retried, ifMatch: 'if-match', idempotencyKey: 'idempotency-key' } as const
 const set = { ...write, ifNoneMatch: 'if-none-match', ttl: '?ttl', session: '?session' } as const
 
 const keyEvents = ['set', 'deleted', 'expired', 'synced', 'reset'] as const
@@ -133,7 +133,7 @@ export function createKeyValue(caller: Caller, transactions: Transactions, sessi
       )
     },
     async deletePrefix(prefix, options) {
-      const places = { ...call, idempotencyKey: 'idempotency-key', prefix: '?prefix' } as const
+      const places = { ...retried, idempotencyKey: 'idempotency-key', prefix: '?prefix' } as const
       return await caller.write('kv.deletePrefix', 'DELETE /v1/kv', { ...options, prefix }, places)
     },
     list: (options) => list(caller, options),

@@ -6,7 +6,7 @@ import type { ErasureResponse } from '../api/cluster/erasures.ts'
 import type { Accepted, CommandResults, Comparison, Deliveries, Redelivery, Repair } from './answers.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs, type OnceOptions } from './calls/caller.ts'
 import { read } from './calls/pages.ts'
-import { type ApiRequest, call, once, type Places, requestOf } from './calls/request.ts'
+import { type ApiRequest, once, type Places, requestOf, retried } from './calls/request.ts'
 import type { ReadOptions } from './key-value.ts'
 
 export type Action = ActionResponse
@@ -92,18 +92,21 @@ export function createOperations(caller: Caller): Operations {
     },
     dataDisk: (options) => caller.callOnce('dataDisk', 'GET /v1/data-disk', options),
     erase: (options) =>
-      caller.writeRequest(requestOf('erase', 'POST /v1/erasures', options, call), { ...options, awaitsUpgrade: false }),
-    erasure: (index, options) => caller.call('erasure', `GET /v1/erasures/${index}`, options, call),
-    resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, call),
+      caller.writeRequest(requestOf('erase', 'POST /v1/erasures', options, retried), {
+        ...options,
+        awaitsUpgrade: false,
+      }),
+    erasure: (index, options) => caller.call('erasure', `GET /v1/erasures/${index}`, options, retried),
+    resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, retried),
     resumeSchedule: (name, options) =>
-      caller.write('resumeSchedule', `POST /v1/schedules/${encodeURIComponent(name)}/resume`, options, call),
+      caller.write('resumeSchedule', `POST /v1/schedules/${encodeURIComponent(name)}/resume`, options, retried),
     repair: (id, options) =>
-      postOnce('repair', `/v1/members/${encodeURIComponent(id)}/repair`, options, { ...call, from: '?from' }),
+      postOnce('repair', `/v1/members/${encodeURIComponent(id)}/repair`, options, { ...retried, from: '?from' }),
     acceptAnswers: (options) =>
-      postOnce('acceptAnswers', '/v1/application/accept', options, { ...call, member: '?member' }),
-    compareInstances: (options) => postOnce('compareInstances', '/v1/application/compare', options, call),
+      postOnce('acceptAnswers', '/v1/application/accept', options, { ...retried, member: '?member' }),
+    compareInstances: (options) => postOnce('compareInstances', '/v1/application/compare', options, retried),
     commandResults: (index, options) =>
-      caller.call('commandResults', `GET /v1/commands/${index}/results`, options, call),
+      caller.call('commandResults', `GET /v1/commands/${index}/results`, options, retried),
     async deliveries(options) {
       const request = requestOf('deliveries', 'GET /v1/deliveries', options, once)
       return await caller.askOnce({ ...request, node: caller.nodes.first }, options)

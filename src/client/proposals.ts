@@ -5,8 +5,8 @@ import { sendBatch, writeTogether } from './calls/batch.ts'
 import type { Caller, CallOptions } from './calls/caller.ts'
 import { Gathering } from './calls/gathering.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
-import { type Body, call, idempotencyKey, jsonOf, requestOf } from './calls/request.ts'
-import type { Node } from './calls/send.ts'
+import { type Body, idempotencyKey, jsonOf, requestOf, retried } from './calls/request.ts'
+import type { Endpoint } from './calls/send.ts'
 import { isVersion, versionRange } from './version.ts'
 
 const maxBatchKeyLength = 255 - '/10000'.length
@@ -32,7 +32,7 @@ export interface ProposeOptions extends CallOptions {
 }
 
 const places = {
-  ...call,
+  ...retried,
   key: 'idempotency-key',
   wait: '?wait',
   traceparent: 'traceparent',
@@ -109,7 +109,7 @@ export async function proposeBatch(
 }
 
 /** After a delivery to the listener of another node, the caller would not find its write in its own database. */
-function nodeFor(caller: Caller, wait: ProposeOptions['wait']): Node | undefined {
+function nodeFor(caller: Caller, wait: ProposeOptions['wait']): Endpoint | undefined {
   return wait === 'delivered' ? caller.nodes.first : undefined
 }
 

@@ -6,7 +6,7 @@ import type { Caller, CallOptions } from './calls/caller.ts'
 import { type Alone, type Call, Gathering, type Together } from './calls/gathering.ts'
 import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
 import { refuseUnknown } from './calls/refuse-unknown.ts'
-import { call, jsonOf, requestOf } from './calls/request.ts'
+import { jsonOf, requestOf, retried } from './calls/request.ts'
 import { type Condition, changeOf, type TransactionChange } from './changes.ts'
 import { nowMs } from './clock.ts'
 import { currentTrace } from './jobs/trace.ts'
@@ -24,7 +24,7 @@ export interface TransactionOptions extends CallOptions {
   readonly idempotencyKey?: string
 }
 
-const places = { ...call, idempotencyKey: 'idempotency-key' } as const
+const places = { ...retried, idempotencyKey: 'idempotency-key' } as const
 
 export class Transactions {
   readonly #caller: Caller

@@ -1,11 +1,11 @@
 // Streams that continue after any interruption: committed commands, changes of keys, and events of the cluster.
 
 import type { ReadResponse } from '../api/commands/command-log.ts'
-import type { LoggedCommand as LoggedResponse } from '../api/commands/schemas.ts'
+import type { LoggedCommandResponse } from '../api/commands/schemas.ts'
 import type { ClusterEvent, KeyEvent, LoggedCommand } from './answers.ts'
 import type { Caller, CallOptions } from './calls/caller.ts'
 import { subscribe } from './calls/event-stream.ts'
-import { call, type Places, requestOf } from './calls/request.ts'
+import { type Places, requestOf, retried } from './calls/request.ts'
 import { malformed } from './error.ts'
 
 export interface WatchOptions {
@@ -47,7 +47,7 @@ export function watchCommands(
 async function* commandsAfter(last: number, events: ReturnType<typeof subscribe>): AsyncGenerator<LoggedCommand> {
   for await (const { type, data } of events) {
     if (type !== 'command') continue
-    const command = commandOf(data as LoggedResponse)
+    const command = commandOf(data as LoggedCommandResponse)
     if (command.timestamp === undefined) throw malformed('The sidecar sent an event that is not a command', 200, false)
     // After an interruption, the sidecar may repeat commands that were already yielded.
     if (command.index <= last) continue
@@ -57,12 +57,12 @@ async function* commandsAfter(last: number, events: ReturnType<typeof subscribe>
 }
 
 export async function readCommands(caller: Caller, options?: ReadCommandsOptions): Promise<CommandPage> {
-  const places = { ...call, after: '?after', limit: '?limit' } as const
+  const places = { ...retried, after: '?after', limit: '?limit' } as const
   const { commands, through }: ReadResponse = await caller.call('readCommands', 'GET /v1/commands', options, places)
   return { commands: commands.map(commandOf), through }
 }
 
-function commandOf(response: LoggedResponse): LoggedCommand {
+function commandOf(response: LoggedCommandResponse): LoggedCommand {
   const { key = null, traceparent = null, skipped = false, bytes, ...command } = response
   const content = bytes === undefined ? command.command : Buffer.from(bytes, 'base64')
   return { ...command, key, traceparent, command: content, skipped }

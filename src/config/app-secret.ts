@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Type } from 'typebox'
 import { credentialFile, instanceDirectory, readInstance } from './client-config.ts'
 import { type Environment, readEnvironment, readSettings } from './environment.ts'
-import { Problems } from './problems.ts'
+import { SettingProblems } from './problems.ts'
 import { settings } from './settings.ts'
 
 /** `instance` is a systemd service. Undefined when there is no secret. */
@@ -16,7 +16,7 @@ export function findAppSecret(instance: string | undefined, directory = instance
 }
 
 function secretIn(env: Environment, directory: string): string | undefined {
-  const problems = new Problems()
+  const problems = new SettingProblems()
   const given = readEnvironment(env, directory, problems)
   // Symfony keeps an APP_SECRET of its own in the `.env` of the application.
   const ours = given.APP_SECRET?.includes('whsec_') ? given : { ...given, APP_SECRET: undefined }

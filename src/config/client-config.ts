@@ -7,7 +7,7 @@ import { Type } from 'typebox'
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import { type Address, formatAddress, parseListen } from './address.ts'
 import { type Environment, readEnvironment, readSettings } from './environment.ts'
-import { Problems } from './problems.ts'
+import { SettingProblems } from './problems.ts'
 import { type SettingName, settings, wanted } from './settings.ts'
 import { readSettingsFile } from './settings-file.ts'
 import { readTokens, strongestToken } from './tokens.ts'
@@ -27,7 +27,7 @@ const clientSettings = Type.Pick(settings, ['API_LISTEN', 'API_TOKEN', 'API_TOKE
 
 /** Throws FatalError `configuration`, like loadConfig. */
 export function loadClientConfig(env: Environment = process.env, workingDirectory = process.cwd()): ClientConfig {
-  const problems = new Problems()
+  const problems = new SettingProblems()
   const given = readSettings(
     clientSettings,
     readEnvironment(env, workingDirectory, problems),

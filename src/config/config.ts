@@ -9,7 +9,7 @@ import { credentialFile, instanceDirectory, readInstance } from './client-config
 import { type Environment, readEnvironment, readSettings, secretFile } from './environment.ts'
 import { parseMembers } from './members.ts'
 import { parsePeerSecrets } from './peer-secret.ts'
-import { Problems } from './problems.ts'
+import { SettingProblems } from './problems.ts'
 import { loadedCertificates, readServiceManager, stateDirectory } from './service-manager.ts'
 import { numbersOf, type SettingName, type Settings, settings, sharedSettings, wanted } from './settings.ts'
 import { formatSize, parseSizeBytes } from './size.ts'
@@ -69,7 +69,7 @@ export const sizeRanges = {
  * `.env` is in the working directory, and relative paths start there. `storeBytes` is the default of MAX_STORE_BYTES.
  */
 export function loadConfig(env: Environment = process.env, workingDirectory = process.cwd(), storeBytes = GiB): Config {
-  const problems = new Problems()
+  const problems = new SettingProblems()
   const config = readConfig(env, workingDirectory, problems, storeBytes)
   checkCombinations(config, problems)
   problems.throwIfAny()
@@ -96,7 +96,7 @@ export type DirectoryConfig = Pick<
 
 /** Like `loadConfig`, but does not ask whether a node could run with these settings. */
 export function loadDirectoryConfig(env: Environment = process.env, workingDirectory = process.cwd()): DirectoryConfig {
-  return readConfig(env, workingDirectory, new Problems())
+  return readConfig(env, workingDirectory, new SettingProblems())
 }
 
 /** The same for the service raft-sidecar@NAME, whose unit gives it this data directory and these credentials. */
@@ -110,7 +110,7 @@ export function loadInstanceDirectoryConfig(name: string, directory = instanceDi
   return loadDirectoryConfig({ ...dataDir, ...given, ...(hasOwn ? {} : credentials) }, directory)
 }
 
-function readConfig(env: Environment, workingDirectory: string, problems: Problems, storeBytes = GiB): Config {
+function readConfig(env: Environment, workingDirectory: string, problems: SettingProblems, storeBytes = GiB): Config {
   const environment = readEnvironment(env, workingDirectory, problems)
   const read = readSettings(settings, environment, workingDirectory, problems)
   const given = { ...loadedCertificates(env), ...read, MAX_STORE_BYTES: read.MAX_STORE_BYTES ?? formatSize(storeBytes) }
@@ -126,7 +126,7 @@ function parse(
   peerSecretFile: string | null,
   env: Environment,
   workingDirectory: string,
-  problems: Problems,
+  problems: SettingProblems,
 ) {
   const unfit = (name: SettingName): null => {
     problems.add(name, given[name], `is invalid: ${wanted(name)}`)
@@ -219,7 +219,7 @@ function uniform(name: string, value: string): string {
 /** Stands in for an invalid address. The Config is discarded, because a problem was added. */
 const nowhere: Address = { host: '', port: 0 }
 
-function readMembers(given: Settings, problems: Problems): readonly Member[] | null {
+function readMembers(given: Settings, problems: SettingProblems): readonly Member[] | null {
   if (given.MEMBERS === undefined) return null
   const parsed = parseMembers(given.MEMBERS, given.NODE_ID)
   if ('members' in parsed) return parsed.members
@@ -227,7 +227,7 @@ function readMembers(given: Settings, problems: Problems): readonly Member[] | n
   return null
 }
 
-function readJoin({ JOIN: join, MEMBERS: members }: Settings, problems: Problems): readonly Address[] | null {
+function readJoin({ JOIN: join, MEMBERS: members }: Settings, problems: SettingProblems): readonly Address[] | null {
   if (join === undefined) return null
   if (members !== undefined)
     problems.add(
@@ -245,7 +245,7 @@ function peerCredentials(
   given: Settings,
   file: string | null,
   workingDirectory: string,
-  problems: Problems,
+  problems: SettingProblems,
 ): PeerCredentialSource | null {
   const { PEER_SECRET: secret, TLS_CERT: certificate, TLS_KEY: key, TLS_CA: authority } = given
   const secrets = secret === undefined ? null : parsePeerSecrets(secret)
@@ -270,7 +270,7 @@ export function allowsInsecurePeers({ peerInsecure, peerCredentials, peerListen 
 }
 
 /** Finds settings that are valid alone but not in combination. */
-function checkCombinations(config: Config, problems: Problems): void {
+function checkCombinations(config: Config, problems: SettingProblems): void {
   if (!isLoopback(config.peerListen.host) && config.peerCredentials === null && !config.peerInsecure) {
     problems.add(
       'PEER_LISTEN',

@@ -7,7 +7,7 @@ import { envSchema } from 'env-schema'
 import type { Static, TObject, TSchema } from 'typebox'
 import { exitCodes, FatalError, hasCode, messageOf } from '../base/errors.ts'
 import { resembledSetting } from './misspelled.ts'
-import type { Problems } from './problems.ts'
+import type { SettingProblems } from './problems.ts'
 import { roles } from './roles.ts'
 import { knownNames, type SettingName, secretNames, wanted } from './settings.ts'
 import { readSettingsFile, type SettingsFile } from './settings-file.ts'
@@ -20,7 +20,7 @@ const maxFileBytes = 65_536
  * The variables that are set. Those of the environment win over those in `.env`. Throws FatalError when a file of
  * settings exists but cannot be read, or is ambiguous.
  */
-export function readEnvironment(env: Environment, workingDirectory: string, problems: Problems): Environment {
+export function readEnvironment(env: Environment, workingDirectory: string, problems: SettingProblems): Environment {
   const dotenv = readDotenv(join(workingDirectory, '.env'))
   const files = [dotenv, ...readServiceFile(env)]
   const merged: Environment = Object.assign({}, ...files.map(({ variables }) => variables), env)
@@ -52,7 +52,7 @@ function isOurs(name: string): boolean {
 }
 
 /** Laravel and Symfony have variables with the names of settings. They still count, because they may be meant so. */
-function warnOfFramework({ path, variables }: SettingsFile, env: Environment, problems: Problems): void {
+function warnOfFramework({ path, variables }: SettingsFile, env: Environment, problems: SettingProblems): void {
   if (!['APP_NAME', 'APP_ENV', 'APP_KEY'].some((name) => name in variables)) return
   const taken = ['APP_URL', 'APP_SECRET', 'LOG_LEVEL'].filter((name) => variables[name] && env[name] === undefined)
   if (taken.length === 0) return
@@ -74,7 +74,7 @@ export function readSettings<const T extends TObject>(
   schema: T,
   given: Environment,
   workingDirectory: string,
-  problems: Problems,
+  problems: SettingProblems,
 ): Static<T> {
   const data: Record<string, string | undefined> = { ...given }
   for (const name of secretNames) {
@@ -155,7 +155,7 @@ function readSecret(
   name: SettingName,
   given: Environment,
   workingDirectory: string,
-  problems: Problems,
+  problems: SettingProblems,
 ): string | undefined {
   const fileVariable = `${name}_FILE`
   const path = given[fileVariable]

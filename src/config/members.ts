@@ -4,7 +4,7 @@
 import type { Member } from '../raft/configuration.ts'
 import { formatAddress, isWildcard, parseAddress } from './address.ts'
 
-export const maxMembers = 7
+export const maxFounders = 7
 
 export type ParsedMembers = { readonly members: readonly Member[] } | { readonly problem: string }
 
@@ -25,7 +25,7 @@ export function parseMembers(text: string, nodeId: string): ParsedMembers {
       }
     members.push({ id, peerAddress: formatAddress(address), role: 'voter' })
   }
-  if (members.length > maxMembers) return { problem: `names ${members.length} members: give at most ${maxMembers}` }
+  if (members.length > maxFounders) return { problem: `names ${members.length} members: give at most ${maxFounders}` }
   const twice = repeated(members.map((member) => member.id))
   if (twice !== null) return { problem: `names ${twice} twice: give each member its own id` }
   const shared = repeated(members.map((member) => member.peerAddress))

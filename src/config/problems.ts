@@ -8,9 +8,9 @@ import { shownListenerUrl, shownUrl } from './urls.ts'
 const maxShownLength = 120
 
 /** Where files give settings their values, such as `{ ZONE: 'line 3 of .env' }`. */
-export type Places = Readonly<Record<string, string>>
+export type SettingPlaces = Readonly<Record<string, string>>
 
-export class Problems {
+export class SettingProblems {
   readonly #byName = new Map<string, string>()
   readonly #places = new Map<string, string>()
   readonly #warnings: string[] = []
@@ -28,7 +28,7 @@ export class Problems {
     this.#byName.set(name, `${name}${show(name, value)}${where} ${withPlaces(reason, others)}`)
   }
 
-  get places(): Places {
+  get places(): SettingPlaces {
     return Object.fromEntries(this.#places)
   }
 
@@ -53,7 +53,7 @@ export class Problems {
 }
 
 /** Adds the file of each setting that the message names. */
-export function withPlaces(message: string, places: Places): string {
+export function withPlaces(message: string, places: SettingPlaces): string {
   const words = message.split(/\W+/)
   const named = Object.entries(places).filter(([name]) => words.includes(name))
   if (named.length === 0) return message

@@ -3,7 +3,7 @@
 import { existsSync, fstatSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Environment } from './environment.ts'
-import type { Problems } from './problems.ts'
+import type { SettingProblems } from './problems.ts'
 
 export interface ServiceManager {
   /** Socket for reporting readiness. Null when no service manager waits for it. */
@@ -20,7 +20,7 @@ const minWatchdogMs = 10_000
 /** Node's timers fire immediately when their time is longer. */
 const longestTimerMs = 2 ** 31 - 1
 
-export function readServiceManager(env: Environment, pid: number, problems: Problems): ServiceManager {
+export function readServiceManager(env: Environment, pid: number, problems: SettingProblems): ServiceManager {
   const notifySocket = env.NOTIFY_SOCKET || null
   const logsToJournal = goesToJournal(1, env)
   const forThisProcess = env.WATCHDOG_PID === undefined || env.WATCHDOG_PID === String(pid)

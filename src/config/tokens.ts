@@ -4,14 +4,14 @@
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
-import { anonymousCaller, apiTokenCaller, type Role, roles, type Token } from './roles.ts'
+import { anonymousCaller, apiTokenCaller, roles, type Token, type TokenRole } from './roles.ts'
 
 const prefix = 'token_'
 const maxFileLength = 1024 * 1024
 const reservedNames = [apiTokenCaller.name, anonymousCaller.name]
 
 /** A line for the file, with a new token. */
-export function newTokenLine(name: string, role: Role): string {
+export function newTokenLine(name: string, role: TokenRole): string {
   return `${name} ${role} ${prefix}${randomBytes(32).toString('base64url')}`
 }
 

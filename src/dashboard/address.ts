@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks'
 
 export type Query = Readonly<Record<string, string | undefined>>
 
-export interface Address {
+export interface PageAddress {
   readonly path: readonly string[]
   readonly query: Query
 }
@@ -37,7 +37,7 @@ export function go(link: string): void {
   location.hash = link
 }
 
-export function useAddress(): Address {
+export function useAddress(): PageAddress {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
     const follow = () => setHash(location.hash)

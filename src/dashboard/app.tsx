@@ -3,24 +3,24 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import { membersWithProblem } from '../status/member-state.ts'
-import { type Address, go, linkTo, useAddress } from './address.ts'
+import { go, linkTo, type PageAddress, useAddress } from './address.ts'
 import { AccessContext } from './node/access.ts'
-import type { Caller, Status } from './node/answers.ts'
+import type { Caller, ShownStatus } from './node/answers.ts'
 import { pathOf, token } from './node/call.ts'
 import { useLive } from './node/live.ts'
 import { Dialogs } from './parts/action.tsx'
 import { Empty, Title } from './parts/card.tsx'
 import { Icon, Logo } from './parts/icon.tsx'
 import { SearchBox } from './parts/search-box.tsx'
-import { Application, hasApplication } from './views/application/application.tsx'
+import { ApplicationPage, hasApplication } from './views/application/application.tsx'
 import { Cluster, largestQueues } from './views/cluster/cluster.tsx'
 import { JobView } from './views/job/job.tsx'
 import { Keys } from './views/keys.tsx'
-import { Locks } from './views/locks.tsx'
+import { LocksPage } from './views/locks.tsx'
 import { Overview, statusQueryOf } from './views/overview.tsx'
 import { QueueView } from './views/queue/queue.tsx'
-import { Schedules } from './views/schedules.tsx'
-import { Search } from './views/search.tsx'
+import { SchedulesPage } from './views/schedules.tsx'
+import { SearchPage } from './views/search.tsx'
 import { SignIn } from './views/sign-in.tsx'
 import { dateTime } from './words.ts'
 
@@ -39,7 +39,7 @@ export function App() {
   const caller = useLive<Caller>(pathOf(['caller']), { everyMs: 30_000 })
   const statusQuery =
     section === '' ? statusQueryOf(address.query) : section === 'cluster' ? largestQueues : { queueLimit: '0' }
-  const status = useLive<Status>(pathOf(['status'], statusQuery), { whileHidden: true, keepsPrevious: true })
+  const status = useLive<ShownStatus>(pathOf(['status'], statusQuery), { whileHidden: true, keepsPrevious: true })
   const main = useRef<HTMLElement>(null)
   const view = [section, queue, job].join('/')
   const firstView = useRef(view)
@@ -125,27 +125,27 @@ export function App() {
             </span>
           </p>
         )}
-        {isReady && <div key={view}>{viewOf(address, status.value as Status, seesJobs)}</div>}
+        {isReady && <div key={view}>{viewOf(address, status.value as ShownStatus, seesJobs)}</div>}
       </main>
       <Dialogs />
     </AccessContext.Provider>
   )
 }
 
-function viewOf({ path, query }: Address, status: Status, seesJobs: boolean): ComponentChildren {
+function viewOf({ path, query }: PageAddress, status: ShownStatus, seesJobs: boolean): ComponentChildren {
   const [section = '', queue, part, job] = path
   if (section === '') return <Overview status={status} query={query} />
   if (section === 'cluster') return <Cluster status={status} query={query} />
   if (section === 'application')
     return hasApplication(status) ? (
-      <Application status={status} query={query} />
+      <ApplicationPage status={status} query={query} />
     ) : (
       <Nothing>No member reports an application. APP_WEBHOOK_URL or APP_URL gives a node one.</Nothing>
     )
   if (!seesJobs) return <Nothing>This address shows only the status. For jobs, open the address of API_LISTEN.</Nothing>
-  if (section === 'search') return <Search query={query} />
-  if (section === 'schedules') return <Schedules query={query} />
-  if (section === 'locks') return <Locks query={query} />
+  if (section === 'search') return <SearchPage query={query} />
+  if (section === 'schedules') return <SchedulesPage query={query} />
+  if (section === 'locks') return <LocksPage query={query} />
   if (section === 'keys') return <Keys query={query} />
   if (section !== 'queues' || queue === undefined) return <Nothing>No view has this address.</Nothing>
   if (job !== undefined) return <JobView queue={queue} id={job} query={query} />

@@ -1,15 +1,15 @@
 // What a job waits for, in words, and what happens when a person ends that wait.
 
 import { prefixes } from '../protocol/workflow.ts'
-import type { Job, Wait } from './node/answers.ts'
-import { plural, timeLeft } from './words.ts'
+import type { ShownJob, ShownWait } from './node/answers.ts'
+import { quantity, timeLeft } from './words.ts'
 
-type NamedWait = Pick<Wait, 'kind' | 'name' | 'until' | 'messages' | 'message'>
+type NamedWait = Pick<ShownWait, 'kind' | 'name' | 'until' | 'messages' | 'message'>
 
 const maxNamed = 2
 
 /** The earliest first. */
-export function waitsOf(job: Job): readonly NamedWait[] {
+export function namedWaitsOf(job: ShownJob): readonly NamedWait[] {
   if (job.waits?.length) return job.waits
   if (job.state !== 'delayed' || job.error !== null) return []
   // A worker of release 0.5 saves a sleep when it begins, and the store knows no wait.
@@ -23,48 +23,48 @@ export function waitsOf(job: Job): readonly NamedWait[] {
 
 /** The name of the message that the wait has got. */
 export function receivedBy(
-  job: Job,
+  job: ShownJob,
   { name, messages, message }: Omit<NamedWait, 'kind' | 'until'>,
 ): string | undefined {
   return messages === undefined ? job.messages?.find((sent) => sent.name === name && !sent.unread)?.name : message
 }
 
 /** The store ends a wait only when the job starts. Until then, the record lists a wait that is over. */
-export function isOver(job: Job, until: string | null | undefined): boolean {
+export function isOver(job: ShownJob, until: string | null | undefined): boolean {
   return typeof until === 'string' && until !== (job.state === 'delayed' && job.at) && Date.parse(until) <= Date.now()
 }
 
 /** The names of the messages that can still come in time. */
-export function awaitedMessages(job: Job): readonly string[] {
-  return waitsOf(job)
+export function awaitedMessages(job: ShownJob): readonly string[] {
+  return namedWaitsOf(job)
     .filter((wait) => wait.kind === 'message' && receivedBy(job, wait) === undefined && !isOver(job, wait.until))
     .flatMap(({ name, messages }) => messages ?? name)
 }
 
 /** Such as "waits for paid, 2 days left". A job may have 2,000 waits, so the later ones are only counted. */
-export function waitTexts(job: Job): readonly string[] {
+export function waitTexts(job: ShownJob): readonly string[] {
   const { held } = job
   if (held?.forNewerWorker) return ['waits for a newer worker']
   if (held) return [held.step === undefined ? 'is held' : `is held because of ${held.step}`]
-  const waits = waitsOf(job)
+  const waits = namedWaitsOf(job)
   const named = waits.slice(0, maxNamed).map((wait) => waitText(job, wait))
-  return waits.length > maxNamed ? [...named, `has ${plural(waits.length - maxNamed, 'more wait')}`] : named
+  return waits.length > maxNamed ? [...named, `has ${quantity(waits.length - maxNamed, 'more wait')}`] : named
 }
 
 /** The error that the job has now. The node gives none for a step that pauses between its own attempts. */
-export function lastErrorOf(job: Job): { readonly error: string; readonly step: string | undefined } | null {
+export function lastErrorOf(job: ShownJob): { readonly error: string; readonly step: string | undefined } | null {
   if (job.error !== null) return { error: job.error, step: job.failedStep }
   const step = job.waits?.find(({ kind }) => kind === 'backoff')?.name
   const error = step && Object(job.meta)[prefixes.tries + step]?.error?.message
   return typeof error === 'string' ? { error, step } : null
 }
 
-function waitText(job: Job, wait: NamedWait): string {
+function waitText(job: ShownJob, wait: NamedWait): string {
   const { kind, until } = wait
   const name = wait.messages?.join(' or ') ?? wait.name
   if (kind === 'children' || until === null)
     return job.openChildren
-      ? `waits for ${name}, ${plural(job.openChildren, 'child', 'children')} left`
+      ? `waits for ${name}, ${quantity(job.openChildren, 'child', 'children')} left`
       : `the children of ${name} have ended`
   const received = kind === 'message' ? receivedBy(job, wait) : undefined
   if (received !== undefined) return `has received ${received}`
@@ -82,8 +82,8 @@ export interface WaitEnd {
 }
 
 /** What "Run now" does to a delayed job. Null if its handler has not asked for the delay. */
-export function waitEndOf(job: Job): WaitEnd | null {
-  const [wait] = waitsOf(job)
+export function waitEndOf(job: ShownJob): WaitEnd | null {
+  const [wait] = namedWaitsOf(job)
   // A job can also have open waits during the pause after a failed attempt. "Run now" ends only that pause.
   if (wait === undefined || wait.until !== job.at) {
     const isSnoozed = job.history.at(-1)?.outcome === 'snoozed' || (wait !== undefined && job.error === null)

@@ -19,7 +19,7 @@ export function shortCount(value: number): string {
   return value < 10_000 ? count(Math.round(value * 10) / 10) : shortNumbers.format(value)
 }
 
-export function plural(value: number, one: string, many = `${one}s`): string {
+export function quantity(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`
 }
 
@@ -62,7 +62,7 @@ export function clock(time: string | number): string {
   return clocks.format(new Date(time))
 }
 
-export function size(bytes: number): string {
+export function byteSize(bytes: number): string {
   const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
   const at = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1)
   const value = bytes / 1024 ** at

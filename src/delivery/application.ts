@@ -1,6 +1,6 @@
 // The entry point of this folder: everything that a node exchanges with its application.
 
-import type { Clock, Delivery } from '../node/ports.ts'
+import type { Clock, HookReceiver } from '../node/ports.ts'
 import { ApplicationDelivery, type DeliveryOptions } from './delivery.ts'
 import { HealthCheck } from './http/health.ts'
 import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './http/leadership-hook.ts'
@@ -31,7 +31,7 @@ export interface ApplicationOptions
 }
 
 export interface Application {
-  readonly delivery: Delivery
+  readonly delivery: HookReceiver
   /** Tells the application which node leads. Returns immediately. */
   leadershipChanged(event: LeadershipEvent): void
   /** Waits briefly for the last leadership event, then closes all connections. Close `delivery` before. */

@@ -2,12 +2,12 @@
 // keeps the results and the requests that wait for the application.
 
 import { FatalError, messageOf } from '../base/errors.ts'
-import type { Answer, Delivery, DeliveryEvents, DeliverySource, KeptResult } from '../node/ports.ts'
+import type { ApplicationResult, DeliveryEvents, DeliverySource, HookReceiver, KeptResult } from '../node/ports.ts'
 import type { DeliveredInstance } from '../node/shared/application-views.ts'
 import { Confirmations } from './loop/confirmations.ts'
 import { DeliveryLoop } from './loop/loop.ts'
 import type { LoopOptions } from './loop/options.ts'
-import type { Parts } from './loop/parts.ts'
+import type { DeliveryParts } from './loop/parts.ts'
 import { KeptResults, type ResultStore } from './results.ts'
 import { atMost } from './shared/at-most.ts'
 import { SnapshotMarker } from './snapshots/snapshot-marker.ts'
@@ -21,7 +21,7 @@ const unknownInstance = { machine: null, machineProblem: null, knownVersion: nul
 /** Limit for saving the cursor and the results at a stop. */
 const saveTimeoutMs = 2000
 
-export class ApplicationDelivery implements Delivery {
+export class ApplicationDelivery implements HookReceiver {
   readonly #options: DeliveryOptions
   readonly #results: KeptResults
   readonly #marker = new SnapshotMarker()
@@ -63,7 +63,7 @@ export class ApplicationDelivery implements Delivery {
     return this.#loop?.obstacle ?? (health?.type === 'unknown' ? health.sentence : null)
   }
 
-  get unanswered(): Delivery['unanswered'] {
+  get unanswered(): HookReceiver['unanswered'] {
     return this.#loop?.parts.requests.unanswered ?? null
   }
 
@@ -72,7 +72,7 @@ export class ApplicationDelivery implements Delivery {
     return 'The application has no GET /position hook, so a restart that empties its state goes unnoticed: add that hook'
   }
 
-  get rejected(): Delivery['rejected'] {
+  get rejected(): HookReceiver['rejected'] {
     const rejection = this.#loop?.parts.batches.rejection
     if (!rejection || this.#loop?.parts.source.isSkipped(rejection.index)) return null
     return { index: rejection.index, reason: rejection.reason }
@@ -109,7 +109,7 @@ export class ApplicationDelivery implements Delivery {
     return 'waiting'
   }
 
-  answerTo(index: number): Answer {
+  answerTo(index: number): ApplicationResult {
     return this.#results.answerTo(index)
   }
 
@@ -156,7 +156,7 @@ export class ApplicationDelivery implements Delivery {
     await atMost(saveTimeoutMs, Promise.all([this.#options.cursor.close(), saved]), this.#options.clock)
   }
 
-  async #learnFromSnapshot({ source, events }: Parts): Promise<void> {
+  async #learnFromSnapshot({ source, events }: DeliveryParts): Promise<void> {
     try {
       if (await this.#results.learnFromSnapshot(source)) events.resultsLearned()
     } catch (error) {

@@ -18,7 +18,7 @@ export interface HookAnswer {
  * `malformed`: the answer does not fit the contract. `misconfigured`: an operator must change a setting or the
  * application.
  */
-export interface Failure extends FailedAttempt {
+export interface HookFailure extends FailedAttempt {
   readonly kind: 'unavailable' | 'malformed' | 'misconfigured'
   /** `refused`: the request has not reached the application. `timeout`: the application may still work on it. */
   readonly cause?: 'refused' | 'timeout'
@@ -32,7 +32,7 @@ export type ApplyOutcome =
   | { readonly type: 'elsewhere'; readonly position: number }
   /** The application can never apply the command at this index. */
   | { readonly type: 'rejected'; readonly index: number; readonly reason: string }
-  | Failure
+  | HookFailure
 
 /** What HTTP adds to the outcome of a request with commands. */
 export interface Exchange {
@@ -48,7 +48,7 @@ export interface Exchange {
 export type ApplyAnswer = ApplyOutcome & Exchange
 
 /** After a failure, the application may have its old or its new state, because only the answer may have been lost. */
-export type RestoreOutcome = { readonly type: 'restored' } | { readonly type: 'not-offered' } | Failure
+export type RestoreOutcome = { readonly type: 'restored' } | { readonly type: 'not-offered' } | HookFailure
 
 export interface ApplicationState {
   /** Index of the last command in the state. */

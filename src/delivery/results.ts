@@ -1,7 +1,7 @@
 // Results of commands with an idempotency key, so that a repeated request gets the first result. Every snapshot also
 // has the results. An orderly stop saves those that no snapshot has yet.
 
-import type { Answer, DeliverySource, KeptResult } from '../node/ports.ts'
+import type { ApplicationResult, DeliverySource, KeptResult } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
 import { decodePart } from './snapshots/application-part.ts'
 
@@ -39,7 +39,7 @@ export class KeptResults {
     this.learn(store.load())
   }
 
-  answerTo(index: number): Answer {
+  answerTo(index: number): ApplicationResult {
     const json = this.#results.get(index)
     if (json === undefined) return { type: 'unknown' }
     return json === null ? { type: 'too-long' } : { type: 'known', json }

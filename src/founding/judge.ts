@@ -1,11 +1,11 @@
 // Decides what a node with an empty data directory does, from what the other nodes have answered. README.md says why
 // this never founds a second cluster.
 
-import type { Answer, Founding } from '../peers/introductions/introduction.ts'
+import type { Founding, NodeAnswer } from '../peers/introductions/introduction.ts'
 import type { EntryId } from '../raft/entry.ts'
 import { agreedUnixMs, beginningAfter } from './beginning.ts'
 
-export interface Newcomer {
+export interface EmptyNode {
   readonly name: string
   readonly incarnation: string
   /** Digest of the names in MEMBERS. Null: this node only joins. */
@@ -13,7 +13,7 @@ export interface Newcomer {
 }
 
 /** What a place has answered. */
-export type Heard = Answer | { readonly type: 'silent'; readonly why: string }
+export type Heard = NodeAnswer | { readonly type: 'silent'; readonly why: string }
 
 export type Decision =
   /** This node founds the cluster. The log begins after the entry `after`. */
@@ -23,9 +23,9 @@ export type Decision =
   /** A cluster exists, and these places belong to it. */
   | { readonly kind: 'join'; readonly through: readonly string[] }
   /** These places must answer something else first. When there are none, the founder is about to act. */
-  | { readonly kind: 'wait'; readonly for: readonly Obstacle[]; readonly founder: string }
+  | { readonly kind: 'wait'; readonly for: readonly FoundingObstacle[]; readonly founder: string }
 
-export interface Obstacle {
+export interface FoundingObstacle {
   readonly place: string
   readonly why: string
 }
@@ -33,7 +33,7 @@ export interface Obstacle {
 const noEntry: EntryId = { index: 0, term: 0 }
 
 /** `heard` has every other node: by name when MEMBERS names it, otherwise by address. `unixMs` is this node's clock. */
-export function judge(own: Newcomer, heard: ReadonlyMap<string, Heard>, unixMs: number): Decision {
+export function judge(own: EmptyNode, heard: ReadonlyMap<string, Heard>, unixMs: number): Decision {
   const through: string[] = []
   for (const [place, answer] of heard) {
     if (answer.type !== 'member') continue
@@ -45,7 +45,7 @@ export function judge(own: Newcomer, heard: ReadonlyMap<string, Heard>, unixMs: 
   const founders: Record<string, string> = { [own.name]: own.incarnation }
   const clocks = [unixMs]
   let beginsLater = true
-  const obstacles: Obstacle[] = []
+  const obstacles: FoundingObstacle[] = []
   for (const [place, answer] of heard) {
     const why = obstacleTo(own, place, answer)
     if (why !== null) obstacles.push({ place, why })
@@ -64,7 +64,7 @@ export function judge(own: Newcomer, heard: ReadonlyMap<string, Heard>, unixMs: 
 }
 
 /** Why no cluster can be founded together with the node at this place, or null. */
-function obstacleTo(own: Newcomer, place: string, heard: Heard): string | null {
+function obstacleTo(own: EmptyNode, place: string, heard: Heard): string | null {
   if (heard.type !== 'waiting') return heard.type === 'silent' ? heard.why : 'it has a cluster'
   if (own.membersDigest === null) return 'it has no cluster either'
   if (heard.name !== place) return `the node at its address calls itself ${heard.name}`

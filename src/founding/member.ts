@@ -3,7 +3,7 @@
 import { messageOf } from '../base/errors.ts'
 import type { Joined, Newcomer } from '../node/peer-messages.ts'
 import type { ClusterState } from '../node/ports.ts'
-import type { Answer, Introduction } from '../peers/introductions/introduction.ts'
+import type { Introduction, NodeAnswer } from '../peers/introductions/introduction.ts'
 import type { Identity } from '../storage/small-files/metafile.ts'
 
 /**
@@ -14,7 +14,7 @@ export function answerAsMember(
   identity: Identity,
   cluster: () => ClusterState | null,
   join: (newcomer: Newcomer) => Promise<Joined>,
-): (introduction: Introduction) => Promise<Answer> {
+): (introduction: Introduction) => Promise<NodeAnswer> {
   const { nodeId: id, foundingDigest: digest, foundingConfiguration: configuration, founders, after } = identity
   const member = () => {
     return { type: 'member', id, founding: { digest, configuration, founders, after }, cluster: cluster() } as const

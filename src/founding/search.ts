@@ -5,12 +5,12 @@ import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../base/errors.ts'
 import { Sleeper } from '../base/sleeper.ts'
 import { type Address, formatAddress, parseAddress } from '../config/address.ts'
-import type { Answer, Founding, Introduction, WaitingNode } from '../peers/introductions/introduction.ts'
+import type { Founding, Introduction, NodeAnswer, WaitingNode } from '../peers/introductions/introduction.ts'
 import type { Configuration } from '../raft/configuration.ts'
 import type { NodeId } from '../raft/entry.ts'
 import { foundingDigest } from '../storage/founding-digest.ts'
 import { spread } from './beginning.ts'
-import { type Decision, type Heard, judge, type Newcomer, type Obstacle } from './judge.ts'
+import { type Decision, type EmptyNode, type FoundingObstacle, type Heard, judge } from './judge.ts'
 
 export interface SearchOptions {
   readonly name: string
@@ -29,7 +29,7 @@ export interface SearchOptions {
   /** Addresses of nodes in an existing cluster, for a node without `members`. */
   readonly join: () => Promise<readonly Address[]>
   /** Rejects with the reason when there is no answer. */
-  readonly ask: (address: Address, wantsToJoin: boolean, incarnation: string) => Promise<Answer>
+  readonly ask: (address: Address, wantsToJoin: boolean, incarnation: string) => Promise<NodeAnswer>
   readonly freeBytes: () => Promise<number>
   /**
    * Called after each round that decided nothing. `places` names what the node waits for, and `sentence` explains it.
@@ -41,7 +41,7 @@ export interface SearchOptions {
 }
 
 /** What the node needs to start as a member. */
-export interface Membership {
+export interface MemberStart {
   readonly id: NodeId
   /** The incarnation of the data directory. */
   readonly incarnation: string
@@ -64,9 +64,9 @@ const maxVisitors = 8
 const maxQuickRounds = 50
 const minPauseMs = 100
 
-export class Search {
+export class ClusterSearch {
   readonly #options: SearchOptions
-  #own: Newcomer
+  #own: EmptyNode
   /** The node that founds the cluster of MEMBERS. Null when this node only joins. */
   readonly #founder: string | null
   /** The last answer from each place. */
@@ -99,7 +99,7 @@ export class Search {
     this.#founder = members?.members.map(({ id }) => id).sort()[0] ?? null
   }
 
-  async find(): Promise<Membership> {
+  async find(): Promise<MemberStart> {
     const { isUnreachable } = this.#options
     const listened = isUnreachable ? null : new Promise<void>((resolve) => this.#options.after(listenMs, resolve))
     /** The founding members in the last round that allowed this node to found the cluster. */
@@ -266,7 +266,7 @@ export class Search {
     return answer.type === 'member' && answer.founding.founders[name] !== incarnation
   }
 
-  async #follow(decision: Decision, places: ReadonlyMap<string, string>): Promise<Membership | null> {
+  async #follow(decision: Decision, places: ReadonlyMap<string, string>): Promise<MemberStart | null> {
     const { name: id, members } = this.#options
     const { incarnation } = this.#own
     switch (decision.kind) {
@@ -299,7 +299,7 @@ export class Search {
    * Asks one member after the other to add this node, until one of them has done it. Each passes the request on to its
    * leader.
    */
-  async #join(through: readonly string[], places: ReadonlyMap<string, string>): Promise<Membership | null> {
+  async #join(through: readonly string[], places: ReadonlyMap<string, string>): Promise<MemberStart | null> {
     const refusals = new Set<string>()
     const isRefusing = (place: string) => Number(this.#refusing.has(place))
     for (const place of [...through].sort((a, b) => isRefusing(a) - isRefusing(b))) {
@@ -334,7 +334,7 @@ export class Search {
 /** Returns what the node waits for, and a sentence that explains it. */
 function describe(
   { members, wasReset }: SearchOptions,
-  obstacles: readonly Obstacle[],
+  obstacles: readonly FoundingObstacle[],
 ): [places: string, sentence: string] {
   const places = obstacles.map(({ place }) => place).join(', ')
   const details = obstacles.map(({ place, why }) => `${place} (${why})`).join(', ')

@@ -1,7 +1,7 @@
 // Says where text stops being JSON, and why. The messages of JSON.parse differ between versions of Node, and many name
 // no place.
 
-import { type Stop, stopOf, textEnd } from './scanner.ts'
+import { type ScanStop, stopOf, textEnd } from './scanner.ts'
 
 const hints: Readonly<Record<string, string>> = {
   "'": 'JSON has only double quotes',
@@ -42,7 +42,7 @@ function isOfScalar(character = ''): boolean {
   return /[\w$.+-]/.test(character)
 }
 
-function described(text: string, at: number, expected: Stop['expected'], hint?: string): string {
+function described(text: string, at: number, expected: ScanStop['expected'], hint?: string): string {
   const before = text.slice(0, at).split('\n')
   const line = before.length > 1 ? `line ${before.length}, ` : ''
   const place = `at ${line}character ${(before.at(-1)?.length ?? 0) + 1}`

@@ -41,20 +41,20 @@ const expectations = [
 ] as const
 
 /** The first byte that the scanner cannot accept, and what it expected there. */
-export interface Stop {
+export interface ScanStop {
   readonly at: number
   readonly expected: (typeof expectations)[number]
 }
 
-function stop(at: number, expected: Stop['expected']): number {
+function stop(at: number, expected: ScanStop['expected']): number {
   return -1 - (at * expectations.length + expectations.indexOf(expected))
 }
 
 /** Null when `end` is a position. */
-export function stopOf(end: number): Stop | null {
+export function stopOf(end: number): ScanStop | null {
   if (end >= 0) return null
   const code = -1 - end
-  const expected = expectations[code % expectations.length] as Stop['expected']
+  const expected = expectations[code % expectations.length] as ScanStop['expected']
   return { at: Math.floor(code / expectations.length), expected }
 }
 

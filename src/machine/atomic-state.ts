@@ -3,10 +3,10 @@
 import { withoutDrafts } from './drafts/copy.ts'
 import { Drafts } from './drafts/drafts.ts'
 import { guardAll } from './guards.ts'
-import { type Change, StateHash } from './hash/state-hash.ts'
-import type { Owner } from './late-use.ts'
+import { type Mutation, StateHash } from './hash/state-hash.ts'
+import type { DraftOwner } from './late-use.ts'
 
-export type Attempt<Result> = { readonly result: Result } | { readonly error: unknown }
+export type TryResult<Result> = { readonly result: Result } | { readonly error: unknown }
 
 /** `testMachine` has a second implementation, without drafts. */
 export interface AtomicState {
@@ -15,7 +15,7 @@ export interface AtomicState {
   /** From 0 to 2 ** 32 - 1. */
   readonly hash: number
   /** An error in the answer means that nothing has changed. If `run` itself throws, the state is damaged. */
-  run<Result>(command: (state: object) => Result, owner?: Owner): Attempt<Result>
+  run<Result>(command: (state: object) => Result, owner?: DraftOwner): TryResult<Result>
 }
 
 export class DraftedState implements AtomicState {
@@ -30,10 +30,10 @@ export class DraftedState implements AtomicState {
     this.hash = this.#hasher.of(state) >>> 0
   }
 
-  run<Result>(command: (state: object) => Result, owner?: Owner): Attempt<Result> {
+  run<Result>(command: (state: object) => Result, owner?: DraftOwner): TryResult<Result> {
     const drafts = new Drafts(this.state, owner)
     let result: Result
-    let changes: readonly Change[]
+    let changes: readonly Mutation[]
     try {
       result = command(drafts.state)
       changes = drafts.review()

@@ -11,7 +11,7 @@ import { beginOf, notProposed } from './log-commands.ts'
 import type { MachineParts } from './parts.ts'
 import type { ReadOptions } from './types.ts'
 
-export class Beginning {
+export class FirstCommand {
   readonly #parts: MachineParts
   #attempt: Promise<true> | null = null
   /** Without it, a sidecar that delivers no commands would log the initial state again at each attempt. */

@@ -4,10 +4,10 @@
 import { backoffMs, isTransient } from '../client/calls/retries.ts'
 import { type Cancel, inBackgroundAfter, nowMs } from '../client/clock.ts'
 import { SidecarError } from '../client/error.ts'
-import { messageOf } from './log-commands.ts'
+import { thrownText } from './log-commands.ts'
 
 /** Resolves with the time until the next step, or with `idle`. */
-export type Step = () => Promise<number>
+type Step = () => Promise<number>
 
 export const idle = Number.POSITIVE_INFINITY
 /** The wall clock may be set meanwhile, so a step that waits for a time looks again after this. */
@@ -66,7 +66,7 @@ export class Chore {
     const failing = this.#failing
     failing.untilMs = nowMs() + backoffMs(failing.count++, 100, 1)
     if (error instanceof SidecarError && isTransient(error) && nowMs() - failing.sinceMs < quietMs) return
-    const kind = error instanceof SidecarError ? error.code : messageOf(error)
+    const kind = error instanceof SidecarError ? error.code : thrownText(error)
     if (kind !== failing.reported) this.#report(error)
     failing.reported = kind
   }

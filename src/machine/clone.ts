@@ -1,7 +1,7 @@
 // `structuredClone`, except that a Buffer stays a Buffer.
 
 import { types } from 'node:util'
-import { type Fields, isObject } from './values.ts'
+import { isObject, type Props } from './values.ts'
 
 export function clone(value: unknown): unknown {
   const cloned = structuredClone(value)
@@ -17,7 +17,7 @@ function restoreBuffers(cloned: object, original: unknown, seen: Set<object>): v
   const [children, keys] = isList(cloned) ? [itemsOf(cloned), null] : [Object.values(cloned), Object.keys(cloned)]
   // Most objects are flat rows, which cannot be part of a cycle. Remembering them would take longer than all else.
   if (!children.some(isObject) || !isObject(original) || seen.size === seen.add(cloned).size) return
-  const originals = keys?.map((key) => (original as Fields)[key]) ?? itemsOf(original as List)
+  const originals = keys?.map((key) => (original as Props)[key]) ?? itemsOf(original as List)
   children.forEach((child, at) => {
     if (isObject(child)) restoreBuffers(child, originals[at], seen)
   })

@@ -7,7 +7,7 @@ import { type Duration, millisecondsOf } from '../client/changes.ts'
 import { machineLimits } from '../protocol/machine-limits.ts'
 import type { Contents } from './contents.ts'
 import { jobTextOf } from './job-text.ts'
-import { type Owner, throwLateUse } from './late-use.ts'
+import { type DraftOwner, throwLateUse } from './late-use.ts'
 import { Outbox } from './outbox.ts'
 import type { OverdueTimers } from './overdue-timers.ts'
 import type { Rules } from './rules.ts'
@@ -22,7 +22,7 @@ type Effect =
 
 const maxDelayMs = 10 * 366 * 24 * 60 * 60 * 1000
 
-export interface JobObserver {
+export interface AddedJobObserver {
   addedJob(queue: string): void
 }
 
@@ -37,7 +37,7 @@ export class Effects {
   /** What this command adds to each outbox. */
   #added: Map<string, { jobs: number; bytes: number }> | null = null
   #isOver = false
-  #owner: Owner | undefined
+  #owner: DraftOwner | undefined
 
   constructor(rules: Rules, contents: Contents, nowMs: number, overdue: OverdueTimers | null = null) {
     this.#overdue = overdue
@@ -47,7 +47,7 @@ export class Effects {
   }
 
   /** Calls the function of a command or an upgrade with its context. */
-  during(run: (context: CommandContext) => unknown, owner?: Owner): unknown {
+  during(run: (context: CommandContext) => unknown, owner?: DraftOwner): unknown {
     this.#owner = owner
     try {
       const returned = run({
@@ -67,7 +67,7 @@ export class Effects {
   }
 
   /** Sets the timers, and adds the jobs. Returns `hash`, continued with all of them. */
-  commit(hash: number, observer: JobObserver): number {
+  commit(hash: number, observer: AddedJobObserver): number {
     const { timers, outboxes, firstCount } = this.#contents
     for (const effect of this.#list) {
       if (effect.kind === 'set') timers.set(effect.timer)

@@ -3,7 +3,7 @@
 
 import type { CommandMeta } from '../client/hooks.ts'
 import { type FailedCommand, type Failures, type MachineReport, reportLimits } from '../protocol/machine-report.ts'
-import { messageOf, timerError } from './log-commands.ts'
+import { thrownText, timerError } from './log-commands.ts'
 import type { SavedError } from './snapshots/format.ts'
 
 /** A later repeat of a call rejects without the cause. */
@@ -37,7 +37,7 @@ export class FailureLog {
   }
 
   note({ command, timer, error, isAtomic }: Throw, { index, timestampMs: atMs, key }: CommandMeta): void {
-    const message = messageOf(error).slice(0, reportLimits.messageLength)
+    const message = thrownText(error).slice(0, reportLimits.messageLength)
     const failed = { value: { index, command: command.slice(0, reportLimits.nameLength), message }, atMs }
     if (!isAtomic) this.#unsafe = counted(this.#unsafe, failed)
     if (timer !== null) {

@@ -9,15 +9,15 @@ export const maxDepth = 500
 const maxListedLength = 1000
 
 /** A step of a path: a property, an index, or the key of a Map's entry. */
-export type Step = string | number | { readonly key: unknown }
+export type PathStep = string | number | { readonly key: unknown }
 
 export class StateError extends TypeError {
   /** Such as `state.seats.get('A1')`. */
   readonly path: string
 
   /** `flaw` continues the sentence after the path. */
-  constructor(cannot: string, steps: readonly Step[], flaw: string) {
-    const path = pathOf(steps)
+  constructor(cannot: string, steps: readonly PathStep[], flaw: string) {
+    const path = pathText(steps)
     super(`${cannot}: ${path} ${flaw}.`)
     this.path = path
   }
@@ -26,8 +26,8 @@ export class StateError extends TypeError {
 export const flaws = {
   tooDeep: `is deeper than ${maxDepth} levels. Use a Map with ids`,
   elsewhere: 'is also in another place. Store a copy of it',
-  sameAs: (other: readonly Step[]) =>
-    `and ${pathOf(other)} are the same object, and a snapshot would make two of it. ` +
+  sameAs: (other: readonly PathStep[]) =>
+    `and ${pathText(other)} are the same object, and a snapshot would make two of it. ` +
     'Keep it in one place, and store a copy or an id in the other',
   hole: (at: number) => `has a hole at ${at}. Fill it, such as with null`,
   hidden: (key: string | symbol) => `has the getter or hidden property ${String(key)}. Use plain properties`,
@@ -51,7 +51,7 @@ export function flawOfProperties(value: object, kind: Kind): string | null {
   return extra === undefined ? null : flaws.extra(extra)
 }
 
-export function pathOf(steps: readonly Step[]): string {
+export function pathText(steps: readonly PathStep[]): string {
   const shown = steps
     .slice(0, 30)
     .map((step) => (typeof step === 'object' ? `.get(${shortText(step.key)})` : accessorOf(step)))

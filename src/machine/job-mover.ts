@@ -10,7 +10,7 @@ import { ownError, SidecarError } from '../client/error.ts'
 import { reportLimits, type StuckOutbox } from '../protocol/machine-report.ts'
 import { Chore, idle } from './chore.ts'
 import { markAfter, settledMark, type TracedMark } from './job-origins.ts'
-import { type LogCommand, messageOf } from './log-commands.ts'
+import { type LogCommand, thrownText } from './log-commands.ts'
 import { type Mark, markPrefix, Outbox, type OutboxJob } from './outbox.ts'
 import { type MachineParts, takeOverMs } from './parts.ts'
 
@@ -101,7 +101,7 @@ export class JobMover {
   #fail(error: unknown): never {
     const [job] = this.#outbox.jobs
     const sinceMs = this.#failing !== null && this.#failing.job === job ? this.#failing.sinceMs : nowMs()
-    this.#failing = job === undefined ? null : { job, sinceMs, message: messageOf(error) }
+    this.#failing = job === undefined ? null : { job, sinceMs, message: thrownText(error) }
     throw error
   }
 

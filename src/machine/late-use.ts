@@ -6,13 +6,13 @@ export interface LateUseObserver {
 }
 
 /** The command to which a draft or a context belongs. */
-export interface Owner {
+export interface DraftOwner {
   readonly command: string
   readonly observer: LateUseObserver
 }
 
 /** `attempt` completes "Cannot …". */
-export function throwLateUse(owner: Owner | undefined, attempt: string, remedy: string): never {
+export function throwLateUse(owner: DraftOwner | undefined, attempt: string, remedy: string): never {
   const command = owner === undefined ? 'its command' : `the command ${owner.command}`
   const error = new TypeError(`Cannot ${attempt} after ${command} has ended. ${remedy}.`)
   owner?.observer.usedLate?.(error)

@@ -90,7 +90,7 @@ export function callError(
         'After you add a command, raise `version` in defineMachine, and deploy it to every instance.',
       details,
     )
-  const reason = thrown === undefined ? 'this instance no longer has its error' : messageOf(thrown.error)
+  const reason = thrown === undefined ? 'this instance no longer has its error' : thrownText(thrown.error)
   return new SidecarError(`The command ${name} has failed: ${reason}`, details)
 }
 
@@ -101,10 +101,12 @@ export function notProposed(error: unknown): never {
 }
 
 export function timerError(command: string, timer: string, cause: unknown): Error {
-  return new Error(`The command ${command} of the timer ${shortText(timer)} has failed: ${messageOf(cause)}`, { cause })
+  return new Error(`The command ${command} of the timer ${shortText(timer)} has failed: ${thrownText(cause)}`, {
+    cause,
+  })
 }
 
-export function messageOf(error: unknown): string {
+export function thrownText(error: unknown): string {
   try {
     const { message } = Object(error)
     if (typeof message === 'string') return message

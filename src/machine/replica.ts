@@ -3,11 +3,11 @@
 
 import { crc32 } from 'node:zlib'
 import type { MachineUsage } from '../protocol/machine-limits.ts'
-import { type AtomicState, type Attempt, DraftedState } from './atomic-state.ts'
+import { type AtomicState, DraftedState, type TryResult } from './atomic-state.ts'
 import { type Contents, freeEmptyOutboxes, newContents } from './contents.ts'
 import { admitState } from './drafts/review.ts'
-import { Effects, type JobObserver } from './effects.ts'
-import type { LateUseObserver, Owner } from './late-use.ts'
+import { type AddedJobObserver, Effects } from './effects.ts'
+import type { DraftOwner, LateUseObserver } from './late-use.ts'
 import {
   atomicMark,
   commandNamesOf,
@@ -17,14 +17,14 @@ import {
   type LogResult,
 } from './log-commands.ts'
 import { OverdueTimers } from './overdue-timers.ts'
-import type { Rules, Run } from './rules.ts'
+import type { Rules, RunCommand } from './rules.ts'
 import { readContents, type SavedError, type StateSize, stateBytesIn, writeContents } from './snapshots/format.ts'
 import { readState } from './snapshots/state-reader.ts'
 import type { Timer } from './timers.ts'
-import { refuseUnknown, upgrade } from './upgrades.ts'
+import { refuseUnknownRules, upgrade } from './upgrades.ts'
 import { refuseNonJson } from './values.ts'
 
-export interface Observer extends JobObserver, LateUseObserver {
+export interface Observer extends AddedJobObserver, LateUseObserver {
   /** A command has returned or thrown. `timer` is the name of the timer that ran it, or null for a call. */
   ran(command: string, timer: string | null, thrown: { readonly error: unknown } | null): void
 }
@@ -97,7 +97,7 @@ export class Replica {
   /** Changes nothing when it throws. */
   restore(snapshot: Buffer): void {
     const contents = readContents(snapshot)
-    if (contents !== null) refuseUnknown(this.#rules, { version: contents.version, names: [...contents.names] })
+    if (contents !== null) refuseUnknownRules(this.#rules, { version: contents.version, names: [...contents.names] })
     this.#adopt(contents)
     this.#damage = null
     this.#size = { stateBytes: contents === null ? 0 : stateBytesIn(snapshot), entries: 0 }
@@ -135,7 +135,7 @@ export class Replica {
     } catch {
       return failure('invalid-command')
     }
-    refuseUnknown(this.#rules, command)
+    refuseUnknownRules(this.#rules, command)
     this.#adopt(newContents({ version: command.version, names: commandNamesOf(command), isAtomic, draws: 0 }, state))
     return ''
   }
@@ -225,7 +225,7 @@ export class Replica {
     return attempt.result === undefined ? '' : `,"value":${attempt.result}`
   }
 
-  #attempt<Result>(contents: Contents, owner: Owner, command: (state: object) => Result): Attempt<Result> {
+  #attempt<Result>(contents: Contents, owner: DraftOwner, command: (state: object) => Result): TryResult<Result> {
     if (this.#atomic === null) {
       try {
         return { result: command(contents.state) }
@@ -241,7 +241,7 @@ export class Replica {
   }
 
   /** Null when the log has not declared this name. */
-  #find({ names, version }: Contents, name: string): Run | null {
+  #find({ names, version }: Contents, name: string): RunCommand | null {
     if (!names.has(name)) return null
     const run = this.#rules.commands.get(name)
     if (run !== undefined) return run

@@ -7,8 +7,8 @@ import { admitState } from './drafts/review.ts'
 import { writeState } from './snapshots/state-writer.ts'
 import type { CommandContext, Definition } from './types.ts'
 
-export type Run = (state: object, args: unknown, context: CommandContext) => unknown
-export type Upgrade = (state: object, context: CommandContext) => unknown
+export type RunCommand = (state: object, args: unknown, context: CommandContext) => unknown
+export type RunUpgrade = (state: object, context: CommandContext) => unknown
 
 export interface Rules {
   readonly version: number
@@ -18,9 +18,9 @@ export interface Rules {
   readonly initialState: string
   /** `this` of commands and upgrades. */
   readonly self: object
-  readonly commands: ReadonlyMap<string, Run>
+  readonly commands: ReadonlyMap<string, RunCommand>
   /** In ascending order. */
-  readonly upgrades: ReadonlyMap<number, Upgrade>
+  readonly upgrades: ReadonlyMap<number, RunUpgrade>
 }
 
 /** A machine has its rules under this key. `raft-sidecar/testing` is another bundle, and finds them there. */
@@ -62,7 +62,7 @@ function initialStateOf(create: unknown, isAtomic: boolean): string {
   return [...writeState(isAtomic ? admitState(state, cannot) : state, cannot)].join('')
 }
 
-function commandsOf(commands: unknown): ReadonlyMap<string, Run> {
+function commandsOf(commands: unknown): ReadonlyMap<string, RunCommand> {
   const entries = isRecord(commands) ? Object.entries(commands) : []
   if (entries.length === 0)
     throw wrong('it has no `commands`', 'Give a plain object of functions, such as { add: (state) => ++state.count }')
@@ -73,10 +73,10 @@ function commandsOf(commands: unknown): ReadonlyMap<string, Run> {
       throw wrong(`the command \`${name}\` is not a function`, 'Give a function, and keep values in the state')
     refuseAsync(`the command \`${name}\``, command)
   }
-  return new Map(entries as [string, Run][])
+  return new Map(entries as [string, RunCommand][])
 }
 
-function upgradesOf(upgrades: unknown, newest: number): ReadonlyMap<number, Upgrade> {
+function upgradesOf(upgrades: unknown, newest: number): ReadonlyMap<number, RunUpgrade> {
   const example = 'Give functions by version, such as { 2: (state) => { state.bids = [] } }'
   if (!isRecord(upgrades) || types.isMap(upgrades)) throw wrong('`upgrades` is not a plain object', example)
   const entries = Object.entries(upgrades).map(([key, upgrade]) => {
@@ -87,7 +87,7 @@ function upgradesOf(upgrades: unknown, newest: number): ReadonlyMap<number, Upgr
       throw wrong(`upgrade ${version} would never run, because \`version\` is ${newest}`, `Set \`version: ${version}\``)
     if (typeof upgrade !== 'function') throw wrong(`upgrade ${version} is not a function`, example)
     refuseAsync(`upgrade ${version}`, upgrade)
-    return [version, upgrade as Upgrade] as const
+    return [version, upgrade as RunUpgrade] as const
   })
   // Object.entries gives integer keys in ascending order.
   return new Map(entries)

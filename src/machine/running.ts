@@ -11,13 +11,13 @@ import { type CommandMeta, createHooks, type Hooks } from '../client/hooks.ts'
 import { ignoreRejections } from '../client/jobs/workflow/stray-rejections.ts'
 import { type MachineReport, reportLimits } from '../protocol/machine-report.ts'
 import { Alarm } from './alarm.ts'
-import { Beginning } from './beginning.ts'
+import { FirstCommand } from './beginning.ts'
 import { clientOptions, commandOptions, limitsOf, OpenCalls, readOptions } from './calls.ts'
 import type { Contents } from './contents.ts'
 import { addressOf, tellDev } from './environment.ts'
 import { FailureLog } from './failures.ts'
 import { JobMover } from './job-mover.ts'
-import { callError, type LogResult, messageOf, notProposed, tick, upgradeOf } from './log-commands.ts'
+import { callError, type LogResult, notProposed, thrownText, tick, upgradeOf } from './log-commands.ts'
 import { OutboxSweeper } from './outbox-sweeper.ts'
 import type { MachineParts } from './parts.ts'
 import { type Look, lookAt, Watches } from './reading.ts'
@@ -40,7 +40,7 @@ export class Running {
   readonly #alarm: Alarm
   readonly #movers = new Map<string, JobMover>()
   readonly #sweeper: OutboxSweeper
-  readonly #beginning: Beginning
+  readonly #beginning: FirstCommand
   readonly #upgrader: Upgrader
   readonly #failures: FailureLog
   readonly #calls = new OpenCalls()
@@ -62,7 +62,7 @@ export class Running {
       const remedy =
         'The hooks need a port of their own: name a free one in APP_URL of the sidecar. ' +
         'Only one process beside each node can start the machine. In the others, call definition.connect()'
-      throw new Error(`Cannot start the machine: ${messageOf(cause)}. ${remedy}.`, { cause })
+      throw new Error(`Cannot start the machine: ${thrownText(cause)}. ${remedy}.`, { cause })
     })
     running.#upgrader.wake()
     return running
@@ -98,7 +98,7 @@ export class Running {
     }
     this.#alarm = new Alarm(this.#parts)
     this.#sweeper = new OutboxSweeper(this.#parts)
-    this.#beginning = new Beginning(this.#parts)
+    this.#beginning = new FirstCommand(this.#parts)
     this.#upgrader = new Upgrader(this.#parts, this.#beginning)
     this.#hooks = createHooks({
       version: rules.version,

@@ -4,10 +4,10 @@
 
 import { nowMs } from '../client/clock.ts'
 import { type MachineReport, reportLimits } from '../protocol/machine-report.ts'
-import type { Beginning } from './beginning.ts'
+import type { FirstCommand } from './beginning.ts'
 import { Chore, idle } from './chore.ts'
 import type { Contents } from './contents.ts'
-import { messageOf, upgradeOf } from './log-commands.ts'
+import { thrownText, upgradeOf } from './log-commands.ts'
 import type { MachineParts } from './parts.ts'
 import { needsRehearsal, rehearse } from './upgrades.ts'
 
@@ -21,11 +21,11 @@ type Rehearsal =
 
 export class Upgrader {
   readonly #parts: MachineParts
-  readonly #beginning: Beginning
+  readonly #beginning: FirstCommand
   readonly #chore: Chore
   #rehearsal: Rehearsal = { state: 'due' }
 
-  constructor(parts: MachineParts, beginning: Beginning) {
+  constructor(parts: MachineParts, beginning: FirstCommand) {
     this.#parts = parts
     this.#beginning = beginning
     this.#chore = new Chore(() => this.#step(), parts.report)
@@ -82,7 +82,7 @@ export class Upgrader {
       if (needsRehearsal(rules, this.#contents)) rehearse(rules, this.#contents, Date.now())
       this.#rehearsal = { state: 'passed' }
     } catch (error) {
-      const message = messageOf(error)
+      const message = thrownText(error)
       this.#rehearsal = { state: 'failed', message, againAtMs: nowMs() + retry.factor * (nowMs() - startedMs) }
       if (before.state !== 'failed' || before.message !== message) report(error)
     }

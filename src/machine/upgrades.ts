@@ -3,9 +3,9 @@
 
 import { type Contents, copyContents } from './contents.ts'
 import { admitState } from './drafts/review.ts'
-import { Effects, type JobObserver } from './effects.ts'
+import { type AddedJobObserver, Effects } from './effects.ts'
 import { writing } from './guards.ts'
-import { atomicMark, commandNamesOf, type Declaration, messageOf, upgradeOf } from './log-commands.ts'
+import { atomicMark, commandNamesOf, type Declaration, thrownText, upgradeOf } from './log-commands.ts'
 import type { Rules } from './rules.ts'
 import type { Timer } from './timers.ts'
 import { kindOf, shortText } from './values.ts'
@@ -20,7 +20,7 @@ export interface Upgrading {
 /**
  * Throws unless this release can do what was declared. A command of an earlier version may be missing until it comes.
  */
-export function refuseUnknown({ version: known, commands }: Rules, declared: Declaration): void {
+export function refuseUnknownRules({ version: known, commands }: Rules, declared: Declaration): void {
   const { version } = declared
   if (version > known)
     throw new Error(`The machine has version ${version}, and this release knows only ${known}. Deploy a later one.`)
@@ -33,8 +33,8 @@ export function refuseUnknown({ version: known, commands }: Rules, declared: Dec
 }
 
 /** Returns `hash`, continued with the effects of the upgrades. */
-export function upgrade(upgrading: Upgrading, hash: number, observer: JobObserver): number {
-  refuseUnknown(upgrading.rules, upgrading.declared)
+export function upgrade(upgrading: Upgrading, hash: number, observer: AddedJobObserver): number {
+  refuseUnknownRules(upgrading.rules, upgrading.declared)
   refuseMissingUpgrade(upgrading)
   try {
     return runUpgrades(upgrading, hash, observer)
@@ -90,7 +90,7 @@ function upgradedCopy(rules: Rules, real: Readonly<Contents>, nowMs: number): Co
 function runUpgrades(
   { rules, contents, declared, nowMs }: Upgrading,
   hashBefore: number,
-  observer: JobObserver,
+  observer: AddedJobObserver,
 ): number {
   let hash = hashBefore
   let isChecked = contents.isAtomic
@@ -124,7 +124,7 @@ function refuseMissingUpgrade({ rules, contents, declared: { version, upgrades }
 }
 
 function failureOf({ version }: Contents, cause: unknown): string {
-  return `The upgrade to version ${version} has failed: ${messageOf(cause).replace(/\.$/, '')}`
+  return `The upgrade to version ${version} has failed: ${thrownText(cause).replace(/\.$/, '')}`
 }
 
 /** Recognises `(state) => ({ ...state, bids: [] })`, which would otherwise upgrade nothing in silence. */

@@ -6,7 +6,7 @@ import { inspect, types } from 'node:util'
 /** `bare` is an object without a prototype. */
 export type Kind = 'Object' | 'bare' | 'Array' | 'Map' | 'Set' | 'Date' | 'Buffer' | 'Uint8Array'
 
-export type Fields = Record<string, unknown>
+export type Props = Record<string, unknown>
 
 /** The sidecar takes commands of up to 500 levels, and this library wraps a value in some of its own. */
 const maxJsonDepth = 400
@@ -49,7 +49,7 @@ export function plainProperty(value: unknown): PropertyDescriptor {
 }
 
 /** An assignment to `__proto__` would change the prototype instead. */
-export function setField(record: Fields, key: string, value: unknown): void {
+export function setField(record: Props, key: string, value: unknown): void {
   if (key === '__proto__') Object.defineProperty(record, key, plainProperty(value))
   else record[key] = value
 }

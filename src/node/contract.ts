@@ -170,7 +170,7 @@ export interface TakenSnapshot extends SnapshotView {
 }
 
 /** An open snapshot file. The caller must close it. */
-export interface Backup {
+export interface OpenBackup {
   readonly snapshot: TakenSnapshot
   /**
    * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
@@ -187,7 +187,7 @@ export interface ProposalCounters {
   readonly failed: Readonly<Record<ProposalErrorCode, number>>
 }
 
-export interface HeldLock {
+export interface GrantedLock {
   readonly lock: string
   readonly claim: string
   readonly fencingToken: number
@@ -211,13 +211,13 @@ export type SessionEvent =
    * Precedes `alive` and `pong` on each stream. What it does not list is lost. `held` and `job` follow for all that it
    * lists.
    */
-  | { readonly type: 'synced'; readonly locks: readonly HeldLock[]; readonly jobs: readonly JobAttempt[] }
+  | { readonly type: 'synced'; readonly locks: readonly GrantedLock[]; readonly jobs: readonly JobAttempt[] }
   /** `untilMs` is a time of the node's monotonic clock. */
   | { readonly type: 'alive'; readonly untilMs: number }
   /** Replaces `alive` for a client that pings. `validMs` counts from the moment before the client sent this ping. */
   | { readonly type: 'pong'; readonly ping: number; readonly validMs: number }
-  | ({ readonly type: 'held' | 'released' } & HeldLock)
-  | ({ readonly type: 'lost'; readonly reason: LostReason } & HeldLock)
+  | ({ readonly type: 'held' | 'released' } & GrantedLock)
+  | ({ readonly type: 'lost'; readonly reason: LostReason } & GrantedLock)
   | ({
       readonly type: 'job'
       readonly attempt: number
@@ -380,7 +380,7 @@ export interface Node {
    */
   takeSnapshot(): Promise<TakenSnapshot>
   /** Takes a snapshot like `takeSnapshot`, and opens it. Rejects with SnapshotError. */
-  openBackup(): Promise<Backup>
+  openBackup(): Promise<OpenBackup>
   status(): NodeStatus
   counters(): ProposalCounters
 }

@@ -4,27 +4,27 @@ import { lookup } from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
 import { formatAddress } from '../config/address.ts'
 import type { Entry } from '../raft/entry.ts'
-import type { Identity } from './handshake/handshake.ts'
+import type { PeerIdentity } from './handshake/handshake.ts'
 import { Security, type SecurityOptions } from './handshake/security.ts'
-import type { Answer, Introduction } from './introductions/introduction.ts'
-import type { Channel, ChannelLimits } from './links/channel.ts'
-import { Journal, type Logger } from './links/journal.ts'
+import type { Introduction, NodeAnswer } from './introductions/introduction.ts'
+import type { ChannelLimits, LinkChannel } from './links/channel.ts'
+import { Journal, type PeerLogger } from './links/journal.ts'
 import { lookupOneByOne, sharedLookup } from './links/resolver.ts'
 import { Ticker } from './links/ticker.ts'
 import { maxPayloadBytes } from './wire/forwarding-codec.ts'
 
-export interface TransportOptions extends Identity {
+export interface TransportOptions extends PeerIdentity {
   /**
    * host:port where other nodes can dial this one. Null: the address that its connections come from, with the port that
    * it listens on.
    */
   readonly peerAddress: string | null
   /** Answers a node that looks for its cluster, or asks to join this one. */
-  readonly answer: (introduction: Introduction) => Promise<Answer>
+  readonly answer: (introduction: Introduction) => Promise<NodeAnswer>
   readonly listen: { readonly host: string; readonly port: number }
   /** Decodes the records in a body into entries that are views of it. Throws at an invalid record. */
   readonly decodeRecords: (bytes: Uint8Array) => Entry[]
-  readonly logger: Logger
+  readonly logger: PeerLogger
   readonly security: SecurityOptions
   /** Returns a number in [0, 1), which spreads retries. */
   readonly random: () => number
@@ -45,18 +45,18 @@ export interface TransportOptions extends Identity {
 }
 
 /** Where other nodes can dial this one. `port` is where it listens. */
-export function ownAddress({ peerAddress }: Settings, { localAddress = '' }: Socket, port: number): string {
+export function ownAddress({ peerAddress }: PeerSettings, { localAddress = '' }: Socket, port: number): string {
   // An IPv4 connection to an IPv6 socket has an address such as ::ffff:10.0.0.1.
   return peerAddress ?? formatAddress({ host: localAddress.replace(/^::ffff:(?=[0-9.]+$)/, ''), port })
 }
 
 /** The options with their defaults, and what the parts of the transport share. */
-export type Settings = Readonly<ReturnType<typeof settings>>
+export type PeerSettings = Readonly<ReturnType<typeof peerSettings>>
 
 const mebibyte = 1024 * 1024
 const slowestTickMs = 250
 
-export function settings(options: TransportOptions) {
+export function peerSettings(options: TransportOptions) {
   const sockets = new Set<Socket>()
   const { id, cluster, appUrl, hasApplication, foundingDigest } = options
   const { peerAddress, answer, listen, decodeRecords, random, rpcTimeoutMs = 5000 } = options
@@ -70,7 +70,7 @@ export function settings(options: TransportOptions) {
     namesakeWaitMs: Math.min(options.heartbeatIntervalMs ?? 300, rpcTimeoutMs / 2),
     journal: new Journal(options.logger),
     ticker: new Ticker(Math.min(slowestTickMs, rpcTimeoutMs / 3)),
-    limits: { consensus, bulk } as Readonly<Record<Channel, ChannelLimits>>,
+    limits: { consensus, bulk } as Readonly<Record<LinkChannel, ChannelLimits>>,
     lookup: sharedLookup(options.lookup ?? lookup),
     /** For regular visits, whose names may be outdated. */
     routineLookup: sharedLookup(lookupOneByOne(options.lookup ?? lookup)),

@@ -19,16 +19,16 @@
 // locks. So the leader tells only while every voter keeps up. Telling less is always safe.
 
 import type { NodeId } from './entry.ts'
-import type { Follower, Leader } from './role.ts'
+import type { Follower, Leading } from './role.ts'
 import { isMajorityWith, type RaftState, voters } from './state.ts'
 
 /** No node has committed an entry after this index in the term of this leader. */
-export function maxCommitIndex(s: RaftState, role: Leader): number {
+export function maxCommitIndex(s: RaftState, role: Leading): number {
   return Math.max(s.commitIndex, role.toldIndex)
 }
 
 /** Call it when more of the leader's log is durable. */
-export function tellDurable(s: RaftState, role: Leader): void {
+export function tellDurable(s: RaftState, role: Leading): void {
   if (!s.mayCommitEarly || s.options.leaseReads) return
   if (s.commitIndex < Math.max(role.noopIndex, s.log.configuration.index)) return
   const others = voters(s).filter((id) => id !== s.options.id)
@@ -36,7 +36,7 @@ export function tellDurable(s: RaftState, role: Leader): void {
     role.toldIndex = s.log.durableIndex
 }
 
-function keepsUp({ nowMs, options }: RaftState, role: Leader, id: NodeId): boolean {
+function keepsUp({ nowMs, options }: RaftState, role: Leading, id: NodeId): boolean {
   const progress = role.progress.get(id)
   if (progress?.state !== 'replicate' || progress.lost || !progress.hasRoom) return false
   const isHeard = nowMs - progress.lastContactMs < 2 * options.heartbeatIntervalMs

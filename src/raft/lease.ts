@@ -29,7 +29,7 @@
 import { type IndexedConfiguration, isOnlyVoter, majorityReached } from './configuration.ts'
 import type { AppendEntriesResponse } from './messages.ts'
 import type { Progress } from './progress.ts'
-import type { Leader } from './role.ts'
+import type { Leading } from './role.ts'
 import { type RaftOptions, type RaftState, voters } from './state.ts'
 
 /**
@@ -58,7 +58,7 @@ export function promiseLease(s: RaftState): number {
   return Math.floor(s.options.electionTimeoutMinMs)
 }
 
-export function countPromise(s: RaftState, role: Leader, progress: Progress, message: AppendEntriesResponse): void {
+export function countPromise(s: RaftState, role: Leading, progress: Progress, message: AppendEntriesResponse): void {
   if (message.leaseMs === 0) return
   const sent = role.rounds.findLast(({ round }) => round <= message.round)
   if (sent === undefined) return

@@ -16,7 +16,7 @@ import {
 import type { EntryId, NodeId } from './entry.ts'
 import { Progress } from './progress.ts'
 import { appendToLog, ownProposal, replicate } from './replication.ts'
-import type { Leader } from './role.ts'
+import type { Leading } from './role.ts'
 import { isSelfVoter, type RaftState } from './state.ts'
 import { handleTransferLeadership } from './transfer.ts'
 
@@ -125,7 +125,7 @@ export function handleChangeMembers(
 }
 
 /** §4.1: the new configuration takes effect when it is appended, on the leader and on every follower. */
-function changeMembers(s: RaftState, role: Leader, change: MemberChange, unixMs: number): EntryId {
+function changeMembers(s: RaftState, role: Leading, change: MemberChange, unixMs: number): EntryId {
   const configuration = changed(s.log.configuration.configuration, change)
   appendToLog(s, role, [ownProposal('configuration', encodeConfiguration(configuration))], unixMs)
   trackMembers(s, role)
@@ -137,7 +137,7 @@ function changeMembers(s: RaftState, role: Leader, change: MemberChange, unixMs:
  * The leader keeps a Progress for every other voter of its latest configuration, and for the other members until the
  * cluster is managed. A former voter keeps its Progress for a while, so that it learns of the change without a pause.
  */
-export function trackMembers(s: RaftState, role: Leader): void {
+export function trackMembers(s: RaftState, role: Leading): void {
   const { configuration } = s.log.configuration
   for (const id of role.progress.keys()) if (!isMember(configuration, id)) role.progress.delete(id)
   for (const id of role.sources.keys()) if (!isMember(configuration, id)) role.sources.delete(id)
@@ -150,17 +150,17 @@ export function trackMembers(s: RaftState, role: Leader): void {
 }
 
 /** Replicates to a member that usually fetches the log from a follower. */
-export function replicateForAWhile(s: RaftState, role: Leader, id: NodeId): void {
+export function replicateForAWhile(s: RaftState, role: Leading, id: NodeId): void {
   const isAlwaysTracked = role.progress.get(id)?.untilMs === null
   if (id === s.options.id || isAlwaysTracked || !isMember(s.log.configuration.configuration, id)) return
   track(s, role, id).untilMs = aWhileFromNow(s)
 }
 
-export function dropExpiredProgress(s: RaftState, role: Leader): void {
+export function dropExpiredProgress(s: RaftState, role: Leading): void {
   for (const [id, { untilMs }] of role.progress) if (untilMs !== null && s.nowMs >= untilMs) role.progress.delete(id)
 }
 
-function track(s: RaftState, role: Leader, id: NodeId): Progress {
+function track(s: RaftState, role: Leading, id: NodeId): Progress {
   const { maxInFlightMessages, maxMessageBytes, maxInFlightBytes = maxInFlightMessages * maxMessageBytes } = s.options
   const window = { maxMessages: maxInFlightMessages, maxBytes: maxInFlightBytes }
   const progress = role.progress.get(id) ?? new Progress(s.log.lastIndex, s.nowMs, window)
@@ -172,7 +172,7 @@ function aWhileFromNow(s: RaftState): number {
   return s.nowMs + 2 * s.options.electionTimeoutMaxMs
 }
 
-function whyRefused(s: RaftState, role: Leader, change: MemberChange, force: boolean): MembershipRefusal | null {
+function whyRefused(s: RaftState, role: Leading, change: MemberChange, force: boolean): MembershipRefusal | null {
   const { log, commitIndex } = s
   if (role.transfer !== null) return 'transferring'
   // Two leaders could otherwise append different changes to the same configuration, and these could have majorities
@@ -210,7 +210,7 @@ function holderOfName({ members }: Configuration, id: NodeId): Member | undefine
   return members.find((member) => nodeName(member.id) === nodeName(id))
 }
 
-function wasHeard(s: RaftState, role: Leader, { id, lostAtMs }: Member): boolean {
+function wasHeard(s: RaftState, role: Leading, { id, lostAtMs }: Member): boolean {
   if (lostAtMs !== undefined) return false
   const progress = role.progress.get(id)
   // The leader keeps no progress of itself, or of a member that fetches the log.
@@ -218,7 +218,7 @@ function wasHeard(s: RaftState, role: Leader, { id, lostAtMs }: Member): boolean
 }
 
 /** Whether the member can help to commit the next entry. */
-function isReady(s: RaftState, role: Leader, id: NodeId): boolean {
+function isReady(s: RaftState, role: Leading, id: NodeId): boolean {
   const progress = role.progress.get(id)
   if (progress === undefined) return id === s.options.id
   return progress.hasCaughtUp && !progress.lost && s.nowMs - progress.lastContactMs <= s.options.electionTimeoutMinMs
@@ -228,7 +228,7 @@ function isReady(s: RaftState, role: Leader, id: NodeId): boolean {
  * §4.2.1: promotes a joining member that has caught up. A new voter that lags could stop commits. Called at every
  * heartbeat. In a managed cluster, the node decides which members are promoted.
  */
-export function promoteJoining(s: RaftState, role: Leader): void {
+export function promoteJoining(s: RaftState, role: Leading): void {
   for (const progress of role.progress.values()) progress.hasCaughtUp = progress.matchIndex >= role.caughtUpIndex
   role.caughtUpIndex = Math.max(s.commitIndex, role.noopIndex)
   if (isManaged(s.log.configuration.configuration)) return
@@ -244,7 +244,7 @@ export function promoteJoining(s: RaftState, role: Leader): void {
  * §4.2.2: a leader that is no longer a voter leads until that change is committed, without counting itself. Then it
  * transfers leadership.
  */
-export function transferIfNotVoter(s: RaftState, role: Leader): void {
+export function transferIfNotVoter(s: RaftState, role: Leading): void {
   if (isSelfVoter(s) || s.commitIndex < s.log.configuration.index) return
   handleTransferLeadership(s, role, null, 'it is no longer a voter')
 }

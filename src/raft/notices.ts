@@ -4,14 +4,14 @@
 import { maxCommitIndex } from './early-commit.ts'
 import type { Progress } from './progress.ts'
 import { needsSnapshot, sendEntries } from './replication.ts'
-import type { Leader } from './role.ts'
+import type { Leading } from './role.ts'
 import { isMajorityWith, type RaftState } from './state.ts'
 
 /**
  * Sends the notices that are due, also while entries are in flight. A patient follower waits only for `awaitsCommitOf`.
  * It learns of other commits with `all`, at a tick. Under load, the next entries have already told it by then.
  */
-export function announceCommit(s: RaftState, role: Leader, followers: 'all' | 'waiting'): void {
+export function announceCommit(s: RaftState, role: Leading, followers: 'all' | 'waiting'): void {
   for (const [to, progress] of role.progress) {
     if (progress.state !== 'replicate' || needsSnapshot(s, progress)) continue
     const wantsAll = !progress.isPatient || (followers === 'all' && progress.idle)

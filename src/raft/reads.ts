@@ -10,7 +10,7 @@ import { maxCommitIndex } from './early-commit.ts'
 import type { NodeId } from './entry.ts'
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts'
 import { sendHeartbeats } from './replication.ts'
-import { type Leader, type PendingRead, progressToward } from './role.ts'
+import { type Leading, type PendingRead, progressToward } from './role.ts'
 import { answerRead, isMajorityWith, leaderOf, type RaftState, voters } from './state.ts'
 
 export function handleReadIndex(s: RaftState, readId: number): void {
@@ -36,7 +36,7 @@ export function handleReadIndexResponse(s: RaftState, message: ReadIndexResponse
 /** While commits are stuck, a member repeats its question at each heartbeat. The newest one serves all its reads. */
 const maxPendingReads = 1000
 
-function askQuorum(s: RaftState, role: Leader, readId: number, from: NodeId): void {
+function askQuorum(s: RaftState, role: Leading, readId: number, from: NodeId): void {
   if (role.reads.length >= maxPendingReads) role.reads.shift()
   // Before the no-op of this term is committed, the commit index may lag behind what an earlier leader acknowledged.
   if (s.commitIndex < role.noopIndex) {
@@ -60,7 +60,7 @@ function askQuorum(s: RaftState, role: Leader, readId: number, from: NodeId): vo
 const roundsRemembered = 100
 
 /** Starts a confirmation round: a heartbeat to every member with the number of the round. */
-export function startRound(s: RaftState, role: Leader): void {
+export function startRound(s: RaftState, role: Leading): void {
   const { rounds } = role
   const { electionTimeoutMinMs } = s.options
   role.round += 1
@@ -72,7 +72,7 @@ export function startRound(s: RaftState, role: Leader): void {
 }
 
 /** Call it when the commit index has moved. Reads wait for the first commit of the term, and for what was told. */
-export function continueReads(s: RaftState, role: Leader): void {
+export function continueReads(s: RaftState, role: Leading): void {
   if (s.commitIndex < role.noopIndex || role.reads.length === 0) return
   if (role.reads.some((read) => read.ready === null)) startRound(s, role)
   for (const read of role.reads) read.ready ??= { index: s.commitIndex, round: role.round }
@@ -80,7 +80,7 @@ export function continueReads(s: RaftState, role: Leader): void {
 }
 
 /** Answers the reads of every round that a quorum has answered, once their index is committed. */
-export function confirmRounds(s: RaftState, role: Leader): void {
+export function confirmRounds(s: RaftState, role: Leading): void {
   const answered = voters(s).map((id) =>
     id === s.options.id ? role.round : (role.progress.get(id)?.answeredRound ?? 0),
   )

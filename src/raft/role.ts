@@ -38,7 +38,7 @@ export interface Candidate {
   electionDeadlineMs: number
 }
 
-export interface Leader {
+export interface Leading {
   readonly name: 'leader'
   /** Progress of the members that the leader replicates to: see `trackMembers`. */
   readonly progress: Map<NodeId, Progress>
@@ -105,10 +105,10 @@ export interface Transfer {
   timeoutNowSent: boolean
 }
 
-export type Role = Follower | Precandidate | Candidate | Leader
+export type Role = Follower | Precandidate | Candidate | Leading
 
 /** Progress of the follower that must learn of a commit, so that this member learns of it. */
-export function progressToward({ progress, sources }: Leader, id: NodeId): Progress | undefined {
+export function progressToward({ progress, sources }: Leading, id: NodeId): Progress | undefined {
   return progress.get(id) ?? progress.get(sources.get(id) ?? id)
 }
 

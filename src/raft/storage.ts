@@ -3,7 +3,7 @@
 // free space when this disk is full.
 
 import type { NodeId } from './entry.ts'
-import type { Leader } from './role.ts'
+import type { Leading } from './role.ts'
 import type { RaftState } from './state.ts'
 import { handleTransferLeadership, mostAdvanced } from './transfer.ts'
 
@@ -13,7 +13,7 @@ import { handleTransferLeadership, mostAdvanced } from './transfer.ts'
  */
 export const writesOfElection = 3
 
-export function transferIfDiskIsWorse(s: RaftState, role: Leader): void {
+export function transferIfDiskIsWorse(s: RaftState, role: Leading): void {
   if (role.transfer !== null) return
   const faster = voterWithFasterDisk(s, role)
   if (faster !== null) {
@@ -29,7 +29,7 @@ export function transferIfDiskIsWorse(s: RaftState, role: Leader): void {
  * committed: if no majority held them, no other node could be elected. An election on the voter's disk must take less
  * time than this disk has already taken.
  */
-function voterWithFasterDisk(s: RaftState, role: Leader): NodeId | null {
+function voterWithFasterDisk(s: RaftState, role: Leading): NodeId | null {
   const waitedMs = storageWaitMs(s, s.nowMs)
   const { durableIndex } = s.log
   if (waitedMs < s.options.electionTimeoutMinMs / 2 || s.commitIndex <= durableIndex) return null

@@ -4,11 +4,11 @@
 import { isVoter, quorum } from './configuration.ts'
 import type { NodeId } from './entry.ts'
 import type { Progress } from './progress.ts'
-import type { Leader } from './role.ts'
+import type { Leading } from './role.ts'
 import { type RaftState, voters } from './state.ts'
 
 /** A request for another target replaces a transfer in progress, whose target may never take over. */
-export function handleTransferLeadership(s: RaftState, role: Leader, wanted: NodeId | null, reason: string): void {
+export function handleTransferLeadership(s: RaftState, role: Leading, wanted: NodeId | null, reason: string): void {
   const { transfer } = role
   if (transfer !== null && (wanted ?? transfer.to) === transfer.to) return
   const to = wanted ?? mostAdvanced(s, role)
@@ -19,7 +19,7 @@ export function handleTransferLeadership(s: RaftState, role: Leader, wanted: Nod
   continueTransfer(s, role)
 }
 
-export function continueTransfer(s: RaftState, role: Leader): void {
+export function continueTransfer(s: RaftState, role: Leading): void {
   const transfer = role.transfer
   if (transfer === null || transfer.timeoutNowSent) return
   if (role.progress.get(transfer.to)?.matchIndex !== s.log.lastIndex) return
@@ -33,7 +33,7 @@ export function continueTransfer(s: RaftState, role: Leader): void {
  * be heard, and its followers would then wait for another election timeout. The successor is the voter that was sent
  * the most entries, because the others refuse a shorter log. If it cannot win, the usual election follows.
  */
-export function nameSuccessor(s: RaftState, role: Leader): void {
+export function nameSuccessor(s: RaftState, role: Leading): void {
   const { id, electionTimeoutMinMs, electionTimeoutMaxMs } = s.options
   // After a pause of this node, the followers have begun their own election.
   if (s.nowMs - role.heartbeatDueMs >= electionTimeoutMinMs) return
@@ -54,19 +54,19 @@ export function nameSuccessor(s: RaftState, role: Leader): void {
 }
 
 /** The other node did not take over within an election timeout, so this node continues to lead. */
-export function expireTransfer(s: RaftState, role: Leader): void {
+export function expireTransfer(s: RaftState, role: Leading): void {
   if (role.transfer !== null && s.nowMs >= role.transfer.deadlineMs) role.transfer = null
 }
 
 /** The target has probably died. This node accepts proposals again, and a transfer to another node can begin. */
-export function interruptTransfer(role: Leader, lost: NodeId): void {
+export function interruptTransfer(role: Leading, lost: NodeId): void {
   if (role.transfer?.to === lost) role.transfer = null
 }
 
 /** Suitable and reachable voter with the longest log. Among equal logs, the voter that answered most recently. */
 export function mostAdvanced(
   s: RaftState,
-  role: Leader,
+  role: Leading,
   isSuitable: (progress: Progress) => boolean = () => true,
 ): NodeId | null {
   let best: { readonly id: NodeId; readonly matchIndex: number; readonly lastContactMs: number } | null = null

@@ -8,7 +8,7 @@ import type { AskNodes } from '../cli/environment.ts'
 import { type Address, formatAddress, parseAddress } from '../config/address.ts'
 import type { Asked } from '../founding/others.ts'
 import { introduce } from '../peers/introductions/introducing.ts'
-import { settings } from '../peers/settings.ts'
+import { peerSettings } from '../peers/settings.ts'
 import { readCredentials } from './peer-credentials.ts'
 
 const patienceMs = 3000
@@ -19,7 +19,7 @@ export const askNodes: AskNodes = async (asking, addresses) => {
   const credentials = source && (await readCredentials(source, name))
   const refuse = () => Promise.reject(new Error('This command answers no questions.'))
   const logger = { info: () => {}, warn: () => {} }
-  const shared = settings({
+  const shared = peerSettings({
     ...{ id: name, cluster, appUrl: null, hasApplication: false, foundingDigest: '', peerAddress, answer: refuse },
     ...{ listen: { host: '', port: 0 }, decodeRecords: () => [], logger, random: Math.random },
     security: { credentials, allowsPlain: asking.peerInsecure },

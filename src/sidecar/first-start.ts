@@ -9,7 +9,7 @@ import { exitCodes, FatalError } from '../base/errors.ts'
 import type { Address, Config } from '../config/config.ts'
 import { emptyState } from '../founding/empty-state.ts'
 import { answerAsMember } from '../founding/member.ts'
-import { Search } from '../founding/search.ts'
+import { ClusterSearch } from '../founding/search.ts'
 import { systemClock } from '../node/wiring/system-clock.ts'
 import { Reception } from '../peers/introductions/reception.ts'
 import type { TransportOptions } from '../peers/settings.ts'
@@ -77,7 +77,7 @@ export async function findCluster(
   const listen = apiListen.kind === 'unix' ? { path: apiListen.path } : apiListen
   const why = () => `${name} of ${cluster} has no cluster yet. ${reason}`
   const api = createWaitingApi({ listen, statusListen, openFileLimit }, why)
-  const search: Search = new Search({
+  const search: ClusterSearch = new ClusterSearch({
     name,
     incarnation: newcomer.incarnation,
     showTo: (founder) => newcomer.showTo(founder, newIncarnation()),

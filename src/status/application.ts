@@ -1,23 +1,23 @@
 // The application and its instances.
 
 import { Type } from 'typebox'
-import { listOf, onWire, orNull, type View } from './fields.ts'
+import { arrayOf, nullable, onWire, type View } from './fields.ts'
 
-export const ApplicationOrNone = orNull(
+export const ApplicationOrNone = nullable(
   Type.Object({
     appliedIndex: Type.Integer({ description: 'The application has applied every command through this index' }),
-    lagMs: orNull(Type.Number(), 'Age of its state; null until it has caught up once'),
+    lagMs: nullable(Type.Number(), 'Age of its state; null until it has caught up once'),
     unanswered: Type.Union(
       [
         Type.Object({
-          index: orNull(Type.Integer(), 'The first command in the request, if any'),
+          index: nullable(Type.Integer(), 'The first command in the request, if any'),
           forMs: Type.Number(),
         }),
         Type.Null(),
       ],
       { description: 'The request that it has not answered yet' },
     ),
-    blocked: orNull(Type.String(), 'Why no commands are delivered'),
+    blocked: nullable(Type.String(), 'Why no commands are delivered'),
     isStarving: Type.Optional(
       Type.Literal(true, { description: 'Present for 30 s after a proposal has timed out because it did not answer' }),
     ),
@@ -26,8 +26,8 @@ export const ApplicationOrNone = orNull(
         description: 'The command that has failed or hung alone, until it passes. It need not be the cause',
       }),
     ),
-    warning: orNull(Type.String(), 'What the application lacks to be operated safely'),
-    rejected: orNull(
+    warning: nullable(Type.String(), 'What the application lacks to be operated safely'),
+    rejected: nullable(
       Type.Object({ index: Type.Integer(), reason: Type.String() }),
       'The command that the application rejects, so that delivery stops before it',
     ),
@@ -40,7 +40,7 @@ export const RepairStatus = Type.Object({
   from: Type.String({ description: 'The member whose state it gets' }),
   index: Type.Integer({ description: 'The entry that began the repair' }),
   state: Type.Enum(['running', 'done', 'failed']),
-  detail: orNull(
+  detail: nullable(
     Type.String(),
     'When it is done: the file on that member with the replaced state. When it has failed: why',
   ),
@@ -51,7 +51,7 @@ const FindingStatus = Type.Object({
   member: Type.String(),
   by: Type.Enum(['results', 'digests']),
   index: Type.Integer({ description: 'The first command whose results differ, or the entry at which digests differ' }),
-  others: listOf(Type.String(), 'The members whose instances differ from this one'),
+  others: arrayOf(Type.String(), 'The members whose instances differ from this one'),
   isOutvoted: Type.Boolean({ description: 'Whether a majority of the voters agrees on something else' }),
   isDeterministic: Type.Boolean(),
   isSetAside: Type.Boolean({ description: 'Its sidecar refuses commands, barriers and backups' }),
@@ -75,7 +75,7 @@ export const MachineStatus = Type.Object(
     isAvailable: Type.Boolean({ description: 'False before cluster version 10: nothing is versioned or compared' }),
     version: Type.Integer({ description: 'The version of its rules that is in force' }),
     newestVersion: Type.Integer({ description: 'The newest version that any instance knows' }),
-    heldBackBy: listOf(
+    heldBackBy: arrayOf(
       Type.Object({
         id: Type.String(),
         reason: Type.Enum([
@@ -90,8 +90,8 @@ export const MachineStatus = Type.Object(
       }),
       'The members that keep `newestVersion` from coming into force',
     ),
-    findings: listOf(FindingStatus, 'The instances that differ from others'),
-    repairs: listOf(RepairStatus, 'The newest repair of each member that had one'),
+    findings: arrayOf(FindingStatus, 'The instances that differ from others'),
+    repairs: arrayOf(RepairStatus, 'The newest repair of each member that had one'),
     clearedIndex: Type.Optional(
       Type.Integer({
         description: 'The entry at which a repair, an acceptance or equal digests last ended a difference',
@@ -103,7 +103,7 @@ export const MachineStatus = Type.Object(
           mayBeDeleted: Type.Boolean({
             description: 'No member needs them, and a new member would begin with a snapshot',
           }),
-          neededBy: listOf(Type.String(), 'The members that are not known to have a snapshot after the upgrade'),
+          neededBy: arrayOf(Type.String(), 'The members that are not known to have a snapshot after the upgrade'),
         },
         {
           description: 'The rules before `version`. Missing unless `defineMachine` has reported an upgrade',
@@ -111,7 +111,7 @@ export const MachineStatus = Type.Object(
       ),
     ),
     failedCommands: Type.Optional(
-      listOf(FailedCommand, 'With `defineMachine`: the newest calls that have thrown within a day, oldest first'),
+      arrayOf(FailedCommand, 'With `defineMachine`: the newest calls that have thrown within a day, oldest first'),
     ),
   },
   { description: 'The application on all members. Missing without an application, and before release 0.6' },
@@ -124,17 +124,17 @@ const versions = { minimum: 1, maximum: 2 ** 31 - 1 }
 /** The leader copies these ids into the log, so they have the limits of the store. */
 const MemberIds = onWire(
   { maxItems: 200 },
-  listOf(onWire({ minLength: 1, maxLength: 200 }, Type.String()), 'Ids in the log'),
+  arrayOf(onWire({ minLength: 1, maxLength: 200 }, Type.String()), 'Ids in the log'),
 )
 
 export const InstanceReport = Type.Object(
   {
-    machine: orNull(
+    machine: nullable(
       Type.Object({ version: onWire(versions, Type.Integer()), deterministic: Type.Boolean(), digest: Type.Boolean() }),
       'How the instance describes itself; null when it does not',
     ),
-    machineProblem: orNull(Type.String(), 'What is wrong with that description'),
-    knownVersion: orNull(
+    machineProblem: nullable(Type.String(), 'What is wrong with that description'),
+    knownVersion: nullable(
       onWire(versions, Type.Integer()),
       'The newest version that it knows; null while it gives no valid answer',
     ),
@@ -144,7 +144,7 @@ export const InstanceReport = Type.Object(
         'no-results and only-null: nothing has been compared since the node started. failed: a bug has ended it. skipped: the state holds a skipped command',
     }),
     sharedIndex: Type.Integer({ description: 'The last command whose result it shares with a majority, or 0' }),
-    pastDifference: orNull(
+    pastDifference: nullable(
       Type.Object({
         index: Type.Integer(),
         isStopped: Type.Boolean(),
@@ -157,7 +157,7 @@ export const InstanceReport = Type.Object(
     digestDiffersAt: Type.Optional(
       Type.Integer({ description: 'The entry at which a replay has given another digest than before' }),
     ),
-    dissent: orNull(
+    dissent: nullable(
       Type.Object({
         index: Type.Integer(),
         others: MemberIds,
@@ -165,23 +165,23 @@ export const InstanceReport = Type.Object(
       }),
       'A difference that the member has found. The leader turns it into a finding',
     ),
-    digest: orNull(
+    digest: nullable(
       Type.Object({
         index: Type.Integer(),
         version: onWire(versions, Type.Integer()),
-        digest: orNull(Type.Integer(), 'Hash of its digest; null when it gave none'),
-        problem: orNull(Type.String()),
+        digest: nullable(Type.Integer(), 'Hash of its digest; null when it gave none'),
+        problem: nullable(Type.String()),
       }),
       'Its answer to the last request for digests',
     ),
-    repair: orNull(
+    repair: nullable(
       // `waiting`: the state is saved, but not yet replaced. `detail` is the saved file, or the reason for the failure.
       Type.Object({ index: Type.Integer(), step: Type.Enum(['waiting', 'done', 'failed']), detail: Type.String() }),
       'How far its newest repair has come',
     ),
     rehearsal: Type.Optional(
       Type.Object(
-        { error: orNull(Type.String(), 'Null until it has failed') },
+        { error: nullable(Type.String(), 'Null until it has failed') },
         { description: 'The upgrade to its release has not passed the rehearsal' },
       ),
     ),
@@ -208,7 +208,7 @@ export const InstanceReport = Type.Object(
     stuckOutboxes: Type.Optional(
       onWire(
         { maxItems: 20 },
-        listOf(
+        arrayOf(
           Type.Object({ queue: Type.String(), jobs: Type.Integer(), message: Type.String() }),
           'The outboxes that no job leaves',
         ),
@@ -219,7 +219,7 @@ export const InstanceReport = Type.Object(
 )
 export type InstanceReport = View<typeof InstanceReport>
 export type ComparisonState = InstanceReport['comparison']
-export type Machine = NonNullable<InstanceReport['machine']>
+export type Capabilities = NonNullable<InstanceReport['machine']>
 export type InstanceDigest = NonNullable<InstanceReport['digest']>
 export type RepairProgress = NonNullable<InstanceReport['repair']>
 export type PastDifference = NonNullable<InstanceReport['pastDifference']>

@@ -1,16 +1,16 @@
 // How far an erasure is: on one member, and in the cluster.
 
 import { Type } from 'typebox'
-import { listOf, orNull, type View } from './fields.ts'
+import { arrayOf, nullable, type View } from './fields.ts'
 
 const ErasureDelay = Type.Object({
   reason: Type.String({ description: 'Why it may still hold deleted data' }),
-  remedy: orNull(Type.String(), 'What an operator must do; null while it only needs time'),
+  remedy: nullable(Type.String(), 'What an operator must do; null while it only needs time'),
 })
 export type ErasureDelay = View<typeof ErasureDelay>
 
 export const ErasureReport = Type.Object(
-  { index: Type.Integer(), delay: orNull(ErasureDelay, 'Null when it has completed this erasure') },
+  { index: Type.Integer(), delay: nullable(ErasureDelay, 'Null when it has completed this erasure') },
   { description: 'The newest erasure that it knows; missing when there was none' },
 )
 export type ErasureReport = View<typeof ErasureReport>
@@ -18,7 +18,7 @@ export type ErasureReport = View<typeof ErasureReport>
 export const Erasure = Type.Object(
   {
     index: Type.Integer({ description: 'The entry of the erasure' }),
-    holders: listOf(
+    holders: arrayOf(
       Type.Object({ id: Type.String(), ...ErasureDelay.properties }),
       'The members that may still hold data that was deleted before it. The erasure is complete when there are none',
     ),

@@ -3,14 +3,14 @@
 
 import { type Static, type TOptional, type TSchema, Type } from 'typebox'
 
-export function orNull<Schema extends TSchema>(schema: Schema, description?: string) {
+export function nullable<Schema extends TSchema>(schema: Schema, description?: string) {
   return Type.Union([schema, Type.Null()], description === undefined ? {} : { description })
 }
 
-export const Sentence = orNull(Type.String())
+export const SentenceOrNull = nullable(Type.String())
 
 /** A list that the node gives as a readonly one. */
-export function listOf<Item extends TSchema>(item: Item, description?: string) {
+export function arrayOf<Item extends TSchema>(item: Item, description?: string) {
   return Type.Unsafe<readonly Static<Item>[]>(Type.Array(item, description === undefined ? {} : { description }))
 }
 

@@ -1,23 +1,23 @@
 // The listener of a member. It is part of the member's report, so a new field must be optional.
 
 import { Type } from 'typebox'
-import { orNull, type View } from './fields.ts'
+import { nullable, type View } from './fields.ts'
 
 export const ListenerStatus = Type.Object(
   {
     deliveredIndex: Type.Integer({ description: 'No command through this index is left to deliver' }),
     safeIndex: Type.Integer({ description: 'Every node keeps the log after this index for the listener' }),
     position: Type.Integer({ description: 'The value of `after` in the next request' }),
-    lagMs: orNull(
+    lagMs: nullable(
       Type.Number(),
       'Time since the listener last had every committed command; null after a restart, until it has caught up',
     ),
     isHealthy: Type.Boolean({ description: 'False while APP_HEALTH does not answer with 2xx' }),
     healthAgeMs: Type.Optional(Type.Number({ description: 'Age of that verdict; missing without APP_HEALTH' })),
-    blocked: orNull(Type.String(), 'Why no commands are delivered'),
-    unansweredMs: orNull(Type.Number(), 'Age of the request in progress'),
-    stopsAt: orNull(Type.Integer(), 'The command that has failed or hung alone, until it passes'),
-    missedAgoMs: orNull(
+    blocked: nullable(Type.String(), 'Why no commands are delivered'),
+    unansweredMs: nullable(Type.Number(), 'Age of the request in progress'),
+    stopsAt: nullable(Type.Integer(), 'The command that has failed or hung alone, until it passes'),
+    missedAgoMs: nullable(
       Type.Number(),
       'Time since the listener missed commands; null when it has missed none for a day',
     ),
@@ -25,7 +25,7 @@ export const ListenerStatus = Type.Object(
       Type.Integer({ description: 'The newest command that the listener is known to have, also during a redelivery' }),
     ),
     lastAnswer: Type.Optional(
-      orNull(
+      nullable(
         Type.Object({ status: Type.Integer(), agoMs: Type.Number() }),
         'Null until the listener has answered this run of its node. Missing before release 0.8',
       ),

@@ -4,7 +4,7 @@
 import type { Static } from 'typebox'
 import type { ProblemName } from '../node/shared/problem.ts'
 import type { DueCertificate } from './certificate.ts'
-import type { Status as StatusSchema } from './node.ts'
+import type { StatusSchema } from './node.ts'
 
 type Status = Static<typeof StatusSchema>
 type Member = Status['members'][number]

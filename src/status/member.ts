@@ -4,7 +4,7 @@ import { Type } from 'typebox'
 import { ApplicationOrNone, InstanceReport } from './application.ts'
 import { DueCertificate } from './certificate.ts'
 import { ErasureReport } from './erasure.ts'
-import { added, listOf, onWire, orNull, Sentence, type View } from './fields.ts'
+import { added, arrayOf, nullable, onWire, SentenceOrNull, type View } from './fields.ts'
 import { ListenerStatus } from './listener.ts'
 
 export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'], {
@@ -30,8 +30,8 @@ export type FoundCluster = View<typeof FoundCluster>
 export const DiskStatus = Type.Object({
   isStalled: Type.Boolean({ description: 'A write takes longer than an election timeout' }),
   isFull: Type.Boolean({ description: 'A leader accepts no new keys, jobs or commands until there is free space' }),
-  syncMs: orNull(Type.Number(), 'Mean time to make a write durable, in the last seconds; null after too few writes'),
-  room: orNull(Type.Object({ freeBytes: Type.Number(), totalBytes: Type.Number() })),
+  syncMs: nullable(Type.Number(), 'Mean time to make a write durable, in the last seconds; null after too few writes'),
+  room: nullable(Type.Object({ freeBytes: Type.Number(), totalBytes: Type.Number() })),
 })
 export type DiskStatus = View<typeof DiskStatus>
 export type DiskRoom = NonNullable<DiskStatus['room']>
@@ -59,24 +59,24 @@ export const MemberReport = Type.Object({
   roleMs: Type.Number({ description: 'How long it has led, or has not led' }),
   disk: DiskStatus,
   application: ApplicationOrNone,
-  leader: Type.Optional(orNull(Type.String(), 'The leader that it follows; missing in version 0.4')),
-  leaderAddress: Type.Optional(orNull(Type.String(), 'Where it reaches that leader')),
+  leader: Type.Optional(nullable(Type.String(), 'The leader that it follows; missing in version 0.4')),
+  leaderAddress: Type.Optional(nullable(Type.String(), 'Where it reaches that leader')),
   unreached: Type.Optional(
-    listOf(
-      Type.Object({ id: Type.String(), refusal: Sentence }),
+    arrayOf(
+      Type.Object({ id: Type.String(), refusal: SentenceOrNull }),
       'The members that it needs and does not reach, and for a leader with members that do not vote also those that it does not hear; missing in version 0.4',
     ),
   ),
-  otherCluster: Type.Optional(orNull(FoundCluster, 'A node of another cluster that it has found')),
+  otherCluster: Type.Optional(nullable(FoundCluster, 'A node of another cluster that it has found')),
   sharedNames: Type.Optional(
-    listOf(
+    arrayOf(
       Type.Object({ id: Type.String(), address: Type.String() }),
       'The members under whose names it refuses a second machine, with the address of that machine',
     ),
   ),
   zone: Type.Optional(onWire(text, Type.String({ description: 'Missing when it has no ZONE' }))),
   source: Type.Optional(
-    orNull(
+    nullable(
       Type.String(),
       'The member from which it fetches the log; null while it has none, and missing when the leader sends it the log',
     ),
@@ -84,7 +84,7 @@ export const MemberReport = Type.Object({
   digests: Type.Optional(
     onWire(
       { maxItems: 16 },
-      listOf(
+      arrayOf(
         Type.Object({ index: Type.Integer(), digest: Type.Integer() }),
         'The newest digests of its store. Only those of one release can be compared',
       ),
@@ -117,7 +117,7 @@ export const MemberReport = Type.Object({
   ),
   erasure: Type.Optional(ErasureReport),
   dueCertificates: Type.Optional(
-    listOf(
+    arrayOf(
       DueCertificate,
       'Its certificates that are not valid, or soon expire; missing without certificates, and before release 0.8',
     ),
@@ -141,22 +141,22 @@ export type SnapshotTurn = NonNullable<MemberReport['snapshotTurn']>
 
 /** How much of the leader's log a member has. Everything is null until the leader or the member has reported it. */
 export const MemberProgress = Type.Object({
-  matchIndex: orNull(Type.Integer(), 'Index through which its log matches that of the leader; null without a leader'),
-  lag: orNull(Type.Integer(), 'Number of entries that its log lacks'),
-  lagMs: orNull(Type.Number(), 'Age of its log'),
-  snapshotPercent: orNull(Type.Integer(), 'How much of a snapshot it has received; null while it receives none'),
+  matchIndex: nullable(Type.Integer(), 'Index through which its log matches that of the leader; null without a leader'),
+  lag: nullable(Type.Integer(), 'Number of entries that its log lacks'),
+  lagMs: nullable(Type.Number(), 'Age of its log'),
+  snapshotPercent: nullable(Type.Integer(), 'How much of a snapshot it has received; null while it receives none'),
 })
 export type MemberProgress = View<typeof MemberProgress>
 
-export const Member = Type.Object({
+export const MemberSchema = Type.Object({
   id: Type.String(),
   peerAddress: Type.String(),
   role: MemberRole,
   self: Type.Boolean(),
   leader: Type.Boolean(),
-  zone: added(orNull(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
+  zone: added(nullable(Type.String(), 'Its ZONE; null when it has none, and until it has reported')),
   lostSince: Type.Optional(
-    orNull(
+    nullable(
       Type.String({ format: 'date-time' }),
       'When the leader declared it lost, after a minute without contact. It leaves the list a day later, unless it is permanent. Null for a voter, and for a member that is present',
     ),
@@ -166,22 +166,25 @@ export const Member = Type.Object({
       'Whether it has answered this node within about the last second. If the two need no connection, whether it answers the leader',
   }),
   reachesBack: Type.Boolean({ description: 'Whether its own connection to this node works' }),
-  since: orNull(
+  since: nullable(
     Type.String({ format: 'date-time' }),
     'When `reachable` changed last; null for this node, and when it is unknown',
   ),
-  appUrl: orNull(
+  appUrl: nullable(
     Type.String(),
     'URL at which clients reach its application; null when it has none, or while it is unknown',
   ),
-  clockAheadMs: orNull(Type.Number(), "How far its wall clock is ahead of the quorum's; null while it is unknown"),
-  refusal: orNull(Type.String(), "Why this node and the member refuse each other's connections"),
+  clockAheadMs: nullable(Type.Number(), "How far its wall clock is ahead of the quorum's; null while it is unknown"),
+  refusal: nullable(Type.String(), "Why this node and the member refuse each other's connections"),
   ...MemberProgress.properties,
-  report: orNull(MemberReport, 'What it says about itself; null while it is not reachable, and until it has reported'),
+  report: nullable(
+    MemberReport,
+    'What it says about itself; null while it is not reachable, and until it has reported',
+  ),
 })
 
 /** Within the node, the two times are in Unix ms. */
-export interface MemberStatus extends Omit<View<typeof Member>, 'since' | 'lostSince'> {
+export interface MemberStatus extends Omit<View<typeof MemberSchema>, 'since' | 'lostSince'> {
   readonly sinceMs: number | null
   readonly lostAtMs: number | null
 }

@@ -3,9 +3,9 @@
 import { Type } from 'typebox'
 import type { Configuration } from '../raft/configuration.ts'
 import { ApplicationOrNone, MachineStatus } from './application.ts'
-import { added, orNull, Sentence, type View } from './fields.ts'
+import { added, nullable, SentenceOrNull, type View } from './fields.ts'
 import { ListenerStatus } from './listener.ts'
-import { DiskStatus, FoundCluster, Member, MemberRole, type MemberStatus } from './member.ts'
+import { DiskStatus, FoundCluster, MemberRole, MemberSchema, type MemberStatus } from './member.ts'
 import { ShownProblem } from './problem.ts'
 import { StoreStatus } from './store.ts'
 
@@ -13,7 +13,7 @@ export const LeaderView = Type.Object({
   id: Type.String({ examples: ['n2'] }),
   term: Type.Integer(),
   self: Type.Boolean({ description: 'This node leads' }),
-  appUrl: orNull(Type.String(), "URL at which clients reach the leader's application"),
+  appUrl: nullable(Type.String(), "URL at which clients reach the leader's application"),
 })
 export type LeaderView = View<typeof LeaderView>
 
@@ -24,16 +24,16 @@ export const SnapshotView = Type.Object(
 )
 export type SnapshotView = View<typeof SnapshotView>
 
-export const LeaderOrNone = orNull(LeaderView)
+export const LeaderOrNone = nullable(LeaderView)
 
-export const SnapshotOrNone = orNull(SnapshotView)
+export const SnapshotOrNone = nullable(SnapshotView)
 
-export const Role = Type.Enum(['follower', 'precandidate', 'candidate', 'leader', 'learner'], {
+export const NodeRole = Type.Enum(['follower', 'precandidate', 'candidate', 'leader', 'learner'], {
   description: '`learner` stands for every member that does not vote',
 })
 
 export const MaxVoters = added(
-  orNull(
+  nullable(
     Type.Integer(),
     'The leader keeps an odd number of voters, up to this. Null before cluster version 7; missing in earlier releases',
   ),
@@ -43,12 +43,12 @@ export const ConfiguredMembers = Type.Array(
   Type.Object({ id: Type.String(), peerAddress: Type.String(), role: MemberRole }),
 )
 
-export const Status = Type.Object(
+export const StatusSchema = Type.Object(
   {
     cluster: Type.String(),
     version: Type.String(),
     id: Type.String(),
-    role: Role,
+    role: NodeRole,
     term: Type.Integer(),
     clusterVersion: Type.Integer({
       description:
@@ -64,7 +64,7 @@ export const Status = Type.Object(
     holdsQuorum: Type.Boolean(),
     commitIndex: Type.Integer(),
     storeIndex: Type.Integer({ description: 'The store has applied every entry through this index' }),
-    storeLagMs: orNull(
+    storeLagMs: nullable(
       Type.Number(),
       'For how long the store has lacked a committed entry; null until it has everything that was committed when this node found its leader',
     ),
@@ -75,15 +75,15 @@ export const Status = Type.Object(
     lastIndex: Type.Integer(),
     durableIndex: Type.Integer(),
     firstIndex: Type.Integer(),
-    members: Type.Array(Member),
+    members: Type.Array(MemberSchema),
     configuration: Type.Object({ members: ConfiguredMembers }),
     maxVoters: MaxVoters,
     pendingProposals: Type.Integer(),
     snapshot: SnapshotOrNone,
-    compactionBlocked: Sentence,
+    compactionBlocked: SentenceOrNull,
     disk: DiskStatus,
     otherCluster: Type.Optional(
-      orNull(
+      nullable(
         Type.Object({
           ...FoundCluster.properties,
           continues: Type.Enum(['here', 'there', 'neither'], { description: 'Which of the two may accept writes' }),
@@ -108,7 +108,7 @@ export const Status = Type.Object(
 
 type AddedByApi = 'cluster' | 'version' | 'acceptsWrites' | 'diagnosis' | 'problems'
 
-export interface NodeStatus extends Omit<View<typeof Status>, AddedByApi | 'members' | 'configuration'> {
+export interface NodeStatus extends Omit<View<typeof StatusSchema>, AddedByApi | 'members' | 'configuration'> {
   readonly members: readonly MemberStatus[]
   readonly configuration: Configuration
   /** This node is not in its list of members, but no operator has removed it. */

@@ -2,14 +2,14 @@
 
 import { Type } from 'typebox'
 import { problemNames } from '../node/shared/problem.ts'
-import { listOf, orNull } from './fields.ts'
+import { arrayOf, nullable } from './fields.ts'
 import { Remedy } from './remedy.ts'
 
 export const problemFields = {
   name: Type.Enum(problemNames),
   what: Type.String(),
-  next: orNull(Type.String(), 'What to do'),
-  remedies: Type.Optional(listOf(Remedy, 'The steps of `next` that a program can offer. None destroys data')),
+  next: nullable(Type.String(), 'What to do'),
+  remedies: Type.Optional(arrayOf(Remedy, 'The steps of `next` that a program can offer. None destroys data')),
 }
 
 export const ShownProblem = Type.Object({
@@ -18,7 +18,7 @@ export const ShownProblem = Type.Object({
     description:
       '`critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores or deterministic instances differ. `warning`: they succeed, within the limits of the store, or will in a moment',
   }),
-  member: orNull(Type.String(), 'The other member that the problem is about, if it is about one'),
+  member: nullable(Type.String(), 'The other member that the problem is about, if it is about one'),
   others: Type.Optional(
     Type.Array(Type.String(), { description: 'More members without a vote that have the same problem' }),
   ),

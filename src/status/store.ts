@@ -3,7 +3,7 @@
 import { Type } from 'typebox'
 import { waitReasons } from '../node/shared/problem.ts'
 import { jobStates } from '../store/commands/job-changes.ts'
-import { added, listOf, orNull, type View } from './fields.ts'
+import { added, arrayOf, nullable, type View } from './fields.ts'
 
 export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
 
@@ -35,11 +35,11 @@ export const QueueStatus = Type.Object({
   failed: Type.Integer({ description: 'Without any attempt left' }),
   keptIds: added(KeptIdCount),
   bytes: added(QueueBytes),
-  oldestWaitingMs: orNull(Type.Integer(), 'For how long the oldest waiting job has waited'),
+  oldestWaitingMs: nullable(Type.Integer(), 'For how long the oldest waiting job has waited'),
   workers: Type.Integer(),
   slots: Type.Integer(),
   paused: Type.Boolean(),
-  waitReason: orNull(
+  waitReason: nullable(
     Type.Enum(waitReasons),
     'Why the oldest stuck job does not start. Without one: the oldest waiting job',
   ),
@@ -55,7 +55,7 @@ export const QueueStatus = Type.Object({
       'The next job that is tried again, or the oldest running one, has failed three times, or one of its steps has',
   }),
   fullAt: added(
-    orNull(
+    nullable(
       Type.Enum(['maxWaiting', 'maxBytes']),
       'The setting that leaves no room for another job of the average size',
     ),
@@ -72,7 +72,7 @@ export const QueueStatus = Type.Object({
       },
     ),
   ),
-  childrenStuckIn: added(orNull(Type.String(), 'A stuck queue in which children of its jobs wait')),
+  childrenStuckIn: added(nullable(Type.String(), 'A stuck queue in which children of its jobs wait')),
   failedChildrenOf: Type.Optional(
     Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),
   ),
@@ -98,7 +98,7 @@ export type QueueStatus = View<typeof QueueStatus>
 const BackupFailure = Type.Object({ ageMs: Type.Integer(), member: Type.String(), reason: Type.String() })
 
 const Backups = Type.Object({
-  newest: orNull(
+  newest: nullable(
     Type.Object({
       ageMs: Type.Integer(),
       member: Type.String(),
@@ -108,11 +108,11 @@ const Backups = Type.Object({
     }),
     'The newest backup whose file was completely written and verified',
   ),
-  lastFailure: orNull(BackupFailure),
-  failing: listOf(BackupFailure, 'Members whose last regular backup has failed, the latest first'),
-  maxAgeMs: orNull(Type.Integer(), 'Age at which backups are overdue; null while no regular ones are expected'),
+  lastFailure: nullable(BackupFailure),
+  failing: arrayOf(BackupFailure, 'Members whose last regular backup has failed, the latest first'),
+  maxAgeMs: nullable(Type.Integer(), 'Age at which backups are overdue; null while no regular ones are expected'),
   earliestRestore: added(
-    orNull(
+    nullable(
       Type.Object({
         time: Type.String({ format: 'date-time' }),
         index: Type.Integer(),
@@ -131,22 +131,22 @@ const MetaUsage = Type.Object({
 
 const Comparison = Type.Object(
   {
-    equalIndex: orNull(
+    equalIndex: nullable(
       Type.Integer(),
       'The stores were last found equal at this index; null when this node knows of no such comparison',
     ),
-    agreeing: listOf(
+    agreeing: arrayOf(
       Type.String(),
       'The members that had the digest of the majority in the newest comparison that had one',
     ),
-    difference: orNull(
+    difference: nullable(
       Type.Object({
         index: Type.Integer({ description: 'The first comparison after `equalIndex` that has shown it' }),
-        outliers: listOf(
+        outliers: arrayOf(
           Type.String(),
           'The members whose stores differ from that of a majority of the voters; empty without one',
         ),
-        groups: listOf(listOf(Type.String()), 'Only without a majority: the members, grouped by their digests'),
+        groups: arrayOf(arrayOf(Type.String()), 'Only without a majority: the members, grouped by their digests'),
       }),
       'Null while no store is known to differ',
     ),
@@ -158,7 +158,7 @@ export const StoreStatus = Type.Object(
   {
     keys: Type.Integer(),
     sizeBytes: Type.Integer({ description: 'Approximate memory of keys, jobs and schedules' }),
-    maxBytes: orNull(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
+    maxBytes: nullable(Type.Integer(), 'MAX_STORE_BYTES of the leader; null before cluster version 6'),
     bytes: added(
       Type.Object(
         { keys: Type.Integer(), schedules: Type.Integer() },
@@ -173,7 +173,7 @@ export const StoreStatus = Type.Object(
         {
           queue: Type.String(),
           state: Type.Enum(jobStates),
-          dueInMs: orNull(Type.Integer(), 'While it is delayed'),
+          dueInMs: nullable(Type.Integer(), 'While it is delayed'),
         },
         { description: 'On a full store: the job that alone may use the rest of the reserve, with its descendants' },
       ),
@@ -186,7 +186,7 @@ export const StoreStatus = Type.Object(
       ),
     ),
     shortKeyWindowMs: added(
-      orNull(
+      nullable(
         Type.Integer(),
         'For how long idempotency keys are kept, while MAX_IDEMPOTENCY_KEYS makes that less than a day',
       ),
@@ -198,7 +198,7 @@ export const StoreStatus = Type.Object(
     locks: Type.Object({ held: Type.Integer(), awaited: Type.Integer({ description: 'Claims that wait in line' }) }),
     schedules: Type.Object({
       count: Type.Integer(),
-      overdue: orNull(
+      overdue: nullable(
         Type.Object({
           count: Type.Integer(),
           name: Type.String(),
@@ -207,18 +207,18 @@ export const StoreStatus = Type.Object(
         }),
         'Schedules that are more than a minute late, and the one that is most overdue, with the queue of its job',
       ),
-      unreadable: orNull(
+      unreadable: nullable(
         Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
         'Schedules whose timing this machine cannot read, and the first of them',
       ),
       skipped: added(
-        orNull(
+        nullable(
           Type.Object({ count: Type.Integer(), name: Type.String(), agoMs: Type.Integer() }),
           'Schedules that skipped due times within the last hour, and the one that did so last',
         ),
       ),
       ambiguous: added(
-        orNull(
+        nullable(
           Type.Object({ count: Type.Integer(), name: Type.String(), reason: Type.String() }),
           'Schedules whose timing would be refused as ambiguous if it were new, and the first of them',
         ),

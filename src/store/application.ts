@@ -30,7 +30,7 @@ const Finding = object({
 })
 export type Finding = ValueOf<typeof Finding>
 
-const Repair = object({
+const RepairRecord = object({
   /** The entry that began the repair, and its cluster time. */
   index: isIndex,
   clusterTimeMs: isIndex,
@@ -39,7 +39,7 @@ const Repair = object({
   /** When it is done, the file that holds the replaced state. When it has failed, the reason. */
   detail: orNull(text(0, maxDetailLength)),
 })
-export type Repair = ValueOf<typeof Repair>
+export type RepairRecord = ValueOf<typeof RepairRecord>
 
 /** An instance was restored from a snapshot that another member took. */
 const Copy = object({
@@ -51,7 +51,7 @@ const Copy = object({
   isSettled: flag,
 })
 
-const Instance = object({
+const AppInstance = object({
   member: name,
   /** Results of this instance through this index are not compared any more, because a finding about them has ended. */
   clearedIndex: isIndex,
@@ -59,16 +59,16 @@ const Instance = object({
   changedIndex: isIndex,
   finding: orNull(Finding),
   /** The newest repair. */
-  repair: orNull(Repair),
+  repair: orNull(RepairRecord),
   /** The newest copy. */
   copy: optional(Copy),
 })
-export type Instance = ValueOf<typeof Instance>
+export type AppInstance = ValueOf<typeof AppInstance>
 
 export const ApplicationCommand = either(
   object({ op: oneOf('application-version'), version }),
   /** Replaces all records of instances, unless another entry has changed them since this revision. */
-  object({ op: oneOf('instances'), revision: isIndex, instances: listOf(Instance, maxInstances) }),
+  object({ op: oneOf('instances'), revision: isIndex, instances: listOf(AppInstance, maxInstances) }),
   object({ op: oneOf('repair'), member: name, from: name }),
   object({ op: oneOf('copy-instance'), member: name, from: name, snapshotIndex: isIndex }),
   /** Every instance is asked for the digest of its state at this entry. */
@@ -86,7 +86,7 @@ export const ApplicationRecord = object({
   revision: isIndex,
   /** The newest `compare-instances` entry, or 0. */
   digestIndex: isIndex,
-  instances: listOf(Instance, maxInstances),
+  instances: listOf(AppInstance, maxInstances),
 })
 export type ApplicationRecord = ValueOf<typeof ApplicationRecord>
 
@@ -135,7 +135,7 @@ export function withCommand(
 }
 
 /** A copy takes over the finding of its source, unless it has a graver one, or has inherited this one already. */
-export function findingOfCopy(own: Finding | null, { member, finding }: Instance): Finding | null {
+export function findingOfCopy(own: Finding | null, { member, finding }: AppInstance): Finding | null {
   if (finding === null) return own
   const gravity = ({ isOutvoted, isSetAside }: Finding) => Number(isOutvoted) + Number(isSetAside)
   const isKept = own !== null && gravity(own) + Number(own.copiedFrom === member) > gravity(finding)
@@ -147,7 +147,7 @@ export function versionAt({ raises }: ApplicationRecord, index: number): number 
   return raises.findLast(([raisedAt]) => raisedAt <= index)?.[1] ?? 1
 }
 
-export function instanceOf({ instances }: Pick<ApplicationRecord, 'instances'>, member: string): Instance {
+export function instanceOf({ instances }: Pick<ApplicationRecord, 'instances'>, member: string): AppInstance {
   const found = instances.find((instance) => instance.member === member)
   return found ?? { member, clearedIndex: 0, changedIndex: 0, finding: null, repair: null }
 }

@@ -14,7 +14,7 @@ import type { JobPlace, JobTable } from './jobs/job-table.ts'
 import type { Queue } from './jobs/queue.ts'
 import { unreadLoopOf } from './jobs/unread.ts'
 import type { Ordered } from './ordered.ts'
-import { pauseAll, resume } from './restore-pause.ts'
+import { pauseAll, resumeAfterRestore } from './restore-pause.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'
 
@@ -191,7 +191,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     case 'pause-all':
       return { ok: true, count: pauseAll(tables) }
     case 'resume':
-      return { ok: true, count: resume(tables, command.schedule) }
+      return { ok: true, count: resumeAfterRestore(tables, command.schedule) }
     case 'note':
       return done
     default:

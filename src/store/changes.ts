@@ -1,14 +1,14 @@
 // The latest changes of keys, for streams that continue where they were interrupted. Older changes are forgotten. A
 // stream that needs them begins with the current items instead.
 
-import type { KeyValue } from './key-values.ts'
+import type { StoredValue } from './key-values.ts'
 
 export interface Change {
   /** Index of the entry that changed the key. */
   readonly index: number
   readonly key: string
   /** Null when the key was deleted. */
-  readonly item: KeyValue | null
+  readonly item: StoredValue | null
   /** The key was deleted because its time or its session was over. */
   readonly isExpired?: true
 }

@@ -6,7 +6,7 @@ import { compareTexts, Ordered } from './ordered.ts'
 import { Size } from './size.ts'
 
 /** Immutable: a write replaces the whole item. */
-export interface KeyValue {
+export interface StoredValue {
   readonly key: string
   /**
    * JSON text as the client sent it, with spaces for line breaks. Unlike the parsed value, it loses no precision, takes
@@ -32,7 +32,7 @@ type SessionPlace = { readonly key: string; readonly lifetime?: Pick<Lifetime, '
 /** Approximate memory of an item without its key and its value. */
 const overheadBytes = 192
 
-type Shard = Map<string, KeyValue>
+type Shard = Map<string, StoredValue>
 
 /**
  * A single Map of a million keys blocks the event loop for 50 to 100 ms when it grows. The growth of one shard takes no
@@ -45,10 +45,10 @@ export class KeyValues {
   /** Copies that may still be read. A weak reference lets the memory of an abandoned copy go. */
   #copies: readonly WeakRef<KeyValuesCopy>[] = []
   readonly #order = new KeyOrder()
-  readonly #byExpiry = new Ordered<KeyValue>(
+  readonly #byExpiry = new Ordered<StoredValue>(
     (a, b) => (a.lifetime?.expiresMs ?? 0) - (b.lifetime?.expiresMs ?? 0) || compareTexts(a.key, b.key),
   )
-  readonly #bySession = new Ordered<KeyValue, SessionPlace>(
+  readonly #bySession = new Ordered<StoredValue, SessionPlace>(
     (a, b) => compareTexts(a.lifetime?.session ?? '', b.lifetime?.session ?? '') || compareTexts(a.key, b.key),
   )
   readonly memory = new Size()
@@ -71,17 +71,17 @@ export class KeyValues {
     return growth.total(version)
   }
 
-  firstExpired(clusterTimeMs: number): KeyValue | undefined {
+  firstExpired(clusterTimeMs: number): StoredValue | undefined {
     const item = this.#byExpiry.first
     return (item?.lifetime?.expiresMs ?? 0) <= clusterTimeMs ? item : undefined
   }
 
-  firstOf(session: string): KeyValue | undefined {
+  firstOf(session: string): StoredValue | undefined {
     const item = this.#bySession.firstFrom({ key: '', lifetime: { session } })
     return item?.lifetime?.session === session ? item : undefined
   }
 
-  get(key: string): KeyValue | undefined {
+  get(key: string): StoredValue | undefined {
     return this.#shard(key).get(key)
   }
 
@@ -89,12 +89,12 @@ export class KeyValues {
    * Items whose keys begin with the prefix, in key order, starting after the key `after`. The data must not change
    * during the iteration.
    */
-  *list(prefix: string, after: string | null): Generator<KeyValue, void, undefined> {
-    for (const key of this.#order.above(after, prefix)) yield this.get(key) as KeyValue
+  *list(prefix: string, after: string | null): Generator<StoredValue, void, undefined> {
+    for (const key of this.#order.above(after, prefix)) yield this.get(key) as StoredValue
   }
 
   /** Returns the new item. */
-  set(givenKey: string, valueJson: string, modifiedIndex: number, lifetime?: Lifetime): KeyValue {
+  set(givenKey: string, valueJson: string, modifiedIndex: number, lifetime?: Lifetime): StoredValue {
     const shard = this.#shard(givenKey)
     const old = shard.get(givenKey)
     // The shard and the order keep the first string, so a second one would double the memory of the key.
@@ -111,7 +111,7 @@ export class KeyValues {
   }
 
   /** Lets a key live at least until this cluster time, without a new version. */
-  extend({ key, valueJson, modifiedIndex, lifetime }: KeyValue, expiresMs: number, index: number): void {
+  extend({ key, valueJson, modifiedIndex, lifetime }: StoredValue, expiresMs: number, index: number): void {
     if (lifetime === undefined || lifetime.expiresMs === null || lifetime.expiresMs >= expiresMs) return
     this.set(key, valueJson, modifiedIndex, { expiresMs, session: lifetime.session, index })
   }
@@ -127,7 +127,7 @@ export class KeyValues {
   }
 
   /** Adds an item from a snapshot. Returns false when the key exists already. Call `order` after the last item. */
-  load(item: KeyValue): boolean {
+  load(item: StoredValue): boolean {
     const shard = this.#shard(item.key)
     if (shard.has(item.key)) return false
     this.#putIn(shard, item)
@@ -144,7 +144,7 @@ export class KeyValues {
   /**
    * The current items, after the entry at `index`. Later changes of the data do not change them. They can be read once.
    */
-  copy(index: number): Iterable<KeyValue> {
+  copy(index: number): Iterable<StoredValue> {
     const copy = new KeyValuesCopy(this.#shards, index, () => this.#forgetCopies())
     this.#forgetCopies()
     this.#copies = [...this.#copies, new WeakRef(copy)]
@@ -164,7 +164,7 @@ export class KeyValues {
     return this.#shards[shardOf(key)] as Shard
   }
 
-  #putIn(shard: Shard, item: KeyValue): void {
+  #putIn(shard: Shard, item: StoredValue): void {
     const { key, valueJson, lifetime } = item
     shard.set(key, item)
     this.#size++
@@ -175,7 +175,7 @@ export class KeyValues {
   }
 
   /** Call it before this item is replaced or deleted. */
-  #takeOut(shard: Shard, old: KeyValue): void {
+  #takeOut(shard: Shard, old: StoredValue): void {
     const { key, valueJson, lifetime } = old
     for (const copy of this.#copies) copy.deref()?.preserve(shard, old)
     this.#size--
@@ -186,10 +186,10 @@ export class KeyValues {
   }
 }
 
-class KeyValuesCopy implements Iterable<KeyValue> {
+class KeyValuesCopy implements Iterable<StoredValue> {
   readonly #index: number
   /** Shards that the copy has not read yet, each with the items that were replaced or deleted there since. */
-  readonly #unread: Map<Shard, KeyValue[]>
+  readonly #unread: Map<Shard, StoredValue[]>
   readonly #onRead: () => void
 
   constructor(shards: readonly Shard[], index: number, onRead: () => void) {
@@ -203,11 +203,11 @@ class KeyValuesCopy implements Iterable<KeyValue> {
   }
 
   /** Call it before this item is replaced or deleted. */
-  preserve(shard: Shard, old: KeyValue): void {
+  preserve(shard: Shard, old: StoredValue): void {
     if (changedIndexOf(old) <= this.#index) this.#unread.get(shard)?.push(old)
   }
 
-  *[Symbol.iterator](): Generator<KeyValue, void, undefined> {
+  *[Symbol.iterator](): Generator<StoredValue, void, undefined> {
     for (const [shard, old] of this.#unread) {
       this.#unread.delete(shard)
       // The array is complete before the first item is used, because the shard may change after that.
@@ -225,7 +225,7 @@ function* take<T>(values: Iterable<T>, count: number): Generator<T, void, undefi
   }
 }
 
-function changedIndexOf({ lifetime, modifiedIndex }: KeyValue): number {
+function changedIndexOf({ lifetime, modifiedIndex }: StoredValue): number {
   return lifetime?.index ?? modifiedIndex
 }
 

@@ -5,7 +5,7 @@ import { hasToken, type Transaction, type TransactionChange } from './commands/t
 import { detailsBytes, type Job, jobOverheadBytes } from './jobs/job.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { Queues } from './jobs/queues.ts'
-import type { QueuedJob, Write } from './jobs/room.ts'
+import type { QueuedJob, ReserveWrite } from './jobs/room.ts'
 import { memoryOf } from './size.ts'
 
 interface Growths {
@@ -19,7 +19,7 @@ export function writeOf(
   queues: Queues,
   { conditions = [], changes }: Transaction,
   { growthBytes, growthOfFinish }: Growths,
-): Write {
+): ReserveWrite {
   const find = ({ queue, id }: { readonly queue: string; readonly id: string }): readonly QueuedJob[] => {
     const job = queues.get(queue)?.jobs.get(id)
     return job === undefined ? [] : [{ queue, job }]

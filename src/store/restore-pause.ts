@@ -17,7 +17,7 @@ export function pauseAll({ queues, schedules }: Tables): number {
 }
 
 /** Resumes one schedule, or with null all that a restore has paused. Returns how many were paused. */
-export function resume({ queues, schedules }: Tables, only: string | null): number {
+export function resumeAfterRestore({ queues, schedules }: Tables, only: string | null): number {
   const pausedQueues = queues.all().filter(({ isPausedByRestore }) => isPausedByRestore && only === null)
   const pausedSchedules = schedules.all().filter(({ name, isPaused }) => isPaused && name === (only ?? name))
   for (const { name } of pausedQueues) queues.change(name).configure({ paused: false })

@@ -4,12 +4,12 @@
 
 import type { EntryId } from '../raft/entry.ts'
 
-export interface Skip {
+export interface CommandSkip {
   readonly index: number
   readonly reason: string
 }
 
-export interface Hold {
+export interface HeldCommand {
   readonly index: number
   /** The entry that began the hold. */
   readonly at: EntryId
@@ -23,26 +23,26 @@ export interface Hold {
 export const maxSkips = 10_000
 
 export class Skips {
-  readonly #skipped = new Map<number, Skip>()
-  readonly #held = new Map<number, Hold>()
+  readonly #skipped = new Map<number, CommandSkip>()
+  readonly #held = new Map<number, HeldCommand>()
 
-  get skipped(): readonly Skip[] {
+  get skipped(): readonly CommandSkip[] {
     return [...this.#skipped.values()]
   }
 
-  get held(): readonly Hold[] {
+  get held(): readonly HeldCommand[] {
     return this.#held.size === 0 ? [] : [...this.#held.values()]
   }
 
-  skipOf(index: number): Skip | null {
+  skipOf(index: number): CommandSkip | null {
     return this.#skipped.get(index) ?? null
   }
 
-  holdOf(index: number): Hold | null {
+  holdOf(index: number): HeldCommand | null {
     return this.#held.get(index) ?? null
   }
 
-  hold(hold: Hold): void {
+  hold(hold: HeldCommand): void {
     this.#held.set(hold.index, hold)
   }
 
@@ -50,7 +50,7 @@ export class Skips {
     return this.#held.delete(index)
   }
 
-  skip(skip: Skip): void {
+  skip(skip: CommandSkip): void {
     this.#held.delete(skip.index)
     this.#skipped.set(skip.index, skip)
     for (const oldest of this.#skipped.keys()) {

@@ -43,7 +43,7 @@ import { AuditLine } from './audit/audit.ts'
 import { Backups, loadBackups, noBackups } from './backups.ts'
 import { jsonText, name, priority } from './commands/fields.ts'
 import { jobStates } from './commands/job-changes.ts'
-import { Family, type Link, SavedLink } from './jobs/families.ts'
+import { Family, type FamilyLink, SavedLink } from './jobs/families.ts'
 import { GroupRecord } from './jobs/groups.ts'
 import {
   type Details,
@@ -75,7 +75,7 @@ export interface RowsCopy {
   readonly claims: Iterable<Claim>
   readonly schedules: readonly Schedule[]
   readonly families: Iterable<Family>
-  readonly links: Iterable<Link>
+  readonly links: Iterable<FamilyLink>
   readonly queues: readonly QueueCopy[]
   readonly backups: Backups
   readonly audit: readonly AuditLine[]

@@ -23,7 +23,7 @@ import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import { name, unixMs } from './commands/fields.ts'
 import type { KeyedCommand } from './idempotency-table.ts'
-import type { KeyValue } from './key-values.ts'
+import type { StoredValue } from './key-values.ts'
 import { integer, orNull, tuple } from './shape.ts'
 import { copyRows, encodeRows, RowReader } from './snapshot-rows.ts'
 import { Tables } from './tables.ts'
@@ -287,7 +287,7 @@ class StoreReader {
     }
   }
 
-  #withLifetime({ key, valueJson, createdIndex, modifiedIndex }: KeyValue, saved: unknown): KeyValue {
+  #withLifetime({ key, valueJson, createdIndex, modifiedIndex }: StoredValue, saved: unknown): StoredValue {
     if (!SavedLifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
     const [expiresMs, id, index] = saved
     const session = id === null ? null : this.#tables.sessions.get(id)?.id

@@ -19,7 +19,7 @@ import { erase } from './erasure.ts'
 import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './idempotency-table.ts'
 import type { Queues } from './jobs/queues.ts'
 import { withTrace } from './jobs/traces.ts'
-import type { KeyValue } from './key-values.ts'
+import type { StoredValue } from './key-values.ts'
 import { changeListeners, type ListenerRecord, noteCommand } from './listeners.ts'
 import type { Locks } from './locks.ts'
 import type { RosterRecord } from './roster.ts'
@@ -77,12 +77,12 @@ export interface StoreView {
   }
   readonly schedules: Pick<Schedules, 'size' | 'get' | 'all'>
   readonly audit: Pick<Audit, 'lines' | 'endedAfter'>
-  get(key: string): KeyValue | null
+  get(key: string): StoredValue | null
   /**
    * Items whose keys begin with the prefix, in key order, starting after the key `after`. Use the result within one
    * turn of the event loop.
    */
-  list(prefix: string, after: string | null): Iterable<KeyValue>
+  list(prefix: string, after: string | null): Iterable<StoredValue>
   /**
    * Changes of keys after this index, in order. Null when some of them are forgotten. The reader must then begin with
    * the current items.
@@ -198,11 +198,11 @@ export class Store implements StoreView {
 
   // Keys
 
-  get(key: string): KeyValue | null {
+  get(key: string): StoredValue | null {
     return this.#tables.get(key)
   }
 
-  *list(prefix: string, after: string | null): Iterable<KeyValue> {
+  *list(prefix: string, after: string | null): Iterable<StoredValue> {
     for (const item of this.#tables.values.list(prefix, after)) if (this.#tables.isAlive(item)) yield item
   }
 

@@ -15,7 +15,7 @@ import type { Queue } from './jobs/queue.ts'
 import { Queues } from './jobs/queues.ts'
 import { drop, nextSpare } from './jobs/retention.ts'
 import { roomLevels } from './jobs/room.ts'
-import { type KeyValue, KeyValues, type Lifetime } from './key-values.ts'
+import { KeyValues, type Lifetime, type StoredValue } from './key-values.ts'
 import type { ListenerTable } from './listeners.ts'
 import { Locks } from './locks.ts'
 import { NumberedKeys } from './numbered-keys.ts'
@@ -127,12 +127,12 @@ export class Tables {
 
   // Keys. A key whose lifetime is over is absent at once, even if a later entry removes it.
 
-  get(key: string): KeyValue | null {
+  get(key: string): StoredValue | null {
     const item = this.values.get(key)
     return item !== undefined && this.isAlive(item) ? item : null
   }
 
-  isAlive({ lifetime }: KeyValue): boolean {
+  isAlive({ lifetime }: StoredValue): boolean {
     if (lifetime === undefined) return true
     const { expiresMs, session } = lifetime
     return (
@@ -140,7 +140,7 @@ export class Tables {
     )
   }
 
-  set(key: string, valueJson: string, lifetime?: Lifetime): KeyValue {
+  set(key: string, valueJson: string, lifetime?: Lifetime): StoredValue {
     const { index } = this.now
     this.#expireIfOver(key)
     const item = this.values.set(key, valueJson, index, lifetime)

@@ -1,6 +1,6 @@
 // An atomic state without drafts: each command works on a whole copy. It shows what the command does with plain values.
 
-import type { AtomicState, Attempt } from '../machine/atomic-state.ts'
+import type { AtomicState, TryResult } from '../machine/atomic-state.ts'
 import { copyState } from '../machine/drafts/copy.ts'
 import { admitState } from '../machine/drafts/review.ts'
 import { StateHash } from '../machine/hash/state-hash.ts'
@@ -16,7 +16,7 @@ export class CopiedState implements AtomicState {
     return new StateHash().of(this.state) >>> 0
   }
 
-  run<Result>(command: (state: object) => Result): Attempt<Result> {
+  run<Result>(command: (state: object) => Result): TryResult<Result> {
     const state = copyState(this.state)
     try {
       const result = command(state)

@@ -6,7 +6,7 @@ import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
 import { pause } from '../client/calls/waiting.ts'
 import { type Client, createClient, type JobInfo, type QueueSettings } from '../client/client.ts'
 import { nowMs } from '../client/clock.ts'
-import { HeldJobs } from './held-jobs.ts'
+import { HeldJobWatch } from './held-jobs.ts'
 import { SkippedTime } from './skipped-time.ts'
 
 export interface DrainOptions {
@@ -66,7 +66,7 @@ async function runAll(
   lifted: Map<string, QueueSettings>,
 ): Promise<void> {
   const time = new SkippedTime(client)
-  const holds = new HeldJobs(client)
+  const holds = new HeldJobWatch(client)
   const beganMs = nowMs()
   let seen = { counts: '', sinceMs: nowMs() }
   const unservedSinceMs = new Map<string, number>()

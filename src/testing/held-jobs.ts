@@ -4,7 +4,7 @@
 import type { QueueInfo } from '../client/answers.ts'
 import type { Client, JobInfo } from '../client/client.ts'
 
-export class HeldJobs {
+export class HeldJobWatch {
   readonly #client: Client
   /** The runs of each job in this drain, by `keyOf`. */
   readonly #runs = new Map<string, number>()

@@ -1,7 +1,7 @@
 // Reads the file that `raft-sidecar verify --state` has written, for the option `from` of testMachine.
 
 import { readFileSync } from 'node:fs'
-import { messageOf } from '../machine/log-commands.ts'
+import { thrownText } from '../machine/log-commands.ts'
 import { shortText } from '../machine/values.ts'
 
 export function readSavedState(file: string | URL): Buffer {
@@ -12,7 +12,7 @@ export function readSavedState(file: string | URL): Buffer {
   try {
     bytes = readFileSync(file)
   } catch (error) {
-    throw wrong(messageOf(error))
+    throw wrong(thrownText(error))
   }
   const start = bytes.toString('latin1', 0, 20)
   if (start.startsWith('RAFTSNAP')) throw wrong('it is a whole backup')

@@ -3,7 +3,7 @@
 // from its own start.
 
 import type { Client, JobInfo } from '../client/client.ts'
-import { Skips } from './skips.ts'
+import { TimeSkips } from './skips.ts'
 
 /** Jobs that were added in one loop with the same delay run together. */
 const togetherMs = 50
@@ -37,7 +37,7 @@ interface Delayed {
 export class SkippedTime {
   readonly #client: Client
   readonly #known = new Map<string, Delayed>()
-  readonly #skips = new Skips()
+  readonly #skips = new TimeSkips()
 
   constructor(client: Client) {
     this.#client = client

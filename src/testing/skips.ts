@@ -11,7 +11,7 @@ const minuteMs = 60_000
 /** A smaller unit would take more random delays for dates. */
 const roundMs = 5 * minuteMs
 
-export class Skips {
+export class TimeSkips {
   readonly #skips: { readonly atMs: number; readonly totalMs: number }[] = []
 
   get totalMs(): number {

@@ -10,7 +10,7 @@ import {
   callError,
   type LogCommand,
   type LogResult,
-  messageOf,
+  thrownText,
   tick,
   timerError,
   upgradeOf,
@@ -23,7 +23,7 @@ import { needsRehearsal, refuseLostTimers, rehearse } from '../machine/upgrades.
 import { accessorOf, refuseNonJson, shortText } from '../machine/values.ts'
 import { differenceAfter, shown } from './differences.ts'
 import { readSavedState } from './saved-state.ts'
-import { type Entry, MistakeError, type Outcome, Twin } from './twin.ts'
+import { MistakeError, Twin, type TwinEntry, type TwinOutcome } from './twin.ts'
 
 export interface TestMachineOptions {
   /** The time at the beginning. Default: 2030-01-01T00:00:00Z, so that `random` gives the same numbers in each run. */
@@ -103,8 +103,8 @@ class TestRun {
   readonly #twin: Twin
   readonly #rules: Rules
   readonly #saved: Buffer | null
-  readonly #log: Entry[] = []
-  #byKey = new Map<string, { readonly text: string; readonly outcome: Outcome }>()
+  readonly #log: TwinEntry[] = []
+  #byKey = new Map<string, { readonly text: string; readonly outcome: TwinOutcome }>()
   #nowMs: number
   /** After a mistake, the state says nothing about the machine any more. */
   #mistake: unknown = null
@@ -179,7 +179,7 @@ class TestRun {
       if (difference === null) continue
       const [thrown] = after.thrown.length > before.thrown.length ? after.thrown.slice(-1) : []
       const { path, a, b } = difference
-      const what = thrown ? `it throws "${messageOf(thrown.error)}"` : `${path} is ${shown(b)} instead of ${shown(a)}`
+      const what = thrown ? `it throws "${thrownText(thrown.error)}"` : `${path} is ${shown(b)} instead of ${shown(a)}`
       const version = old.contents.version + 1
       const remedy = `${rules.version < version ? 'Raise `version`, and keep' : 'Keep'} the old rule: if (version >= ${version}) { … }`
       throw new MistakeError(`On a replay in the new release, ${after.subject} acts differently: ${what}. ${remedy}`)
@@ -204,7 +204,7 @@ class TestRun {
     if (isNewVersion) refuseLostTimers(rules, contents.timers)
   }
 
-  apply(command: LogCommand): Outcome {
+  apply(command: LogCommand): TwinOutcome {
     if (this.#mistake !== null) throw this.#mistake
     const entry = { command: structuredClone(command), nowMs: this.#nowMs }
     const outcome = this.#remembering(() => this.#twin.apply(entry))

@@ -4,7 +4,7 @@
 
 import type { Contents } from '../machine/contents.ts'
 import { StateError } from '../machine/flaws.ts'
-import { type LogCommand, messageOf } from '../machine/log-commands.ts'
+import { type LogCommand, thrownText } from '../machine/log-commands.ts'
 import { type Observer, Replica } from '../machine/replica.ts'
 import type { Rules } from '../machine/rules.ts'
 import { readState } from '../machine/snapshots/state-reader.ts'
@@ -13,13 +13,13 @@ import { shortText } from '../machine/values.ts'
 import { CopiedState } from './copied-state.ts'
 import { differenceAfter, differenceOf, firstDifference, shown } from './differences.ts'
 
-export interface Entry {
+export interface TwinEntry {
   readonly command: LogCommand
   readonly nowMs: number
 }
 
 /** What an entry did on one copy. */
-export interface Outcome {
+export interface TwinOutcome {
   readonly replica: Replica
   readonly resultText: string
   /** The commands that ran, in words. */
@@ -47,9 +47,9 @@ export class Twin {
   #snapshot: Buffer | null
   /** The newest entry of each of the last two commands, with the snapshot before it. */
   #earlier: readonly {
-    readonly entry: Entry
+    readonly entry: TwinEntry
     readonly before: Buffer
-    readonly outcome: Outcome
+    readonly outcome: TwinOutcome
     readonly after: Buffer
   }[] = []
 
@@ -70,7 +70,7 @@ export class Twin {
   }
 
   /** Throws MistakeError, or what stops the delivery to a real instance. */
-  apply(entry: Entry): Outcome {
+  apply(entry: TwinEntry): TwinOutcome {
     const before = this.#snapshot
     const outcome = this.#first.apply(entry)
     if (before === null) return outcome
@@ -101,7 +101,7 @@ export class Twin {
       throw new MistakeError(`${subject} has changed ${difference.path}. Only commands may change the state.`)
   }
 
-  #again(entry: Entry, before: Buffer, which: Which = 'second'): Outcome {
+  #again(entry: TwinEntry, before: Buffer, which: Which = 'second'): TwinOutcome {
     const copy = new Copy(this.#rules, which)
     copy.replica.restore(before)
     return copy.apply(entry)
@@ -112,7 +112,7 @@ class Copy implements Observer {
   readonly replica: Replica
   readonly #which: Which
   #ran: string[] = []
-  #thrown: Outcome['thrown'][number][] = []
+  #thrown: TwinOutcome['thrown'][number][] = []
   /** The state before the command that runs. Null when a snapshot cannot hold it. */
   #stateText: string | null = null
   #mistake: MistakeError | null = null
@@ -122,7 +122,7 @@ class Copy implements Observer {
     this.#which = which
   }
 
-  apply({ command, nowMs }: Entry): Outcome {
+  apply({ command, nowMs }: TwinEntry): TwinOutcome {
     this.#ran = []
     this.#thrown = []
     this.#stateText = this.#writtenState()
@@ -151,7 +151,7 @@ class Copy implements Observer {
     this.#thrown.push({ timer, command, error: thrown.error })
     if (before === null || after === null || before === after) return
     const { path } = firstDifference(readState(before), readState(after), 'state')
-    const message = `${capital(subject)} has changed ${path}, and then failed with "${messageOf(thrown.error)}". The change stays, so check first, and change afterwards.`
+    const message = `${capital(subject)} has changed ${path}, and then failed with "${thrownText(thrown.error)}". The change stays, so check first, and change afterwards.`
     this.#mistake ??= new MistakeError(message, { cause: thrown.error })
   }
 
@@ -188,7 +188,7 @@ function snapshotOf(replica: Replica): Buffer {
   return Buffer.from([...replica.write()].join(''))
 }
 
-function snapshotAfter({ replica, subject }: Outcome): Buffer {
+function snapshotAfter({ replica, subject }: TwinOutcome): Buffer {
   try {
     return snapshotOf(replica)
   } catch (cause) {
@@ -197,7 +197,7 @@ function snapshotAfter({ replica, subject }: Outcome): Buffer {
   }
 }
 
-function refuseDifference(first: Outcome, firstSnapshot: Buffer, second: Outcome, where: string): void {
+function refuseDifference(first: TwinOutcome, firstSnapshot: Buffer, second: TwinOutcome, where: string): void {
   const difference = differenceAfter(first, firstSnapshot, second, snapshotAfter(second))
   if (difference === null) return
   const sources = [...new Set([...first.sources, ...second.sources])]
@@ -210,12 +210,12 @@ function refuseDifference(first: Outcome, firstSnapshot: Buffer, second: Outcome
 }
 
 /** Two copies with drafts have agreed, so the drafts are the cause of this difference. */
-function refuseMisled(drafted: Outcome, snapshot: Buffer, plain: Outcome): void {
+function refuseMisled(drafted: TwinOutcome, snapshot: Buffer, plain: TwinOutcome): void {
   const difference = differenceAfter(drafted, snapshot, plain, snapshotAfter(plain))
   if (difference === null) return
   const thrown = drafted.thrown.find(({ timer }) => !plain.thrown.some((other) => other.timer === timer))
   const what = thrown
-    ? `it throws "${messageOf(thrown.error)}", but not`
+    ? `it throws "${thrownText(thrown.error)}", but not`
     : `${difference.path} is ${shown(difference.a)}, but ${shown(difference.b)}`
   throw new MistakeError(
     `Drafts have misled ${drafted.subject}: ${what} with plain values. ` +
@@ -226,7 +226,7 @@ function refuseMisled(drafted: Outcome, snapshot: Buffer, plain: Outcome): void 
 }
 
 /** Two copies share an object only if it comes from outside the state. A restore would cut that link. */
-function refuseSharing(first: Outcome, second: Outcome): void {
+function refuseSharing(first: TwinOutcome, second: TwinOutcome): void {
   const seen = new Set<object>()
   try {
     for (const { replica } of [second, first]) Array.from(writeState(replica.contents?.state ?? {}, '', seen))

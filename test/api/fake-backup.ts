@@ -1,7 +1,7 @@
 // A backup in memory that records its reads. A test can make the reads slow or let them fail.
 
 import assert from 'node:assert/strict'
-import type { Backup } from '../../src/node/contract.ts'
+import type { OpenBackup } from '../../src/node/contract.ts'
 import { SnapshotEncoder } from '../../src/storage/snapshots/snapshot-file.ts'
 
 /** A valid file for a FakeBackup. */
@@ -18,7 +18,7 @@ export function snapshotBytes(bodyBytes: number): Buffer {
   return Buffer.concat(parts)
 }
 
-export class FakeBackup implements Backup {
+export class FakeBackup implements OpenBackup {
   readonly snapshot: { index: number; term: number; sizeBytes: number }
   readonly bytes: Buffer
   readonly reads: { readonly position: number; readonly wanted: number }[] = []

@@ -3,7 +3,6 @@
 import { CompactedError, type ProposalError } from '../../src/base/errors.ts'
 import type {
   AppliedCommand,
-  Backup,
   ChangedMembership,
   CommittedCommand,
   CommittedRead,
@@ -14,6 +13,7 @@ import type {
   Node,
   NodeChange,
   NodeStatus,
+  OpenBackup,
   Reader,
   ReadMode,
   SkipMode,
@@ -99,7 +99,7 @@ export class FakeNode implements Node {
     Promise.reject(new Error('No change of the members was prepared'))
   onBarrier: (reader: Reader) => Promise<number> = async (reader) => this.applied[reader]
   onSnapshot: () => Promise<SnapshotView> = async () => ({ index: 40, term: 2, sizeBytes: 1_234 })
-  onBackup: () => Promise<Backup> = () => Promise.reject(new Error('No backup was prepared'))
+  onBackup: () => Promise<OpenBackup> = () => Promise.reject(new Error('No backup was prepared'))
   onWait: (reader: Reader, index: number) => Promise<void> = async (reader, index) => {
     this.applied[reader] = index
   }
@@ -224,7 +224,7 @@ export class FakeNode implements Node {
   takeSnapshot(): Promise<SnapshotView> {
     return this.onSnapshot()
   }
-  openBackup(): Promise<Backup> {
+  openBackup(): Promise<OpenBackup> {
     return this.onBackup()
   }
   status(): NodeStatus {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createConfig, lintFromString } from '@redocly/openapi-core'
 import { codes } from '../../src/api/http/problem.ts'
-import { Log } from '../../src/cli/check-hooks/log.ts'
+import { SampleLog } from '../../src/cli/check-hooks/log.ts'
 import { ApplyBodyEncoder } from '../../src/delivery/http/apply-request.ts'
 import { assertFits, readDocument } from './described.ts'
 import { startApi } from './running-api.ts'
@@ -33,7 +33,7 @@ test('every parameter has a description, and every operation describes an error'
 
 test('the document describes the commands that the sidecar sends to the application', async () => {
   const document = await readDocument()
-  const log = new Log(0, ['{"op":"add"}'])
+  const log = new SampleLog(0, ['{"op":"add"}'])
   const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
   const bytes = { kind: 'bytes', payload: Buffer.from([255]) } as const
   const commands = [...log.append(1), log.appendAttributed('order-1', traceparent), log.appendOne(bytes)]
@@ -49,7 +49,7 @@ test('the document describes the requests to a listener, also after missed comma
   assert.ok(schema !== undefined)
   for (const isMissed of [false, true]) {
     const sent = JSON.parse(
-      new ApplyBodyEncoder('test', 'n1', isMissed).encode(7, new Log(7, ['{n}']).append(2)).toString(),
+      new ApplyBodyEncoder('test', 'n1', isMissed).encode(7, new SampleLog(7, ['{n}']).append(2)).toString(),
     )
     assert.equal('missed' in sent, isMissed)
     assertFits(document, schema, sent, 'POST {APP_WEBHOOK_URL}')

@@ -11,7 +11,7 @@ import { gunzipSync, gzipSync } from 'node:zlib'
 import Database from 'libsql'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
-import type { Finding } from '../../src/cli/check-hooks/check.ts'
+import type { Checked } from '../../src/cli/check-hooks/check.ts'
 import { allChecks } from '../../src/cli/check-hooks/checks.ts'
 import { findAppSecret } from '../../src/config/app-secret.ts'
 import { runAt, runCheckHooks } from '../cli/command-line.ts'
@@ -30,7 +30,7 @@ const secret = `whsec_${Buffer.from('the secret of the conformance test').toStri
 
 interface Run {
   readonly exitCode: number
-  readonly findings: readonly Finding[]
+  readonly findings: readonly Checked[]
   readonly complaint: string
 }
 
@@ -49,7 +49,7 @@ async function run(argv: readonly string[]): Promise<Run> {
   return { exitCode, findings, complaint: stderr.replace(/^raft-sidecar: /, '') }
 }
 
-function sentences(findings: readonly Finding[], status: Finding['status']): Record<string, string> {
+function sentences(findings: readonly Checked[], status: Checked['status']): Record<string, string> {
   const chosen = findings.filter((finding) => finding.status === status)
   return Object.fromEntries(chosen.map(({ check, sentence }) => [check, sentence]))
 }
@@ -1055,7 +1055,7 @@ describe('a text that a database refuses', () => {
 })
 
 describe('a streamed snapshot', () => {
-  const cases: Record<string, [Parameters<typeof streamingApp>[0], Finding['status'], RegExp]> = {
+  const cases: Record<string, [Parameters<typeof streamingApp>[0], Checked['status'], RegExp]> = {
     'passes with raft-end behind a proxy': [(end) => [{ 'raft-end': end, via: '1.1 proxy' }, end], 'ok', /cut short$/],
     'passes with a remark if it has no proof and no proxy': [() => [{}, ''], 'ok', /has no proof of its end/],
     'fails with a line break after the text': [

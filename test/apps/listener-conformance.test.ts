@@ -6,7 +6,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { it, type TestContext } from 'node:test'
-import type { Finding } from '../../src/cli/check-hooks/check.ts'
+import type { Checked } from '../../src/cli/check-hooks/check.ts'
 import { sign } from '../../src/cli/check-hooks/signature.ts'
 import { runCheckHooks } from '../cli/command-line.ts'
 
@@ -83,8 +83,8 @@ async function examine(t: TestContext, route: Route, ...options: readonly string
   const usual = ['--allow-reset', '--json', '--command', '{"sku":"bolt"}']
   const { exitCode, stdout } = await check('--listener', url, ...usual, ...options)
   assert.deepEqual([...new Set(paths)], [path])
-  const findings: readonly Finding[] = JSON.parse(stdout).findings
-  const named = (wanted: Finding['status']) =>
+  const findings: readonly Checked[] = JSON.parse(stdout).findings
+  const named = (wanted: Checked['status']) =>
     findings.filter(({ status }) => status === wanted).map(({ check }) => check)
   return { exitCode, stdout, failed: named('failed'), skipped: named('skipped') }
 }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Connection } from '../../src/bullmq/connection.ts'
+import { SidecarConnection } from '../../src/bullmq/connection.ts'
 
 test('a connection forgets unused queues, and keeps those with a worker or an add', async (t) => {
-  const connection = new Connection({ fetch: () => assert.fail('Nothing is sent') })
+  const connection = new SidecarConnection({ fetch: () => assert.fail('Nothing is sent') })
   t.after(() => connection.close())
   const partsOf = (name: string) => [connection.takesOf(name), connection.orderOf(name)] as const
   const before = { used: partsOf('used'), unused: partsOf('unused') }

@@ -7,7 +7,7 @@ import { type Processor, Queue, Worker } from 'bullmq'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { useSidecar } from '../../src/bullmq/bullmq.ts'
-import { Connection } from '../../src/bullmq/connection.ts'
+import { SidecarConnection } from '../../src/bullmq/connection.ts'
 import { Caller } from '../../src/client/calls/caller.ts'
 import { SidecarError } from '../../src/client/error.ts'
 import { reaches } from './scenarios/scene.ts'
@@ -120,7 +120,7 @@ describe('an outage of a sidecar', { concurrency: true }, () => {
     'an add beside a session times out',
     withCluster(1, async (t, cluster) => {
       const { id, apiUrl } = await cluster.leader()
-      const connection = new Connection({ url: apiUrl })
+      const connection = new SidecarConnection({ url: apiUrl })
       t.after(() => connection.close())
       connection.session.enter()
       await until('the session', () => connection.session.isValid)

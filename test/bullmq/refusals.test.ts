@@ -8,7 +8,7 @@ import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { useSidecar } from '../../src/bullmq/bullmq.ts'
 import { createClient } from '../../src/client/client.ts'
-import { hasCode } from '../../src/client/error.ts'
+import { failedWith } from '../../src/client/error.ts'
 
 const options = { connection: {} }
 let cluster: ClusterProcesses
@@ -44,7 +44,7 @@ test('a worker with a limiter starts on a full store, and empties it under its l
       async () => {
         for (; ; added++) await queue.add('n', 'x'.repeat(length), { removeOnComplete: true })
       },
-      (error) => hasCode(error, 'store-full'),
+      (error) => failedWith(error, 'store-full'),
     )
   }
   const worker = new Worker('backlog', async () => {}, { ...options, limiter: { max: 500, duration: 60_000 } })

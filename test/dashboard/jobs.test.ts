@@ -14,13 +14,13 @@ import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
 import type { JobResponse as Job } from '../../src/api/jobs/job-response.ts'
 import { type Client, createClient } from '../../src/client/client.ts'
-import { type Role, roles } from '../../src/config/roles.ts'
+import { roles, type TokenRole } from '../../src/config/roles.ts'
 import { skip } from './browser.ts'
 import { startOrders } from './orders.ts'
 import { flawsOf, rowsOf, sees, show, usePages } from './pages.ts'
 
 const openPage = usePages()
-const tokenOf = (role: Role) => `the-token-of-${role}`
+const tokenOf = (role: TokenRole) => `the-token-of-${role}`
 const markup = '<img src=x onerror=alert(1)></script>'
 let directory: string
 let cluster: ClusterProcesses
@@ -125,7 +125,7 @@ const views = [
   ['cluster?actions=all', 'Set the schedule nightly'],
 ] as const
 
-async function open(t: TestContext, address: string, role: Role = 'application', base = `${url}/`): Promise<Page> {
+async function open(t: TestContext, address: string, role: TokenRole = 'application', base = `${url}/`): Promise<Page> {
   const page = await openPage(t, `${base}#/${address}`)
   await page.getByLabel('Token').fill(tokenOf(role))
   await page.keyboard.press('Enter')

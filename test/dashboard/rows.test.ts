@@ -2,18 +2,18 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Job } from '../../src/dashboard/node/answers.ts'
+import type { ShownJob } from '../../src/dashboard/node/answers.ts'
 import { rowsOf } from '../../src/dashboard/views/job/rows.ts'
 
 const at = new Date().toISOString()
 const times = { startedAt: at, endedAt: null }
 
-function rows(job: Partial<Job>) {
-  return rowsOf({ at, ...job } as Job, Date.now())
+function rows(job: Partial<ShownJob>) {
+  return rowsOf({ at, ...job } as ShownJob, Date.now())
 }
 
 test('the open sleep of a failed job has no time left', () => {
-  const timeline: Job['timeline'] = [
+  const timeline: ShownJob['timeline'] = [
     { kind: 'sleep', name: 'nap', state: 'waiting', ...times, until: '2999-01-01T00:00:00Z' },
   ]
   assert.match(String(rows({ state: 'delayed', timeline })[0]?.words), /^sleeps, .* left$/)

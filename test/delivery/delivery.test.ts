@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Failure } from '../../src/delivery/hooks.ts'
+import type { HookFailure } from '../../src/delivery/hooks.ts'
 import { entry } from '../entries.ts'
 import { FakeLog, jsonEntry } from './fixtures.ts'
 import {
@@ -207,7 +207,7 @@ test('an obstacle ends when the application answers again, even if there is noth
 })
 
 const failing =
-  (kind: Failure['kind'], index: number): Reply =>
+  (kind: HookFailure['kind'], index: number): Reply =>
   (after, batch) =>
     batch.some((each) => each.index === index) ? failure(kind, 'answered 500') : take(after, batch)
 

@@ -2,7 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { encodePart } from '../../src/delivery/snapshots/application-part.ts'
-import type { DeliverySource, KeptResult, MachineRules, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
+import type { DeliverySource, InstanceRules, KeptResult, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
 import type { Entry } from '../../src/raft/entry.ts'
 import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
 import { entry } from '../entries.ts'
@@ -80,17 +80,17 @@ export class FakeClock {
 }
 
 /** The rules of a cluster in which nothing differs, until the test changes them. */
-export class FakeRules implements MachineRules {
+export class FakeRules implements InstanceRules {
   /** Each application version, by the index of the entry that raised it. */
   readonly raises = new Map<number, number>()
   readonly member = 'n1'
-  recordCopy: MachineRules['recordCopy'] = async () => null
+  recordCopy: InstanceRules['recordCopy'] = async () => null
   isSetAside = false
   stoppedAt: number | null = null
   digestIndex = 0
   readonly replayedDigest = null
   readonly digested = () => {}
-  repair: MachineRules['repair'] = null
+  repair: InstanceRules['repair'] = null
   /** The indexes of the commands whose results were compared. */
   readonly compared: number[] = []
   replacements = 0

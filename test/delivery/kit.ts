@@ -7,7 +7,7 @@ import type {
   ApplicationHooks,
   ApplicationState,
   ApplyAnswer,
-  Failure,
+  HookFailure,
   RestoreOutcome,
 } from '../../src/delivery/hooks.ts'
 import type { Health, HealthGate } from '../../src/delivery/http/health.ts'
@@ -26,7 +26,7 @@ export const take: Reply = (_after, commands) => ({
   results: commands.map(({ index }) => `"r${index}"`),
 })
 
-export function failure(kind: Failure['kind'], reason: string, retryAfterMs: number | null = null): Failure {
+export function failure(kind: HookFailure['kind'], reason: string, retryAfterMs: number | null = null): HookFailure {
   return { type: 'failed', kind, reason, retryAfterMs }
 }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { crc32 } from 'node:zlib'
 import { Webhook } from '../../src/delivery/http/webhook.ts'
-import { judgeMachine } from '../../src/delivery/release/machine.ts'
+import { judgeCapabilities } from '../../src/delivery/release/machine.ts'
 import { entry } from '../entries.ts'
 import { FakeSnapshot, jsonEntry } from './fixtures.ts'
 import { command, commands, down, ScriptedHooks, setUp, setUpAt } from './kit.ts'
@@ -12,14 +12,14 @@ import { realClock, startServer } from './test-server.ts'
 
 function described(machine: unknown): { readonly hooks: ScriptedHooks } {
   const hooks = new ScriptedHooks()
-  hooks.description = judgeMachine(machine)
+  hooks.description = judgeCapabilities(machine)
   return { hooks }
 }
 
 describe('a description', () => {
   test('gets defaults for what is missing or null', () => {
     for (const given of [{}, { version: null, deterministic: null, digest: null }])
-      assert.deepEqual(judgeMachine(given), {
+      assert.deepEqual(judgeCapabilities(given), {
         machine: { version: 1, deterministic: false, digest: false },
         problem: null,
       })
@@ -38,7 +38,7 @@ describe('a description', () => {
   ] as const
   for (const [given, why] of wrong) {
     test(`of ${JSON.stringify(given)} is ignored, with its cause`, () => {
-      const { machine, problem } = judgeMachine(given)
+      const { machine, problem } = judgeCapabilities(given)
       assert.equal(machine, undefined)
       assert.ok(problem?.includes(why as string), `${problem}`)
     })
@@ -47,12 +47,14 @@ describe('a description', () => {
   test('with a report keeps only its known fields, within their limits', () => {
     const failed = { index: 1, command: 'pay', message: 'x'.repeat(500) }
     const failedCommands = Array(30).fill({ ...failed, message: 'x'.repeat(5000), later: 1 })
-    const { report, problem } = judgeMachine({ report: { rehearsal: {}, upgradedAt: null, failedCommands, later: 1 } })
+    const { report, problem } = judgeCapabilities({
+      report: { rehearsal: {}, upgradedAt: null, failedCommands, later: 1 },
+    })
     assert.deepEqual([report, problem], [{ rehearsal: { error: null }, failedCommands: Array(20).fill(failed) }, null])
   })
 
   test('with a misspelled field counts, and the field is named', () => {
-    const { machine, problem } = judgeMachine({ version: 3, determinstic: true })
+    const { machine, problem } = judgeCapabilities({ version: 3, determinstic: true })
     assert.deepEqual(machine, { version: 3, deterministic: false, digest: false })
     assert.match(problem ?? '', /"determinstic" .* is ignored/)
   })
@@ -60,7 +62,7 @@ describe('a description', () => {
   test('that is wrong changes nothing for delivery, and holds back the next version', async () => {
     const { hooks, log, clock, delivery } = await setUpAt(1, described({ version: 2 }))
     log.rules.raises.set(1, 2)
-    hooks.description = judgeMachine({ version: '3' })
+    hooks.description = judgeCapabilities({ version: '3' })
     await clock.advance(1000)
     log.append(command(2))
     delivery.commit(2)
@@ -100,7 +102,7 @@ describe('versions', () => {
     await clock.advance(5000)
     assert.deepEqual(hooks.takeCalls(), ['position'])
     assert.match(delivery.blocked ?? '', /knows only version 1 .* uses version 2/)
-    hooks.description = judgeMachine({ version: 2 })
+    hooks.description = judgeCapabilities({ version: 2 })
     await clock.advance(1000)
     assert.deepEqual(hooks.takeCalls(), ['position', 'restore 2', 'position', '2: 3'])
   })
@@ -109,7 +111,7 @@ describe('versions', () => {
     const { hooks, log, clock, delivery } = await setUpAt(1, described({ version: 2 }))
     log.rules.raises.set(1, 2)
     hooks.isReconnected = true
-    hooks.description = judgeMachine(undefined)
+    hooks.description = judgeCapabilities(undefined)
     log.append(command(2))
     delivery.commit(2)
     await clock.settle()
@@ -128,7 +130,7 @@ describe('versions', () => {
 
   test('are learned under constant load', async () => {
     const { hooks, log, clock, delivery } = await setUpAt(1, described({ version: 1 }))
-    hooks.description = judgeMachine({ version: 2 })
+    hooks.description = judgeCapabilities({ version: 2 })
     for (let index = 2; index <= 12; index++) {
       await clock.advance(100)
       log.append(command(index))

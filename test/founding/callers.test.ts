@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Address } from '../../src/config/address.ts'
-import { type Membership, Search, type SearchOptions } from '../../src/founding/search.ts'
-import type { Answer } from '../../src/peers/introductions/introduction.ts'
+import { ClusterSearch, type MemberStart, type SearchOptions } from '../../src/founding/search.ts'
+import type { NodeAnswer } from '../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
 
 const founding = {
@@ -13,7 +13,7 @@ const founding = {
   founders: { n1: 'lost', n2: 'lost' },
   after: { index: 0, term: 0 },
 }
-const refusing: Answer = {
+const refusing: NodeAnswer = {
   type: 'member',
   id: 'n9',
   founding,
@@ -21,7 +21,7 @@ const refusing: Answer = {
   joined: null,
   refusal: 'try again in a minute',
 }
-const empty = (name: string): Answer =>
+const empty = (name: string): NodeAnswer =>
   ({
     type: 'waiting',
     name,
@@ -47,9 +47,9 @@ const pass = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, 
 /** Options without meaning for these tests. */
 const idle = { freeBytes: async () => 0, onWaiting: async () => {}, unixMs: () => 0, random: () => 0.5 }
 
-function start(name: string, members: Configuration | null, ask: (address: Address) => Promise<Answer>) {
+function start(name: string, members: Configuration | null, ask: (address: Address) => Promise<NodeAnswer>) {
   const seen = { questions: 0, founded: false }
-  const search = new Search({
+  const search = new ClusterSearch({
     ...{ ...idle, name, incarnation: `of ${name}`, showTo: async () => `of ${name}`, members, after },
     join: async () => [{ host: name, port: 1 }],
     ask: async (address) => {
@@ -128,9 +128,9 @@ test('a node that founded the cluster alone and has lost its disk joins the memb
     founders: { n1: 'of the lost disk' },
     after: { index: 0, term: 0 },
   }
-  const answers: Partial<Answer>[] = [{ joined: null }, { joined: null, refusal: 'try again' }]
+  const answers: Partial<NodeAnswer>[] = [{ joined: null }, { joined: null, refusal: 'try again' }]
   let isSilent = false
-  const search = new Search({
+  const search = new ClusterSearch({
     ...idle,
     name: 'n1',
     incarnation: 'new',
@@ -141,14 +141,22 @@ test('a node that founded the cluster alone and has lost its disk joins the memb
       assert.equal(host, 'n2')
       if (isSilent) throw new Error('no answer')
       const joined = wantsToJoin ? { id: 'n1~new', index: 7 } : null
-      return { type: 'member', id: 'n2', founding, cluster: null, joined, refusal: null, ...answers.shift() } as Answer
+      return {
+        type: 'member',
+        id: 'n2',
+        founding,
+        cluster: null,
+        joined,
+        refusal: null,
+        ...answers.shift(),
+      } as NodeAnswer
     },
     after: (_, run) => {
       timers.push(run)
       return () => {}
     },
   })
-  let found: Membership | null = null
+  let found: MemberStart | null = null
   void search.find().then((membership) => {
     found = membership
   })
@@ -178,7 +186,7 @@ test('a cluster that refuses a node is asked again only after a pause, however o
     after: { index: 0, term: 0 },
   }
   let requests = 0
-  const search: Search = new Search({
+  const search: ClusterSearch = new ClusterSearch({
     ...idle,
     name: 'n1',
     incarnation: 'new',
@@ -205,7 +213,7 @@ test('a cluster that refuses a node is asked again only after a pause, however o
 test('a node joins a restored cluster, although a member of the old one answers first and refuses', async () => {
   const founding = { digest: 'd', configuration: { members: [] }, founders: {}, after: { index: 0, term: 0 } }
   let requests = 0
-  const search = new Search({
+  const search = new ClusterSearch({
     ...idle,
     name: 'n3',
     incarnation: 'new',

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { beginningAfter } from '../../src/founding/beginning.ts'
-import { type Heard, judge, type Newcomer } from '../../src/founding/judge.ts'
+import { type EmptyNode, type Heard, judge } from '../../src/founding/judge.ts'
 import type { WaitingNode } from '../../src/peers/introductions/introduction.ts'
 
-const own: Newcomer = { name: 'n1', incarnation: 'i1', membersDigest: 'm' }
+const own: EmptyNode = { name: 'n1', incarnation: 'i1', membersDigest: 'm' }
 
 const nowMs = Date.UTC(2027, 0)
 const resources = { unixMs: nowMs, freeBytes: 0, beginsLater: true }

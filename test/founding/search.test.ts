@@ -4,17 +4,17 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Address } from '../../src/config/address.ts'
-import { type Membership, Search } from '../../src/founding/search.ts'
-import type { Answer, Introduction } from '../../src/peers/introductions/introduction.ts'
+import { ClusterSearch, type MemberStart } from '../../src/founding/search.ts'
+import type { Introduction, NodeAnswer } from '../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../src/raft/configuration.ts'
 import { Random } from '../random.ts'
 
 interface Machine {
   readonly name: string
   /** What survives a crash. */
-  disk: { incarnation: string; founder: string | null; membership: Membership | null }
+  disk: { incarnation: string; founder: string | null; membership: MemberStart | null }
   /** Null while the process does not run. */
-  process: { readonly search: Search | null } | null
+  process: { readonly search: ClusterSearch | null } | null
 }
 
 class World {
@@ -48,7 +48,7 @@ class World {
     }
     const { name, disk } = machine
     const isAlive = () => machine.process === process
-    const search: Search = new Search({
+    const search: ClusterSearch = new ClusterSearch({
       name,
       incarnation: disk.incarnation,
       showTo: async (founder) => {
@@ -158,7 +158,7 @@ class World {
     }
   }
 
-  async #ask(from: Machine, { host }: Address, introduction: Introduction): Promise<Answer> {
+  async #ask(from: Machine, { host }: Address, introduction: Introduction): Promise<NodeAnswer> {
     this.questions++
     const route = this.#routes.get(from)
     const to = route?.name === host ? route : this.machines.find(({ name }) => name === host)
@@ -176,7 +176,7 @@ class World {
   }
 
   /** A cluster adds nodes only while a majority of its founding members runs. */
-  #answerAsMember({ disk }: Machine, { wantsToJoin, name, incarnation }: Introduction): Answer {
+  #answerAsMember({ disk }: Machine, { wantsToJoin, name, incarnation }: Introduction): NodeAnswer {
     const { membership } = disk
     assert.ok(membership !== null)
     const { id, founding } = membership

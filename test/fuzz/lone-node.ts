@@ -2,7 +2,7 @@
 
 import type { FatalError } from '../../src/base/errors.ts'
 import { createNode, type RaftNode } from '../../src/node/node.ts'
-import type { Clock, Delivery, KnownPeerStore } from '../../src/node/ports.ts'
+import type { Clock, HookReceiver, KnownPeerStore } from '../../src/node/ports.ts'
 import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
 import type { Disk } from '../../src/storage/disk/disk.ts'
 import { encodeEntry } from '../../src/storage/log/record.ts'
@@ -18,7 +18,7 @@ export interface LoneNodeOptions {
   readonly disk: Disk
   readonly clock: Clock
   /** Null: the node has no application. */
-  readonly delivery: Delivery | null
+  readonly delivery: HookReceiver | null
   readonly segmentBytes: number
   /** Entries before a snapshot that stay in the log. */
   readonly maxLogEntries: number

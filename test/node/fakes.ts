@@ -3,12 +3,12 @@
 import type { NodeOptions } from '../../src/node/node.ts'
 import type { PeerMessage } from '../../src/node/peer-messages.ts'
 import type {
-  Answer,
+  ApplicationResult,
   Clock,
-  Delivery,
   DeliveryEvents,
   DeliverySource,
   DiskRoom,
+  HookReceiver,
   IncomingSnapshot,
   KeptResult,
   Peer,
@@ -296,23 +296,29 @@ export class FakeTransport implements Transport {
   }
 }
 
-export class FakeDelivery implements Delivery {
+export class FakeDelivery implements HookReceiver {
   stopsAt: number | null = null
   position = 0
   appliedIndex = 0
-  unanswered: Delivery['unanswered'] = null
+  unanswered: HookReceiver['unanswered'] = null
   blocked: string | null = null
   warning: string | null = null
   rejected: { readonly index: number; readonly reason: string } | null = null
-  instance: Delivery['instance'] = { machine: null, machineProblem: null, knownVersion: 1, digest: null, repair: null }
+  instance: HookReceiver['instance'] = {
+    machine: null,
+    machineProblem: null,
+    knownVersion: 1,
+    digest: null,
+    repair: null,
+  }
   source: DeliverySource | null = null
   events: DeliveryEvents | null = null
   commitIndex = 0
   /** The known results of commands with an idempotency key, by index. */
-  readonly answers = new Map<number, Answer>()
+  readonly answers = new Map<number, ApplicationResult>()
   /** The promise that `confirm` returns. */
   confirm: () => Promise<void> | null = () => null
-  stateOfCommand: Delivery['stateOfCommand'] = async (index) => (index <= this.appliedIndex ? 'applied' : 'waiting')
+  stateOfCommand: HookReceiver['stateOfCommand'] = async (index) => (index <= this.appliedIndex ? 'applied' : 'waiting')
   /** The state that the application returns for a snapshot. */
   state: () => Promise<AsyncIterable<Uint8Array> | null> = async () => this.stateOf(['state'])
   /** Number of returned states that were neither read to the end nor closed. */
@@ -333,7 +339,7 @@ export class FakeDelivery implements Delivery {
     this.commitIndex = index
   }
 
-  answerTo(index: number): Answer {
+  answerTo(index: number): ApplicationResult {
     return this.answers.get(index) ?? { type: 'unknown' }
   }
 

@@ -5,9 +5,9 @@ import { until } from '../../scripts/harness/until.ts'
 import type { PeerMessage, SnapshotChunk } from '../../src/node/peer-messages.ts'
 import type { KnownConfigurations, Run, Standing, Transport, TransportEvents } from '../../src/node/ports.ts'
 import { decodeGreeting, type Greeting } from '../../src/peers/handshake/greeting.ts'
-import { encodeHello, type Hello, type Identity } from '../../src/peers/handshake/handshake.ts'
+import { encodeHello, type Hello, type PeerIdentity } from '../../src/peers/handshake/handshake.ts'
 import { Security, type SecurityOptions } from '../../src/peers/handshake/security.ts'
-import type { Channel } from '../../src/peers/links/channel.ts'
+import type { LinkChannel } from '../../src/peers/links/channel.ts'
 import type { TransportOptions } from '../../src/peers/settings.ts'
 import { TcpTransport } from '../../src/peers/transport.ts'
 import { type Frame, FrameParser, frameBytes } from '../../src/peers/wire/frames.ts'
@@ -100,7 +100,7 @@ export class Recorder implements TransportEvents {
   }
 }
 
-export function identity(id: string, overrides: Partial<Identity> = {}): Identity {
+export function identity(id: string, overrides: Partial<PeerIdentity> = {}): PeerIdentity {
   return { id, cluster: 'test', appUrl: null, hasApplication: false, foundingDigest: '01', ...overrides }
 }
 
@@ -280,12 +280,12 @@ export class HandPeer {
   }
 
   /** Sends a greeting, as a call or as an answer. */
-  hello(own: Identity, to: string, overrides: Partial<Hello> = {}): void {
+  hello(own: PeerIdentity, to: string, overrides: Partial<Hello> = {}): void {
     this.say(encodeHello(hello(own.id, to, { ...own, ...overrides })))
   }
 
   /** Answers the next call with a greeting for the same channel. */
-  answer(own: Identity, to: string, overrides: Partial<Hello> = {}): void {
+  answer(own: PeerIdentity, to: string, overrides: Partial<Hello> = {}): void {
     this.socket.once('data', () => {
       const [greeting] = this.greetings
       if (greeting?.type === 'hello') this.hello(own, to, { channel: greeting.hello.channel, ...overrides })
@@ -304,7 +304,7 @@ export class LinkProxy {
   }
 
   /** Returns the newest open link for this channel. */
-  link(channel: Channel): ProxiedLink {
+  link(channel: LinkChannel): ProxiedLink {
     const found = this.links.findLast((each) => each.channel === channel && !each.ended)
     if (found === undefined) throw new Error(`No link for ${channel}`)
     return found
@@ -313,7 +313,7 @@ export class LinkProxy {
 
 export class ProxiedLink {
   /** Null until the greeting of the caller has arrived. */
-  channel: Channel | null = null
+  channel: LinkChannel | null = null
   ended = false
   readonly #caller: Socket
   readonly #callee: Socket

@@ -1,7 +1,7 @@
 // The changing properties of the ports that the simulator observes. A node reads them in every turn, so they are
 // getters of classes: V8 keeps an object literal with a getter as a slow dictionary.
 
-import type { Delivery, Storage } from '../../src/node/ports.ts'
+import type { HookReceiver, Storage } from '../../src/node/ports.ts'
 
 export class StorageState {
   readonly #storage: Storage
@@ -32,41 +32,41 @@ export class StorageState {
 }
 
 export class DeliveryState {
-  readonly #delivery: Delivery
+  readonly #delivery: HookReceiver
 
-  constructor(delivery: Delivery) {
+  constructor(delivery: HookReceiver) {
     this.#delivery = delivery
   }
 
-  get appliedIndex(): Delivery['appliedIndex'] {
+  get appliedIndex(): HookReceiver['appliedIndex'] {
     return this.#delivery.appliedIndex
   }
 
-  get position(): Delivery['position'] {
+  get position(): HookReceiver['position'] {
     return this.#delivery.position
   }
 
-  get unanswered(): Delivery['unanswered'] {
+  get unanswered(): HookReceiver['unanswered'] {
     return this.#delivery.unanswered
   }
 
-  get blocked(): Delivery['blocked'] {
+  get blocked(): HookReceiver['blocked'] {
     return this.#delivery.blocked
   }
 
-  get warning(): Delivery['warning'] {
+  get warning(): HookReceiver['warning'] {
     return this.#delivery.warning
   }
 
-  get instance(): Delivery['instance'] {
+  get instance(): HookReceiver['instance'] {
     return this.#delivery.instance
   }
 
-  get stopsAt(): Delivery['stopsAt'] {
+  get stopsAt(): HookReceiver['stopsAt'] {
     return this.#delivery.stopsAt
   }
 
-  get rejected(): Delivery['rejected'] {
+  get rejected(): HookReceiver['rejected'] {
     return this.#delivery.rejected
   }
 }

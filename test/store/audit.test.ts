@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../src/base/cluster-version.ts'
-import { maxLines, maxSilenceMs } from '../../src/store/audit/audit.ts'
+import { maxAuditLines, maxSilenceMs } from '../../src/store/audit/audit.ts'
 import { type Signature, signatureOf, signed } from '../../src/store/audit/signature.ts'
 import { parseStoreCommand, type StoreCommand } from '../../src/store/command.ts'
 import { renumbered } from '../../src/store/renumber.ts'
@@ -82,10 +82,10 @@ test('the record keeps a thousand lines, and hourly backups do not push the othe
   const kit = newest()
   const ids = () => kit.store.audit.lines.map(({ id }) => id)
   run(kit, note(true), { id: 'first' })
-  for (let at = 0; at < maxLines; at++) run(kit, note(true), { id: `backup ${at}`, action: 'download-backup' })
-  assert.deepEqual([ids().length, ...ids().slice(0, 2)], [maxLines, 'first', 'backup 1'])
-  for (let at = 0; at < maxLines; at++) run(kit, note(true), { id: `other ${at}` })
-  assert.deepEqual([ids().length, ids()[0]], [maxLines, 'other 0'])
+  for (let at = 0; at < maxAuditLines; at++) run(kit, note(true), { id: `backup ${at}`, action: 'download-backup' })
+  assert.deepEqual([ids().length, ...ids().slice(0, 2)], [maxAuditLines, 'first', 'backup 1'])
+  for (let at = 0; at < maxAuditLines; at++) run(kit, note(true), { id: `other ${at}` })
+  assert.deepEqual([ids().length, ids()[0]], [maxAuditLines, 'other 0'])
 })
 
 test('a repeat of a request is the same command, whichever node has signed it', () => {

@@ -14,7 +14,7 @@ import { Changes } from '../../src/store/changes.ts'
 import { parseStoreCommand, type StoreCommand } from '../../src/store/command.ts'
 import type { AddJob, FinishJob } from '../../src/store/commands/job-changes.ts'
 import type { TransactionChange } from '../../src/store/commands/transaction.ts'
-import type { SettingName } from '../../src/store/jobs/settings.ts'
+import type { QueueSetting } from '../../src/store/jobs/settings.ts'
 import { heapPerCountedByte } from '../../src/store/size.ts'
 import type { Store } from '../../src/store/store.ts'
 import { encodeLines } from '../../src/store/transaction-lines.ts'
@@ -344,7 +344,7 @@ const coverage: Readonly<Record<StoreCommand['op'] | TransactionChange['op'], Co
 }
 
 /** The same for the settings of a queue. Null: the setting only refuses, delays or deletes. */
-const coverageOfSettings: Readonly<Record<SettingName, Coverage | null>> = {
+const coverageOfSettings: Readonly<Record<QueueSetting, Coverage | null>> = {
   attempts: { limit: 'Attempts in the history of a job' },
   rate: { limit: 'A rate limit' },
   keepResultsMs: { row: 'kept data' },

@@ -8,36 +8,36 @@ import { refuseBody } from '../bodies/body.ts'
 import { beginCall } from '../http/min-index.ts'
 import { indexOf } from '../http/parameters.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { orNull, WaitQuery } from '../http/schemas.ts'
+import { nullable, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordAction } from '../store/recording.ts'
 import { operatorProblems } from './schemas.ts'
 
 const maxCommandLength = 4000
 
-export const ResultsResponse = Type.Object(
+export const CommandResults = Type.Object(
   {
     index: Type.Integer(),
-    command: orNull(
+    command: nullable(
       Type.String(),
       `JSON text of the command, or base64 of its bytes, cut after ${maxCommandLength} characters. Null when the log of this node does not hold it`,
     ),
     results: Type.Array(
       Type.Object({
         member: Type.String(),
-        result: orNull(Type.String(), 'JSON text, cut after 1,000 characters. Null when the member no longer has it'),
-        before: orNull(Type.String(), 'The earlier result, if a replay has given another one'),
+        result: nullable(Type.String(), 'JSON text, cut after 1,000 characters. Null when the member no longer has it'),
+        before: nullable(Type.String(), 'The earlier result, if a replay has given another one'),
       }),
       { description: 'Of the voters, and of the other members that differ. Members that do not answer are missing' },
     ),
   },
   { $id: 'CommandResults' },
 )
-export type ResultsResponse = Static<typeof ResultsResponse>
+export type CommandResults = Static<typeof CommandResults>
 
 export const ComparisonResponse = Type.Object(
   {
-    index: orNull(Type.Integer(), 'The entry at which the instances were asked; null when none offers a digest'),
+    index: nullable(Type.Integer(), 'The entry at which the instances were asked; null when none offers a digest'),
     outcome: Type.Enum(['equal', 'different', 'incomplete'], {
       description:
         'different: instances differ from each other, or a replay has changed one. incomplete: no digests differ, but some are missing or come from another version',
@@ -45,9 +45,9 @@ export const ComparisonResponse = Type.Object(
     instances: Type.Array(
       Type.Object({
         member: Type.String(),
-        version: orNull(Type.Integer(), 'Only digests of one version are compared'),
-        digest: orNull(Type.Integer(), 'Hash of its digest; null when it gave none'),
-        problem: orNull(Type.String(), 'Why it gave none'),
+        version: nullable(Type.Integer(), 'Only digests of one version are compared'),
+        digest: nullable(Type.Integer(), 'Hash of its digest; null when it gave none'),
+        problem: nullable(Type.String(), 'Why it gave none'),
         digestDiffersAt: Type.Optional(
           Type.Integer({ description: 'After a replay, its digest at this earlier entry was another one than before' }),
         ),
@@ -71,7 +71,7 @@ export function addDifferences(route: AddRoute, context: ApiContext): void {
       query: WaitQuery,
       params: { index: 'Index of the command' },
       headers: ['raft-min-index'],
-      answers: { 200: json('The command and its results', ResultsResponse) },
+      answers: { 200: json('The command and its results', CommandResults) },
     },
     async (request) => {
       const index = indexOf('index', request.params.index, 1)
@@ -82,7 +82,7 @@ export function addDifferences(route: AddRoute, context: ApiContext): void {
         index,
         command,
         results: results.sort((a, b) => a.member.localeCompare(b.member)),
-      } satisfies ResultsResponse
+      } satisfies CommandResults
     },
   )
 

@@ -65,7 +65,7 @@ export async function readParameters<Schema extends TObject>(
     readBody(raw, limitBytes, () => notSmall(limitBytes), bodies, resolve, reject),
   )
   if (body.length > 0 && type !== 'json' && type !== 'form')
-    throw unsupported(raw.headers, 'the parameters as application/json')
+    throw unsupportedType(raw.headers, 'the parameters as application/json')
   const problem = body.length === 0 ? null : jsonProblem(body)
   if (problem !== null) throw new Refusal('invalid-parameter', `The body ${problem}.`)
   const parameters: unknown = body.length === 0 ? {} : JSON.parse(body.toString())
@@ -175,7 +175,7 @@ export function commandTooLarge(what: string, maxCommandBytes: number): Refusal 
 }
 
 /** `wanted` follows "send". */
-export function unsupported({ 'content-type': contentType }: IncomingHttpHeaders, wanted: string): Refusal {
+export function unsupportedType({ 'content-type': contentType }: IncomingHttpHeaders, wanted: string): Refusal {
   const what = contentType === undefined ? 'no content-type' : `the content-type ${JSON.stringify(contentType)}`
   return new Refusal('unsupported-media-type', `The body has ${what}: send ${wanted}.`)
 }

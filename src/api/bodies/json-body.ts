@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import type { FastifyRequest } from 'fastify'
 import { jsonProblem } from '../../json/json.ts'
 import { Refusal } from '../http/problem.ts'
-import { type BodyType, unsupported } from './body.ts'
+import { type BodyType, unsupportedType } from './body.ts'
 
 /** Throws Refusal. `what` is the subject of its message, and `advice` its end. */
 export function requireJson(text: Uint8Array, what: string): void {
@@ -24,7 +24,7 @@ export function valueJsonOf({ headers }: FastifyRequest, body: Buffer, type: Bod
     return body
   }
   if (type !== 'text' && type !== 'form' && type !== 'none')
-    throw unsupported(headers, 'a value as application/json or text/plain, in UTF-8')
+    throw unsupportedType(headers, 'a value as application/json or text/plain, in UTF-8')
   if (type === 'none' && body.length === 0) throw new Refusal('invalid-command', 'The body is empty: send the value.')
   if (!isUtf8(body)) throw new Refusal('invalid-command', 'The value is not valid UTF-8.')
   return Buffer.from(JSON.stringify(body.toString()))

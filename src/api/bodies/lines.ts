@@ -8,7 +8,7 @@ import { lineEndsAdvice, readOne } from './several-values.ts'
 export const maxLines = 10_000
 /** Each line appends `/` and its number to the key of the batch. */
 export const maxBatchKeyLength = 255 - '/10000'.length
-export const maxBatchBytes = 16 * 1024 * 1024
+export const maxBatchBodyBytes = 16 * 1024 * 1024
 /** About half a millisecond of work. */
 const linesPerTurn = 250
 const bytesPerTurn = 64 * 1024

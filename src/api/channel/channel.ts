@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { FramingError, isCarried, MessageReader } from '../../protocol/channel-messages.ts'
 import { keepAliveTimeoutMs, markIdle, requestTimeoutMs } from '../http/connections.ts'
-import { type Code, outcomeOf, problemText, rowOf } from '../http/problem.ts'
+import { type Code, outcomeFieldOf, problemText, rowOf } from '../http/problem.ts'
 import type { ApiContext } from '../options.ts'
 import { CallRequest, CallResponse, type Carrier } from './call.ts'
 
@@ -173,7 +173,7 @@ export class Channel implements Carrier {
     if (retryAfterS !== undefined) response.setHeader('retry-after', retryAfterS)
     const index = this.#context.node.appliedIndex('store')
     response.writeHead(status, { 'content-type': 'application/problem+json', 'raft-index': index })
-    response.end(problemText({ code, detail, ...outcomeOf(method, 'not_applied') }))
+    response.end(problemText({ code, detail, ...outcomeFieldOf(method, 'not_applied') }))
   }
 
   #checkTime(): void {

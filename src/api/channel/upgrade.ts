@@ -17,7 +17,7 @@ import { Channel } from './channel.ts'
  * A server that listens for upgrades gets every request with that header as one, without its body. Java and
  * `curl --http2` offer `h2c` with ordinary requests. Node asks this property, so those stay ordinary.
  */
-export class ApiRequest extends IncomingMessage {
+export class UpgradableRequest extends IncomingMessage {
   declare offersUpgrade: boolean | null
 
   get upgrade(): boolean {
@@ -63,7 +63,7 @@ export function addChannel(route: AddRoute, context: ApiContext, app: FastifyIns
     },
     ({ raw, headers }, reply) => {
       refuseBody(headers)
-      if (!(raw as ApiRequest).upgrade) return void reply.send({ protocol: channelProtocol })
+      if (!(raw as UpgradableRequest).upgrade) return void reply.send({ protocol: channelProtocol })
       reply.hijack()
       raw.socket.write(`HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${channelProtocol}\r\n\r\n`)
       new Channel(context, raw.socket, headers, (call, response) => app.routing(call as never, response as never))

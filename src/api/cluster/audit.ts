@@ -6,7 +6,7 @@ import type { AuditLine } from '../../store/audit/audit.ts'
 import { actions, describeAction } from '../../telemetry/audit-journal.ts'
 import { timeText } from '../http/fields.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { orNull } from '../http/schemas.ts'
+import { nullable } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { ReadQuery, readProblems, readStore, requireClusterVersion } from '../store/store-calls.ts'
 
@@ -14,10 +14,10 @@ export const ActionResponse = Type.Object(
   {
     at: Type.String({ format: 'date-time', description: 'When the action began' }),
     action: Type.String({ description: `${Object.keys(actions).join(', ')}. Later releases may add others` }),
-    subject: orNull(Type.String(), 'The queue, schedule, prefix, lock, member or command'),
-    detail: orNull(Type.String(), 'The filter, or the settings that changed'),
+    subject: nullable(Type.String(), 'The queue, schedule, prefix, lock, member or command'),
+    detail: nullable(Type.String(), 'The filter, or the settings that changed'),
     what: Type.String({ description: 'Action, subject and detail in words' }),
-    count: orNull(Type.Integer(), 'How many jobs, keys or other things were changed'),
+    count: nullable(Type.Integer(), 'How many jobs, keys or other things were changed'),
     by: Type.String({ description: 'Name of the token' }),
     through: Type.String({ description: 'The node that took the request' }),
     state: Type.Enum(['running', 'done', 'interrupted'], {

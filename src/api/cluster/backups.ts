@@ -9,7 +9,7 @@ import { Duration, durationOf, plainNameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, NoQuery, orNull, WaitQuery } from '../http/schemas.ts'
+import { closed, NoQuery, nullable, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import { changeProblems, changeStore } from '../store/store-calls.ts'
@@ -48,7 +48,7 @@ export type BackupReportRequest = Static<typeof BackupReportRequest>
 
 export const DataDiskResponse = Type.Object(
   {
-    fileSystem: orNull(Type.String(), 'Identifies the file system until the machine restarts; null when unknown'),
+    fileSystem: nullable(Type.String(), 'Identifies the file system until the machine restarts; null when unknown'),
     pastBytes: Type.Integer({ description: 'Size of the past log, which the node deletes when space runs short' }),
   },
   { $id: 'DataDisk' },

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { dashboardFile } from '../../base/package.ts'
 import { Refusal } from '../http/problem.ts'
-import { type AddRoute, text } from '../http/route.ts'
+import { type AddRoute, plainText } from '../http/route.ts'
 
 export function addDashboard(route: AddRoute): void {
   const reading = readFile(dashboardFile).catch((error: Error) => error)
@@ -18,7 +18,7 @@ export function addDashboard(route: AddRoute): void {
       summary: 'Open the dashboard in a browser',
       // A proxy that signs people in may add parameters.
       query: null,
-      answers: { 200: text('One page that loads nothing else', 'text/html') },
+      answers: { 200: plainText('One page that loads nothing else', 'text/html') },
       problems: ['not-found'],
     },
     async (_request, reply) => {

@@ -12,8 +12,8 @@ import {
   Checks,
   ConfiguredMembers,
   LeaderOrNone,
-  orNull,
-  Sentence,
+  nullable,
+  SentenceOrNull,
   SnapshotOrNone,
   WaitQuery,
 } from '../http/schemas.ts'
@@ -24,11 +24,11 @@ const healthIntervalMs = 250
 /** Room for two lists of 300 members with the longest names and addresses. */
 const maxQueuedBytes = 256 * 1024
 
-export const Events = Type.Object({
+export const ClusterEvents = Type.Object({
   leader: Type.Object({ leader: LeaderOrNone, term: Type.Integer() }, { $id: 'LeaderEvent' }),
   membership: Type.Object(
     {
-      index: orNull(Type.Integer(), 'Index of the entry that changed the membership; null in the first event'),
+      index: nullable(Type.Integer(), 'Index of the entry that changed the membership; null in the first event'),
       members: ConfiguredMembers,
     },
     { $id: 'MembershipEvent' },
@@ -37,13 +37,13 @@ export const Events = Type.Object({
     {
       snapshot: SnapshotOrNone,
       /** The leader that sent it; null: it was taken on this node. */
-      installedFrom: Sentence,
+      installedFrom: SentenceOrNull,
     },
     { $id: 'SnapshotEvent' },
   ),
   health: Type.Object({ ready: Type.Boolean(), checks: Checks }, { $id: 'HealthEvent' }),
 })
-export type Events = Static<typeof Events>
+export type ClusterEvents = Static<typeof ClusterEvents>
 
 export function addEvents(route: AddRoute, context: ApiContext): void {
   const { node } = context
@@ -59,7 +59,7 @@ export function addEvents(route: AddRoute, context: ApiContext): void {
         'The current state of each comes first, then every change. A client that does not read is disconnected.',
       query: WaitQuery,
       headers: ['raft-min-index'],
-      answers: { 200: { description: 'A stream without end', content: eventStream(Events.properties) } },
+      answers: { 200: { description: 'A stream without end', content: eventStream(ClusterEvents.properties) } },
       problems: ['too-many-streams'],
       hasHead: false,
     },
@@ -156,7 +156,7 @@ function tell(stream: Readable, text: string): void {
   else if (!stream.destroyed) stream.push(text)
 }
 
-function textOf<Name extends keyof Events>(name: Name, data: Events[Name]): string {
+function textOf<Name extends keyof ClusterEvents>(name: Name, data: ClusterEvents[Name]): string {
   return eventText(name, JSON.stringify(data))
 }
 

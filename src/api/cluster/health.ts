@@ -5,8 +5,8 @@ import type { FastifyReply } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { Node } from '../../node/contract.ts'
 import { Refusal } from '../http/problem.ts'
-import { type AddRoute, json, text } from '../http/route.ts'
-import { type Checks, closed, NoQuery, Role } from '../http/schemas.ts'
+import { type AddRoute, json, plainText } from '../http/route.ts'
+import { type Checks, closed, NodeRole, NoQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { checksOf } from './checks.ts'
 import { withoutErrorTexts } from './error-texts.ts'
@@ -20,7 +20,10 @@ const ReadyQuery = Type.Object(
   closed,
 )
 
-export const HealthResponse = Type.Object({ ok: Type.Boolean(), role: Role, term: Type.Integer() }, { $id: 'Health' })
+export const HealthResponse = Type.Object(
+  { ok: Type.Boolean(), role: NodeRole, term: Type.Integer() },
+  { $id: 'Health' },
+)
 export type HealthResponse = Static<typeof HealthResponse>
 
 const healthy: Readonly<Record<string, (node: Node) => boolean>> = {
@@ -70,7 +73,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext, shown
       tag: 'health',
       summary: 'Check whether the process runs',
       query: ReadyQuery,
-      answers: { 200: text('The process runs') },
+      answers: { 200: plainText('The process runs') },
     },
     (_request, reply) => answerText(reply, 200, 'ok\n'),
   )
@@ -83,7 +86,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext, shown
       tag: 'health',
       summary: 'Check whether this node is ready to serve',
       query: ReadyQuery,
-      answers: { 200: text('Every check is ok'), 503: text('A check failed: one line per check.') },
+      answers: { 200: plainText('Every check is ok'), 503: plainText('A check failed: one line per check.') },
     },
     (request, reply) => {
       const checks = currentChecks()
@@ -102,7 +105,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext, shown
       summary: 'Run one of the checks of /readyz',
       query: ReadyQuery,
       params: { check: 'Name of the check' },
-      answers: { 200: text('The check is ok'), 503: text('The check failed.') },
+      answers: { 200: plainText('The check is ok'), 503: plainText('The check failed.') },
       problems: ['not-found'],
     },
     (request, reply) => {

@@ -5,13 +5,13 @@ import { readParameters } from '../bodies/body.ts'
 import { beginCall } from '../http/min-index.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, Leader, WaitQuery } from '../http/schemas.ts'
+import { closed, KnownLeader, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordAction } from '../store/recording.ts'
 
 export const LeaderResponse = Type.Object(
   {
-    ...Leader.properties,
+    ...KnownLeader.properties,
     fencingToken: Type.Integer({
       description: 'Rises with each leader, so that a resource can refuse a token that is lower than one it has seen',
     }),
@@ -29,7 +29,7 @@ const TransferRequest = Type.Object(
   closed,
 )
 
-export const TransferResponse = Type.Object({ leader: Leader }, { $id: 'Transfer' })
+export const TransferResponse = Type.Object({ leader: KnownLeader }, { $id: 'Transfer' })
 export type TransferResponse = Static<typeof TransferResponse>
 
 export function addLeader(route: AddRoute, { node }: ApiContext): void {

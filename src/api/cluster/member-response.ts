@@ -1,9 +1,9 @@
 // A member as the list of members and the status show it.
 
 import type { Static } from 'typebox'
-import { Member, type MemberStatus } from '../../status/member.ts'
+import { MemberSchema, type MemberStatus } from '../../status/member.ts'
 
-export const MemberResponse = Member
+export const MemberResponse = MemberSchema
 export type MemberResponse = Static<typeof MemberResponse>
 
 export function memberOf({ sinceMs, lostAtMs, ...member }: MemberStatus): MemberResponse {

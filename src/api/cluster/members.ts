@@ -9,19 +9,19 @@ import { readParameters, refuseBody } from '../bodies/body.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type Code, Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { ConfiguredMembers, closed, flag, MaxVoters, Timeout, WaitQuery } from '../http/schemas.ts'
+import { ConfiguredMembers, closed, MaxVoters, Timeout, urlFlag, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { type Action, recordAction } from '../store/recording.ts'
+import { type RecordedAction, recordAction } from '../store/recording.ts'
 import { MemberResponse, memberOf } from './member-response.ts'
 
-export const MembersResponse = Type.Object(
+export const MemberListResponse = Type.Object(
   { members: Type.Array(MemberResponse), maxVoters: MaxVoters },
   { $id: 'Members' },
 )
-export type MembersResponse = Static<typeof MembersResponse>
+export type MemberListResponse = Static<typeof MemberListResponse>
 
-const dryRun = flag('true: make all checks and change nothing')
-const force = flag('true: replace the member of the same name even if it still answers')
+const dryRun = urlFlag('true: make all checks and change nothing')
+const force = urlFlag('true: replace the member of the same name even if it still answers')
 const ChangeQuery = Type.Object({ timeout: Timeout, dryRun }, closed)
 const AddQuery = Type.Object({ timeout: Timeout, dryRun, force }, closed)
 
@@ -97,12 +97,12 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
       summary: 'List the members as this node sees them, with the progress of their logs',
       query: WaitQuery,
       headers: ['raft-min-index'],
-      answers: { 200: json('The members', MembersResponse) },
+      answers: { 200: json('The members', MemberListResponse) },
     },
     async (request) => {
       await beginCall(node, request)
       const { members, maxVoters } = node.status()
-      return { members: members.map(memberOf), maxVoters } satisfies MembersResponse
+      return { members: members.map(memberOf), maxVoters } satisfies MemberListResponse
     },
   )
   route(
@@ -199,7 +199,7 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
   )
 }
 
-function actionOf(change: MembershipChange): Action {
+function actionOf(change: MembershipChange): RecordedAction {
   if (change.kind === 'add') return ['add-member', change.peerAddress, change.isForced ? 'forced' : null]
   return change.kind === 'voters' ? ['set-voters', String(change.maxVoters)] : [`${change.kind}-member`, change.name]
 }

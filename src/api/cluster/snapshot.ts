@@ -3,11 +3,11 @@
 
 import { Readable } from 'node:stream'
 import { type Static, Type } from 'typebox'
-import type { Backup } from '../../node/contract.ts'
+import type { OpenBackup } from '../../node/contract.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { orNull, SnapshotResponse, WaitQuery } from '../http/schemas.ts'
+import { nullable, SnapshotResponse, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordEvent } from '../store/recording.ts'
 
@@ -17,7 +17,7 @@ const barrierMs = 2000
 const TakenSnapshotResponse = Type.Object(
   {
     ...SnapshotResponse.properties,
-    warning: orNull(Type.String(), 'What the snapshot lacks; null when it lacks nothing'),
+    warning: nullable(Type.String(), 'What the snapshot lacks; null when it lacks nothing'),
   },
   { $id: 'TakenSnapshot' },
 )
@@ -101,7 +101,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
   )
 }
 
-async function* partsOf(backup: Backup): AsyncGenerator<Buffer> {
+async function* partsOf(backup: OpenBackup): AsyncGenerator<Buffer> {
   const { sizeBytes } = backup.snapshot
   for (let position = 0; position < sizeBytes; ) {
     const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, sizeBytes - position))

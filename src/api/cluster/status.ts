@@ -4,17 +4,13 @@
 import { type Static, Type } from 'typebox'
 import type { NodeStatus } from '../../node/contract.ts'
 import { type KnownProblem, type ProblemName, summarize } from '../../node/status/diagnosis.ts'
-import { Status } from '../../status/node.ts'
-import { ShownProblem } from '../../status/problem.ts'
+import { StatusSchema } from '../../status/node.ts'
 import { beginCall } from '../http/min-index.ts'
-import { type AddRoute, json, text } from '../http/route.ts'
-import { closed, NoQuery, orNull, WaitQuery } from '../http/schemas.ts'
+import { type AddRoute, json, plainText } from '../http/route.ts'
+import { closed, NoQuery, nullable, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { memberOf } from './member-response.ts'
 import { SelectionQuery, selectQueues, sharing } from './queue-selection.ts'
-
-export const ProblemResponse = ShownProblem
-export type ProblemResponse = Static<typeof ProblemResponse>
 
 export const ActivityResponse = Type.Object(
   {
@@ -22,11 +18,11 @@ export const ActivityResponse = Type.Object(
     samples: Type.Array(
       Type.Object({
         commitsPerSecond: Type.Number(),
-        commitLatencyMs: orNull(
+        commitLatencyMs: nullable(
           Type.Number(),
           'Mean time from a proposal on this node to its commit; null when nothing was proposed here',
         ),
-        applicationLagMs: orNull(Type.Number()),
+        applicationLagMs: nullable(Type.Number()),
       }),
       { description: 'The last five minutes, oldest first' },
     ),
@@ -38,7 +34,7 @@ export const ActivityResponse = Type.Object(
 )
 export type ActivityResponse = Static<typeof ActivityResponse>
 
-export const StatusResponse = Status
+export const StatusResponse = StatusSchema
 export type StatusResponse = Static<typeof StatusResponse>
 
 /**
@@ -47,7 +43,7 @@ export type StatusResponse = Static<typeof StatusResponse>
  */
 const allowWrites: readonly ProblemName[] = ['history-forked', 'store-full', 'stores-differ', 'instances-differ']
 
-export function describe(
+export function describeStatus(
   status: NodeStatus,
   problems: readonly KnownProblem[],
 ): Omit<StatusResponse, 'cluster' | 'version'> {
@@ -92,7 +88,7 @@ export function addStatus(route: AddRoute, context: ApiContext, shown = (status:
   const { node, cluster, version, problems } = context
   const current = () => {
     const status = shown(node.status())
-    const answer = { cluster, version, ...describe(status, problems(status)) } satisfies StatusResponse
+    const answer = { cluster, version, ...describeStatus(status, problems(status)) } satisfies StatusResponse
     return { answer, queues: status.store.queues }
   }
   const shared = sharing(current)
@@ -142,7 +138,7 @@ export function addMetrics(route: AddRoute, { metrics }: ApiContext): void {
       summary: 'Read the metrics for Prometheus',
       // Prometheus can add parameters, such as `name[]`.
       query: null,
-      answers: { 200: text('The text format of Prometheus') },
+      answers: { 200: plainText('The text format of Prometheus') },
     },
     async (_request, reply) => {
       const { contentType, body } = await metrics()

@@ -5,10 +5,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../../base/errors.ts'
 import type { AppliedCommand, NewCommand, ProposalWait } from '../../node/contract.ts'
-import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
+import { bodyTypeOf, readProposal, unsupportedType } from '../bodies/body.ts'
 import { requireJson } from '../bodies/json-body.ts'
-import { maxBatchBytes, maxBatchKeyLength, readLines, tooLarge } from '../bodies/lines.ts'
-import { answerWrite, commandText, resultText } from '../http/answer.ts'
+import { maxBatchBodyBytes, maxBatchKeyLength, readLines, tooLarge } from '../bodies/lines.ts'
+import { answerWrite, commandAnswerText, resultText } from '../http/answer.ts'
 import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'
 import { ProblemResponse } from '../http/problem.ts'
@@ -40,7 +40,7 @@ const BatchCommittedResponse = Type.Object(
 export function addBatch(route: AddRoute, context: ApiContext): void {
   const { node, bodies, maxCommandBytes, maxPendingBytes } = context
   // The node refuses a batch that is larger than MAX_PENDING_BYTES.
-  const maxBytes = Math.min(maxBatchBytes, maxPendingBytes)
+  const maxBytes = Math.min(maxBatchBodyBytes, maxPendingBytes)
 
   route(
     'POST /v1/commands/batch',
@@ -71,7 +71,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       requireReceiver(node, request.query.wait)
       const type = bodyTypeOf(headers)
       if (type !== 'lines' && type !== 'form')
-        throw unsupported(headers, 'a batch as application/x-ndjson in UTF-8, one JSON command per line')
+        throw unsupportedType(headers, 'a batch as application/x-ndjson in UTF-8, one JSON command per line')
       const { key: batchKey, traceparent } = proposalHeadersOf(headers, maxBatchKeyLength)
       const body = await readProposal(request, context, maxBytes, () => tooLarge(`more than ${maxBytes} bytes`))
       const { wait = 'applied' } = request.query
@@ -107,7 +107,7 @@ async function batchText(results: readonly (AppliedCommand | ProposalError)[], w
   const texts: string[] = []
   for (const result of results) {
     if (result instanceof ProposalError) texts.push(failureText(result))
-    else texts.push(commandText(result, wait === 'committed' ? undefined : resultText(result)))
+    else texts.push(commandAnswerText(result, wait === 'committed' ? undefined : resultText(result)))
     if (texts.length % resultsPerTurn === 0) await nextTurn()
   }
   return `{"results":[${texts.join(',')}]}`

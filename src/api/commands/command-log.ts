@@ -21,7 +21,7 @@ import { ProblemResponse, Refusal } from '../http/problem.ts'
 import { type AddRoute, eventStream } from '../http/route.ts'
 import { closed, LastEventId, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { LoggedCommand } from './schemas.ts'
+import { LoggedCommandResponse } from './schemas.ts'
 
 /** Bound on a page. A larger command gets its own page. */
 const pageBytes = 1024 * 1024
@@ -43,7 +43,7 @@ type ReadQuery = Static<typeof ReadQuery>
 
 export const ReadResponse = Type.Object(
   {
-    commands: Type.Array(LoggedCommand),
+    commands: Type.Array(LoggedCommandResponse),
     through: Type.Integer({
       description: 'The answer covers every entry through this index. Use it as `after` in the next request',
     }),
@@ -96,7 +96,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
           description: 'Commands after `after`',
           content: {
             'application/json': ReadResponse,
-            ...eventStream({ command: LoggedCommand, error: ProblemResponse }),
+            ...eventStream({ command: LoggedCommandResponse, error: ProblemResponse }),
           },
         },
       },

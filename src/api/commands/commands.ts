@@ -1,10 +1,10 @@
 // POST /v1/commands: proposes one command of the application, and answers with its place in the log and its result.
 
 import { Type } from 'typebox'
-import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
+import { bodyTypeOf, readProposal, unsupportedType } from '../bodies/body.ts'
 import { requireJson } from '../bodies/json-body.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
-import { answerWrite, commandText, resultText } from '../http/answer.ts'
+import { answerWrite, commandAnswerText, resultText } from '../http/answer.ts'
 import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
@@ -54,20 +54,20 @@ export function addCommands(route: AddRoute, context: ApiContext): void {
       const kind = type === 'json' || type === 'form' ? 'json' : 'bytes'
       if (kind === 'json') readOne(payload, batchAdvice, () => requireJson(payload, 'The body'))
       else if (type === 'lines')
-        throw unsupported(headers, 'one command as application/json, or lines to /v1/commands/batch')
+        throw unsupportedType(headers, 'one command as application/json, or lines to /v1/commands/batch')
       else if (type !== 'bytes')
-        throw unsupported(headers, 'a command as application/json in UTF-8 or application/octet-stream')
+        throw unsupportedType(headers, 'a command as application/json in UTF-8 or application/octet-stream')
       const command = { kind, payload, ...kept } as const
       const leftMs = await waitForMinIndex(node, request, () => bodies.hold(payload.length))
       requireVersion(node, request.query.version)
       if (wait === 'committed') {
         const committed = await node.proposeCommitted(command, leftMs)
-        answerWrite(reply, context, committed, 202, commandText(committed, undefined))
+        answerWrite(reply, context, committed, 202, commandAnswerText(committed, undefined))
       } else {
         const applied = await (wait === 'delivered'
           ? node.proposeDelivered(command, leftMs)
           : node.propose(command, leftMs))
-        answerWrite(reply, context, applied, 200, commandText(applied, resultText(applied)))
+        answerWrite(reply, context, applied, 200, commandAnswerText(applied, resultText(applied)))
       }
     },
   )

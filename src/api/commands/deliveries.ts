@@ -7,7 +7,7 @@ import { isoTime } from '../http/answer.ts'
 import { beginCall } from '../http/min-index.ts'
 import { indexOf } from '../http/parameters.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, NoQuery, orNull, Timeout } from '../http/schemas.ts'
+import { closed, NoQuery, nullable, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordAction } from '../store/recording.ts'
 
@@ -23,13 +23,13 @@ const DeliveryResponse = Type.Object({
   outcome: Type.Enum(['taken', 'elsewhere', 'rejected', 'failed'], {
     description: 'elsewhere: a 409 has named another position. rejected: a hook has answered 422',
   }),
-  status: orNull(Type.Integer(), 'HTTP status. Null without an answer'),
+  status: nullable(Type.Integer(), 'HTTP status. Null without an answer'),
   durationMs: Type.Number(),
-  answer: orNull(
+  answer: nullable(
     Type.String(),
     'The start of the answer, without markup. Null when it was empty, or took the commands',
   ),
-  error: orNull(Type.String(), 'Why the attempt has failed'),
+  error: nullable(Type.String(), 'Why the attempt has failed'),
 })
 
 export const DeliveriesResponse = Type.Object(
@@ -53,8 +53,8 @@ export const RedeliveryResponse = Type.Object(
       description:
         'taken: the listener has acknowledged the first request. failing: the node keeps retrying. overruled: the listener has named its own position in a 409',
     }),
-    position: orNull(Type.Integer(), 'The position of the listener, for `overruled`'),
-    reason: orNull(Type.String(), 'The cause of `failing`'),
+    position: nullable(Type.Integer(), 'The position of the listener, for `overruled`'),
+    reason: nullable(Type.String(), 'The cause of `failing`'),
   },
   { $id: 'Redelivery' },
 )

@@ -1,7 +1,7 @@
 // Schemas that the routes of commands and the webhooks share.
 
 import { type Static, Type } from 'typebox'
-import { CommittedResponse, closed, Place, Timeout } from '../http/schemas.ts'
+import { CommittedResponse, closed, LogPlace, Timeout } from '../http/schemas.ts'
 
 export const CommandQuery = Type.Object(
   {
@@ -28,9 +28,9 @@ export const CommandResponse = Type.Object(
 )
 export type CommandResponse = Static<typeof CommandResponse>
 
-export const LoggedCommand = Type.Object(
+export const LoggedCommandResponse = Type.Object(
   {
-    ...Place,
+    ...LogPlace,
     key: Type.Optional(Type.String({ description: 'Idempotency-Key of the command' })),
     traceparent: Type.Optional(Type.String()),
     schedule: Type.Optional(
@@ -47,4 +47,4 @@ export const LoggedCommand = Type.Object(
   },
   { $id: 'LoggedCommand' },
 )
-export type LoggedCommand = Static<typeof LoggedCommand>
+export type LoggedCommandResponse = Static<typeof LoggedCommandResponse>

@@ -9,15 +9,15 @@ import { beginCall } from '../http/min-index.ts'
 import { indexOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { CommittedResponse, closed, flag, Sentence, Timeout } from '../http/schemas.ts'
+import { CommittedResponse, closed, SentenceOrNull, Timeout, urlFlag } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordAction } from '../store/recording.ts'
 
 const SkipQuery = Type.Object(
   {
     timeout: Timeout,
-    strict: flag('true: refuse if a listener has taken the command, or may have. Hooks always have this protection'),
-    force: flag(
+    strict: urlFlag('true: refuse if a listener has taken the command, or may have. Hooks always have this protection'),
+    force: urlFlag(
       'true: skip the command even if an application has applied it, or if a member does not say whether its application has',
     ),
   },
@@ -33,7 +33,7 @@ export const SkipResponse = Type.Object(
       description:
         'What the hooks or the listener of each member have done with the command. unknown: there was no answer. For a listener, `waiting` proves nothing, because a node that was just killed may have forgotten an acknowledgement',
     }),
-    repair: Sentence,
+    repair: SentenceOrNull,
   },
   { $id: 'Skip' },
 )

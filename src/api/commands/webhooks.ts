@@ -1,10 +1,10 @@
 // The webhooks in the OpenAPI document: what the sidecar sends to an application, and what each answer means.
 
 import { type TSchema, Type } from 'typebox'
-import { orNull } from '../http/schemas.ts'
-import { LoggedCommand } from './schemas.ts'
+import { nullable } from '../http/schemas.ts'
+import { LoggedCommandResponse } from './schemas.ts'
 
-const { skipped: _, ...delivered } = LoggedCommand.properties
+const { skipped: _, ...delivered } = LoggedCommandResponse.properties
 const Position = Type.Object({ position: Type.Integer({ description: 'Index of the last command that is applied' }) })
 const Version = { minimum: 1, maximum: 2 ** 31 - 1 }
 const Machine = Type.Object(
@@ -75,7 +75,7 @@ const ListenerRequest = Type.Object({
 const ListenerPosition = Type.Object({
   ...Position.properties,
   positionTimestamp: Type.Optional(
-    orNull(
+    nullable(
       Type.String({ format: 'date-time' }),
       'The `timestamp` of the command at `position`. With it, the sidecar recognises a database of another history.',
     ),
@@ -96,7 +96,7 @@ const LeadershipRequest = Type.Object({
     description:
       'acquired: this node leads, and its application has applied everything that was committed before the election. lost: this node led, and no longer does. changed: another node leads, or none.',
   }),
-  leader: orNull(Type.String(), 'Name of the leader. Null: none is known.'),
+  leader: nullable(Type.String(), 'Name of the leader. Null: none is known.'),
   term: Type.Integer({ description: 'Raft term, which rises with each election' }),
   fencingToken: Type.Integer({
     description: 'Send it with writes to other systems, so that they can refuse writes with a lower token',

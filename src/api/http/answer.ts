@@ -52,7 +52,7 @@ export function answerWrite(
 }
 
 /** `resultJson` is undefined when the answer does not wait for the result. */
-export function commandText(
+export function commandAnswerText(
   { index, term, timestampMs, duplicate }: CommittedCommand,
   resultJson: string | undefined,
 ): string {

@@ -4,7 +4,7 @@
 import { inspect } from 'node:util'
 import type { FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
-import { type Problem, rowOf } from './problem.ts'
+import { type ProblemDetails, rowOf } from './problem.ts'
 
 const quietMs = 10_000
 const maxPathLength = 200
@@ -25,7 +25,7 @@ export class ErrorLog {
     this.#logger = logger
   }
 
-  answered({ method, url }: FastifyRequest, { code }: Problem, error: unknown): void {
+  answered({ method, url }: FastifyRequest, { code }: ProblemDetails, error: unknown): void {
     const [status] = rowOf(code)
     if (status < 500) return
     const nowMs = performance.now()

@@ -22,10 +22,10 @@ export function durationOf(name: string, text: string, minimumMs = 0): number {
   const sumMs = readDurationMs(text)
   if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
   if (sumMs >= minimumMs && sumMs <= limits.durationMs) return Math.round(sumMs)
-  throw wrong(name, text, `give ${durationText(minimumMs)} to ${durationText(limits.durationMs)}`)
+  throw wrong(name, text, `give ${showDuration(minimumMs)} to ${showDuration(limits.durationMs)}`)
 }
 
-export function durationText(durationMs: number): string {
+export function showDuration(durationMs: number): string {
   const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => durationMs > 0 && durationMs % each === 0) ?? [
     's',
     1,

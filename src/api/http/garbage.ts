@@ -3,7 +3,7 @@
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import { responseOf } from './connections.ts'
-import { type Problem, problemText, rowOf } from './problem.ts'
+import { type ProblemDetails, problemText, rowOf } from './problem.ts'
 
 export function refuseGarbage(error: NodeJS.ErrnoException, socket: Socket, raftIndex: number): void {
   if (error.code === 'ECONNRESET' || !socket.writable || !mayAnswer(socket)) {
@@ -32,7 +32,7 @@ function mayAnswer(socket: Socket): boolean {
   return response === null || (!response.req.complete && !response.headersSent)
 }
 
-function problemFor(code: string | undefined): Problem {
+function problemFor(code: string | undefined): ProblemDetails {
   const outcome = 'not_applied'
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':

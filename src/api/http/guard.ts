@@ -8,18 +8,18 @@ import type { FastifyRequest, onRequestHookHandler } from 'fastify'
 import {
   anonymousCaller,
   apiTokenCaller,
-  type Caller,
   includesRole,
-  type Role,
   roles,
   type Token,
+  type TokenHolder,
+  type TokenRole,
 } from '../../config/roles.ts'
 import { Refusal } from './problem.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
     /** Read it with `callerOf`. */
-    caller: Caller | null
+    caller: TokenHolder | null
   }
 }
 
@@ -27,7 +27,7 @@ declare module 'fastify' {
  * The name and the role of the token that a request was sent with. API_TOKEN is named `API_TOKEN`. On a node without
  * tokens, every caller is the operator `anonymous`. Only for routes that have a role.
  */
-export function callerOf(request: FastifyRequest): Caller {
+export function callerOf(request: FastifyRequest): TokenHolder {
   assert(request.caller !== null, 'a route without a role has no caller')
   return request.caller
 }
@@ -39,9 +39,9 @@ export function wasRevoked(response: ServerResponse): boolean {
   return revoked.has(response)
 }
 
-export interface Guard {
+export interface RoleGuard {
   /** Returns the hook that lets only callers with this role reach a route. */
-  require(needed: Role): onRequestHookHandler
+  require(needed: TokenRole): onRequestHookHandler
 }
 
 /** For a node without tokens. */
@@ -50,7 +50,7 @@ export const noGuard = admitAll(anonymousCaller)
 /** For STATUS_LISTEN, which asks for no token, and so must offer nothing that changes anything. */
 export const readOnlyGuard = admitAll({ ...anonymousCaller, role: 'read' })
 
-function admitAll(caller: Caller): Guard {
+function admitAll(caller: TokenHolder): RoleGuard {
   return {
     require(needed) {
       assert(includesRole(caller.role, needed), `this listener cannot offer a route for the role ${needed}`)
@@ -62,12 +62,12 @@ function admitAll(caller: Caller): Guard {
   }
 }
 
-export class TokenGuard implements Guard {
+export class TokenGuard implements RoleGuard {
   readonly #apiToken: readonly Token[]
   /** By the digest of the token, so that the time of a lookup does not show how much of a guess is right. */
-  #callers: ReadonlyMap<string, Caller> = new Map()
+  #callers: ReadonlyMap<string, TokenHolder> = new Map()
   /** Requests whose answer has not ended. */
-  readonly #open = new Map<ServerResponse, { readonly digest: string; readonly needed: Role }>()
+  readonly #open = new Map<ServerResponse, { readonly digest: string; readonly needed: TokenRole }>()
 
   constructor(apiToken: string | null, tokens: readonly Token[]) {
     this.#apiToken = apiToken === null ? [] : [{ ...apiTokenCaller, token: apiToken }]
@@ -87,7 +87,7 @@ export class TokenGuard implements Guard {
     }
   }
 
-  require(needed: Role): onRequestHookHandler {
+  require(needed: TokenRole): onRequestHookHandler {
     const sufficient = needed === roles.at(-1) ? needed : `${needed} or a higher one`
     const refuse = (code: 'unauthorized' | 'forbidden-role', why: string) =>
       new Refusal(code, `This request needs a token with the role ${sufficient}, and ${why}.`, { neededRole: needed })
@@ -108,7 +108,7 @@ export class TokenGuard implements Guard {
     }
   }
 
-  #remember(response: ServerResponse, { socket }: FastifyRequest, digest: string, needed: Role): void {
+  #remember(response: ServerResponse, { socket }: FastifyRequest, digest: string, needed: TokenRole): void {
     const forget = () => this.#open.delete(response)
     this.#open.set(response, { digest, needed })
     response.on('close', forget)

@@ -145,14 +145,14 @@ export type ProblemResponse = Static<typeof ProblemResponse>
  * What an answer says about a problem, in addition to what follows from its code. `outcome` is missing for a request
  * that proposes nothing.
  */
-export interface Problem extends Omit<ProblemResponse, 'type' | 'title' | 'status'> {
+export interface ProblemDetails extends Omit<ProblemResponse, 'type' | 'title' | 'status'> {
   readonly code: Code
 }
 
 /** Thrown by a route that refuses a request. Its outcome is `not_applied`, unless `more` has another one. */
 export class Refusal extends CodedError<Code> {
   override readonly name = 'Refusal'
-  readonly more: Partial<Omit<Problem, 'code'>>
+  readonly more: Partial<Omit<ProblemDetails, 'code'>>
 
   constructor(code: Code, message: string, more: Refusal['more'] = {}) {
     super(code, message)
@@ -172,12 +172,12 @@ export function nothingChanged(
 }
 
 /** Every method of this API that does more than read can propose something. */
-export function outcomeOf(method: string, outcome: Outcome): { readonly outcome?: Outcome } {
+export function outcomeFieldOf(method: string, outcome: Outcome): { readonly outcome?: Outcome } {
   return method === 'GET' || method === 'HEAD' || method === 'OPTIONS' ? {} : { outcome }
 }
 
 /** Returns null for an unknown error, which is a bug. */
-export function problemOf(error: unknown, request: FastifyRequest): Problem | null {
+export function problemOf(error: unknown, request: FastifyRequest): ProblemDetails | null {
   if (error instanceof ProposalError) {
     const { code, message: detail, outcome, committed } = error
     return { detail, code, outcome, ...(committed === null ? {} : { index: committed.index, term: committed.term }) }
@@ -195,26 +195,26 @@ export function problemOf(error: unknown, request: FastifyRequest): Problem | nu
   const refusal = isKnown ? error : refusalOfFastify(error, request)
   if (refusal === null) return null
   const more = refusal instanceof Refusal ? refusal.more : {}
-  return { detail: refusal.message, code: refusal.code, ...outcomeOf(request.method, 'not_applied'), ...more }
+  return { detail: refusal.message, code: refusal.code, ...outcomeFieldOf(request.method, 'not_applied'), ...more }
 }
 
-export function compactedProblem({ code, message, firstIndex }: CompactedError): Problem {
+export function compactedProblem({ code, message, firstIndex }: CompactedError): ProblemDetails {
   return { detail: message, code, firstIndex }
 }
 
 /** The outcome is unknown, because the error may have occurred after the proposal. */
-export function internalProblem(method: string): Problem {
+export function internalProblem(method: string): ProblemDetails {
   const detail = 'The node met an unexpected condition. Its log says more.'
-  return { detail, code: 'internal-error', ...outcomeOf(method, 'unknown') }
+  return { detail, code: 'internal-error', ...outcomeFieldOf(method, 'unknown') }
 }
 
-export function problemText({ detail, code, ...more }: Problem): string {
+export function problemText({ detail, code, ...more }: ProblemDetails): string {
   const [status] = codes[code]
   const title = STATUS_CODES[status] ?? 'Error'
   return JSON.stringify({ type: 'about:blank', title, status, detail, code, ...more } satisfies ProblemResponse)
 }
 
-export function sendProblem(reply: FastifyReply, problem: Problem): void {
+export function sendProblem(reply: FastifyReply, problem: ProblemDetails): void {
   const [status, , retryAfterS] = rowOf(problem.code)
   if (retryAfterS !== undefined) reply.header('retry-after', retryAfterS)
   if (status === 401) reply.header('www-authenticate', 'Bearer')

@@ -3,16 +3,16 @@
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteHandlerMethod } from 'fastify'
 import { type Static, type TObject, type TSchema, Type } from 'typebox'
-import type { Role } from '../../config/roles.ts'
+import type { TokenRole } from '../../config/roles.ts'
 import type { Reader } from '../../node/contract.ts'
-import type { Guard } from './guard.ts'
+import type { RoleGuard } from './guard.ts'
 import type { Code } from './problem.ts'
 
 declare module 'fastify' {
   interface FastifyContextConfig {
     /** The reader whose applied index is the `raft-index` of the answer. `raft-min-index` waits for the same reader. */
     reader?: Reader
-    role?: Role | 'none'
+    role?: TokenRole | 'none'
   }
 }
 
@@ -54,7 +54,7 @@ export interface Operation<Query extends TObject = TObject, Param extends string
   /** Name of the operation in generated clients. */
   readonly id: string
   /** The least role that may call it, on a node with tokens. `none`: it needs no token. */
-  readonly role: Role | 'none'
+  readonly role: TokenRole | 'none'
   readonly tag: keyof typeof tags
   readonly summary: string
   readonly description?: string
@@ -65,7 +65,7 @@ export interface Operation<Query extends TObject = TObject, Param extends string
   readonly headers?: readonly (keyof typeof requestHeaders)[]
   /** By content type. */
   readonly body?: Readonly<Record<string, TSchema>>
-  readonly answers: Readonly<Record<number, Answer>>
+  readonly answers: Readonly<Record<number, RouteAnswer>>
   /** Headers in addition to those that every answer has. */
   readonly answerHeaders?: readonly (keyof typeof answerHeaders)[]
   /** Errors in addition to those that every route has. */
@@ -76,22 +76,22 @@ export interface Operation<Query extends TObject = TObject, Param extends string
   readonly hasHead?: false
 }
 
-export interface Answer {
+export interface RouteAnswer {
   readonly description: string
   /** By content type. Missing: the answer has no body. */
   readonly content?: Readonly<Record<string, TSchema>>
 }
 
-export function json(description: string, schema: TSchema): Answer {
+export function json(description: string, schema: TSchema): RouteAnswer {
   return { description, content: { 'application/json': schema } }
 }
 
-export function text(description: string, contentType = 'text/plain'): Answer {
+export function plainText(description: string, contentType = 'text/plain'): RouteAnswer {
   return { description, content: { [contentType]: Type.String() } }
 }
 
 /** `data`: schema of the data of each event, by the event's name. */
-export function eventStream(data: Readonly<Record<string, TSchema>>): NonNullable<Answer['content']> {
+export function eventStream(data: Readonly<Record<string, TSchema>>): NonNullable<RouteAnswer['content']> {
   const contentSchema = Type.Object(data, { description: 'Data of each event, by its name' })
   return { 'text/event-stream': Type.String({ contentMediaType: 'text/event-stream', contentSchema }) }
 }
@@ -113,7 +113,7 @@ export type AddRoute = <Query extends TObject, Param extends string = never>(
 ) => void
 
 /** `added` collects the routes for the OpenAPI document. */
-export function routesOf(app: FastifyInstance, guard: Guard, added: AddedRoute[]): AddRoute {
+export function routesOf(app: FastifyInstance, guard: RoleGuard, added: AddedRoute[]): AddRoute {
   return (name, operation, handler) => {
     const [method = '', url = ''] = name.split(' ')
     added.push({ method, url, operation })

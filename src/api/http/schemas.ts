@@ -1,11 +1,11 @@
 // Schemas that several routes share. The schemas of a single route are next to that route.
 
 import { type Static, Type } from 'typebox'
-import { orNull, Sentence } from '../../status/fields.ts'
+import { nullable, SentenceOrNull } from '../../status/fields.ts'
 import { LeaderView, SnapshotView } from '../../status/node.ts'
 
-export { ConfiguredMembers, LeaderOrNone, MaxVoters, Role, SnapshotOrNone } from '../../status/node.ts'
-export { orNull, Sentence }
+export { ConfiguredMembers, LeaderOrNone, MaxVoters, NodeRole, SnapshotOrNone } from '../../status/node.ts'
+export { nullable, SentenceOrNull }
 
 /** A query accepts no property that it does not name, so that nothing is ignored silently. */
 export const closed = { additionalProperties: false } as const
@@ -17,7 +17,7 @@ export const LastEventId = Type.Optional(
 )
 
 /** A query parameter that is `true` or `false`, and `false` by default. */
-export function flag(description: string) {
+export function urlFlag(description: string) {
   return Type.Optional(Type.Enum(['true', 'false'], { description }))
 }
 
@@ -30,7 +30,7 @@ export const Existed = Type.Object({ existed: Type.Boolean() }, { $id: 'Existed'
 /** The end of each page of a listing. */
 export const Page = {
   more: Type.Boolean(),
-  next: orNull(Type.String(), '`after` for the next page; null on the last one'),
+  next: nullable(Type.String(), '`after` for the next page; null on the last one'),
 }
 
 const Duplicate = Type.Optional(
@@ -38,24 +38,24 @@ const Duplicate = Type.Optional(
 )
 
 /** Place of a committed command in the log. */
-export const Place = {
+export const LogPlace = {
   index: Type.Integer({ examples: [42] }),
   term: Type.Integer({ examples: [3] }),
   timestamp: Type.String({ format: 'date-time', description: 'Wall clock of the cluster, which never goes back' }),
 }
 
-export const CommittedResponse = Type.Object({ ...Place, duplicate: Duplicate }, { $id: 'Committed' })
+export const CommittedResponse = Type.Object({ ...LogPlace, duplicate: Duplicate }, { $id: 'Committed' })
 export type CommittedResponse = Static<typeof CommittedResponse>
 
-export const Leader = LeaderView
-export type Leader = Static<typeof Leader>
+export const KnownLeader = LeaderView
+export type KnownLeader = Static<typeof KnownLeader>
 
 /** Describes a part of the API that exists for the BullMQ backend. Any client may use it, but no guide teaches it. */
 export function forBullMq(description: string): string {
   return `For the BullMQ backend. ${description}`
 }
 
-export const Checks = Type.Array(Type.Object({ name: Type.String(), ok: Type.Boolean(), why: Sentence }), {
+export const Checks = Type.Array(Type.Object({ name: Type.String(), ok: Type.Boolean(), why: SentenceOrNull }), {
   description: 'Checks of /readyz',
 })
 

@@ -3,7 +3,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { isLoopback } from '../../config/address.ts'
-import type { Role } from '../../config/roles.ts'
+import type { TokenRole } from '../../config/roles.ts'
 import type { ListenTarget } from '../options.ts'
 import { Refusal } from './problem.ts'
 
@@ -13,7 +13,7 @@ export interface SiteRequest {
   readonly method: string
   readonly headers: IncomingHttpHeaders
   /** The role is missing when no route matches. */
-  readonly routeOptions: { readonly config: { readonly role?: Role | 'none' } }
+  readonly routeOptions: { readonly config: { readonly role?: TokenRole | 'none' } }
 }
 
 /** Null when the request may pass. */

@@ -9,7 +9,7 @@ import type { ApiContext } from '../options.ts'
 import { maxPageLength, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
 import { FilterQuery, filterOf } from './job-filter.ts'
 import { JobResponse, jobJson } from './job-response.ts'
-import type { Search } from './job-searches.ts'
+import type { JobQuery } from './job-searches.ts'
 
 const jobsPerQueue = 10
 const maxQueues = 20
@@ -71,7 +71,7 @@ export function addAllQueues(route: AddRoute, context: ApiContext): void {
 }
 
 /** A person mostly looks for the job that has failed, and many newer ones would hide it. */
-async function* failedFirst({ jobSearches }: ApiContext, search: Search) {
+async function* failedFirst({ jobSearches }: ApiContext, search: JobQuery) {
   for (const isFailed of [true, false]) {
     const states = search.filter.states.filter((state) => (state === 'failed') === isFailed)
     if (states.length > 0) yield* jobSearches.find({ ...search, filter: { ...search.filter, states } })

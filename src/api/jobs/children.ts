@@ -2,7 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
-import type { Link } from '../../store/jobs/families.ts'
+import type { FamilyLink } from '../../store/jobs/families.ts'
 import { isFixed, outcomeOfChild } from '../../store/jobs/fixed-outcomes.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import type { StoreView } from '../../store/store.ts'
@@ -72,26 +72,26 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
           if (child.state === (state ?? child.state)) yield child
         }
       }
-      const placeOf = ({ link }: { readonly link: Link }) => `${link.position}.${link.step}`
+      const placeOf = ({ link }: { readonly link: FamilyLink }) => `${link.position}.${link.step}`
       return answerJson(reply, 200, pageOf('children', children(parent), limitOf(limit), childJson, placeOf))
     },
   )
 }
 
-function placeAfter(after: string): Pick<Link, 'step' | 'position'> {
+function placeAfter(after: string): Pick<FamilyLink, 'step' | 'position'> {
   const [, position, step] = /^(\d{1,9})\.(.+)$/s.exec(after) ?? []
   if (step !== undefined) return { step, position: Number(position) + 1 }
   throw new Refusal('invalid-parameter', `\`after\` is ${quoted(after)}: give \`next\` of the previous page.`)
 }
 
-function* linksOf(store: StoreView, from: Pick<Link, 'family' | 'step' | 'position'>, only: string | undefined) {
+function* linksOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'step' | 'position'>, only: string | undefined) {
   for (const link of store.queues.families.linksFrom(from)) {
     if (link.step !== (only ?? link.step)) return
     yield link
   }
 }
 
-function childOf({ queues }: StoreView, parent: Job, link: Link) {
+function childOf({ queues }: StoreView, parent: Job, link: FamilyLink) {
   // The deletion of its queue may not have reached a child yet, and so not have kept its fixed outcome.
   return { link, ...outcomeOfChild(link, queues.childOf(link, isFixed(parent, link.step))) }
 }

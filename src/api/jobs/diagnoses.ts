@@ -6,7 +6,7 @@ import { QueueStatus } from '../../status/store.ts'
 import { QueueProblem } from '../cluster/problem-response.ts'
 import { queueNameOf } from '../http/fields.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { orNull } from '../http/schemas.ts'
+import { nullable } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
 import { jobNameOf } from '../store/job-changes.ts'
@@ -17,7 +17,7 @@ import { jobNotFound, queueParams } from './job-response.ts'
 const maxWorkers = 200
 
 const QueueDiagnosis = Type.Object({
-  status: orNull(QueueStatus, 'As in the status, without `childrenStuckIn`. Null for a queue that is not in use'),
+  status: nullable(QueueStatus, 'As in the status, without `childrenStuckIn`. Null for a queue that is not in use'),
   problems: Type.Array(QueueProblem),
   workers: Type.Array(
     Type.Object({
@@ -34,13 +34,13 @@ const QueueDiagnosis = Type.Object({
 export type QueueDiagnosis = Static<typeof QueueDiagnosis>
 
 const JobDiagnosis = Type.Object({
-  reason: orNull(
+  reason: nullable(
     Type.Enum(jobWaitReasons),
     'Null when the job has ended, or runs and does not wait for room. Later releases may add others',
   ),
   isStuck: Type.Boolean({ description: 'As for a queue in the status' }),
-  why: orNull(Type.String(), 'The reason as a sentence'),
-  errorKind: orNull(Type.String(), 'For a job with an error: the filter `error` that finds it and those like it'),
+  why: nullable(Type.String(), 'The reason as a sentence'),
+  errorKind: nullable(Type.String(), 'For a job with an error: the filter `error` that finds it and those like it'),
 })
 export type JobDiagnosis = Static<typeof JobDiagnosis>
 

@@ -2,7 +2,7 @@
 
 import { limits } from '../../store/commands/limits.ts'
 import type { Job } from '../../store/jobs/job.ts'
-import { errorOf } from '../../store/jobs/job-error.ts'
+import { jobErrorOf } from '../../store/jobs/job-error.ts'
 
 const word = /[\w@]+(?:[-.+][\w@]+)*/g
 /** A status of HTTP or SMTP tells causes apart. */
@@ -10,7 +10,7 @@ const statusCode = /^[45]\d\d$/
 
 /** The first line of the job's error, with `*` for each word that has a digit or an `@`. Null without an error. */
 export function errorKindOf(job: Job): string | null {
-  const error = job.runs.history.length === 0 ? null : errorOf(job)
+  const error = job.runs.history.length === 0 ? null : jobErrorOf(job)
   if (error === null) return null
   const [line = ''] = error
     .slice(0, 2 * limits.nameLength)

@@ -2,7 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import type { Job } from '../../store/jobs/job.ts'
-import { errorOf } from '../../store/jobs/job-error.ts'
+import { jobErrorOf } from '../../store/jobs/job-error.ts'
 import { endOf } from '../http/event-stream.ts'
 import { queueNameOf, timeText } from '../http/fields.ts'
 import { type AddRoute, json } from '../http/route.ts'
@@ -70,7 +70,7 @@ export function addFailures(route: AddRoute, context: ApiContext): void {
         .sort(([, a], [, b]) => b.count - a.count)
         .slice(0, maxShown)
         .map(([error, { count, newest }]) => {
-          return { error, count, newest: { id: newest.id, at: timeText(newest.atMs), error: errorOf(newest) ?? '' } }
+          return { error, count, newest: { id: newest.id, at: timeText(newest.atMs), error: jobErrorOf(newest) ?? '' } }
         })
       return { errors, others: errors.reduce((left, { count }) => left - count, total) }
     },

@@ -3,7 +3,7 @@
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import { type Job, lastEndOf, outcomes } from '../../store/jobs/job.ts'
-import { errorOf, failedStepOf } from '../../store/jobs/job-error.ts'
+import { failedStepOf, jobErrorOf } from '../../store/jobs/job-error.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
@@ -138,7 +138,7 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
     state,
     at: timeText(atMs),
     attempts: runs.attempts,
-    error: errorOf(job),
+    error: jobErrorOf(job),
     ...(failedStep !== undefined && { failedStep }),
     ...(wait !== undefined && { wait }),
     ...(runs.hasExpired && { expired: true }),

@@ -6,11 +6,11 @@ import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { integerOf, nameOf, Time, timeOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
-import { State } from './job-response.ts'
+import { JobStateSchema } from './job-response.ts'
 import { TextSearch } from './text-search.ts'
 
 export const FilterQuery = Type.Object({
-  state: Type.Optional(State),
+  state: Type.Optional(JobStateSchema),
   name: Type.Optional(Type.String({ description: 'Only jobs with this name' })),
   group: Type.Optional(Type.String({ description: 'Only jobs of this group' })),
   unique: Type.Optional(Type.String({ description: 'Only jobs with this unique key' })),

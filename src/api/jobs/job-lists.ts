@@ -12,13 +12,13 @@ import { integerOf, queueNameOf } from '../http/fields.ts'
 import { limitOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, orNull, Page } from '../http/schemas.ts'
+import { closed, nullable, Page } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { maxPageLength, PageQuery, pageOf, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
 import { FilterQuery, filterOf, hasOnly, type JobFilter } from './job-filter.ts'
 import { JobResponse, jobJson, queueParams } from './job-response.ts'
 import { comparerOf, type ScanPlace } from './job-scan.ts'
-import type { Search } from './job-searches.ts'
+import type { JobQuery } from './job-searches.ts'
 import { countInLines, isStartOrder } from './start-order.ts'
 
 const maxIds = 1000
@@ -49,7 +49,7 @@ const JobPage = Type.Object({
 const JobIds = Type.Object({ ids: Type.Array(Type.String({ maxLength: 1000 }), { maxItems: maxIds }) }, closed)
 
 const JobsOfIds = Type.Object({
-  jobs: Type.Array(orNull(JobResponse), {
+  jobs: Type.Array(nullable(JobResponse), {
     description: 'In the order of the ids, with null for an unknown one. Beyond 4 MiB it ends early: ask for the rest',
   }),
 })
@@ -137,7 +137,7 @@ function knownCount(jobs: JobTable | undefined, filter: JobFilter): number | nul
 /** Whether the search may pass more jobs than those of its page. */
 function passesMany(
   jobs: JobTable | undefined,
-  search: Required<Pick<Search, 'filter' | 'order' | 'offset'>>,
+  search: Required<Pick<JobQuery, 'filter' | 'order' | 'offset'>>,
 ): boolean {
   const { filter, order, offset } = search
   if (isStartOrder(order)) return !hasOnly(filter, 'priorities') || (jobs?.waitingLines?.length ?? 2) > 1
@@ -146,7 +146,7 @@ function passesMany(
 }
 
 /** With `counts`, it passes all jobs that match, also those of other pages. */
-async function readPage({ node, jobSearches }: ApiContext, search: Search, limit: number, counts: boolean) {
+async function readPage({ node, jobSearches }: ApiContext, search: JobQuery, limit: number, counts: boolean) {
   const { queue, filter, order, after, offset = 0 } = search
   const compare = isStartOrder(order) ? null : comparerOf(order, filter.states)
   const texts = new Map<Job, string>()

@@ -13,13 +13,13 @@ import {
   resultOf,
   workflowVersionOf,
 } from '../../store/jobs/job.ts'
-import { causeOf, errorOf, failedStepOf, reasonOfHold } from '../../store/jobs/job-error.ts'
+import { causeOf, failedStepOf, jobErrorOf, reasonOfHold } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { timeText } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
-import { orNull } from '../http/schemas.ts'
+import { nullable } from '../http/schemas.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
 import { shownSettingFields, showOwnSettings } from '../store/job-options.ts'
 import { holdFields } from '../store/workflow-changes.ts'
@@ -34,7 +34,7 @@ import {
   waitsOf,
 } from './timeline.ts'
 
-export const State = Type.Enum([...jobStates], {
+export const JobStateSchema = Type.Enum([...jobStates], {
   description:
     'A delayed job is not due yet. A blocked one waits for its children or for signals. A failed one has no attempt left',
 })
@@ -43,14 +43,14 @@ export const JobResponse = Type.Object(
   {
     queue: Type.String(),
     id: Type.String(),
-    name: orNull(Type.String()),
-    state: State,
+    name: nullable(Type.String()),
+    state: JobStateSchema,
     at: Type.String({ format: 'date-time', description: 'When it got its state. While it is delayed: when it is due' }),
-    addedAt: orNull(Type.String({ format: 'date-time' }), 'Null for some jobs that an earlier release has added'),
+    addedAt: nullable(Type.String({ format: 'date-time' }), 'Null for some jobs that an earlier release has added'),
     version: Type.String({ description: 'Changes with the job. A condition of a transaction can test it' }),
-    group: orNull(Type.String()),
+    group: nullable(Type.String()),
     priority: Type.Integer(),
-    unique: orNull(Type.String()),
+    unique: nullable(Type.String()),
     settings: Type.Optional(
       Type.Object(shownSettingFields, { description: 'Those that replace the settings of its queue' }),
     ),
@@ -71,9 +71,9 @@ export const JobResponse = Type.Object(
       Type.Object(holdFields, { description: 'Why the worker of its last attempt could not continue the workflow' }),
     ),
     attempts: Type.Integer({ description: 'Started attempts, without those that were released, snoozed or blocked' }),
-    waitsFor: orNull(Type.String(), 'Id of the job that must end first: of its group, or with its unique key'),
-    worker: orNull(SessionResponse, 'While it runs'),
-    error: orNull(
+    waitsFor: nullable(Type.String(), 'Id of the job that must end first: of its group, or with its unique key'),
+    worker: nullable(SessionResponse, 'While it runs'),
+    error: nullable(
       Type.String(),
       'Why the last failed attempt has failed, or that the job has expired. Null when it is done, or has since got as far as a wait',
     ),
@@ -85,7 +85,7 @@ export const JobResponse = Type.Object(
     history: Type.Array(
       Type.Object({
         outcome: Type.Enum([...outcomes]),
-        error: orNull(Type.String()),
+        error: nullable(Type.String()),
         stack: Type.Optional(Type.String()),
         step: Type.Optional(Type.String()),
         worker: Type.Optional(Type.String({ description: 'The label of its session' })),
@@ -173,7 +173,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     attempts: runs.attempts,
     waitsFor: first === undefined || first.id === id ? null : first.id,
     worker: session === undefined ? null : sessionResponse(session),
-    error: errorOf(job),
+    error: jobErrorOf(job),
     ...(runs.hasExpired && { expired: true }),
     ...(failedStep !== undefined && { failedStep }),
     ...(queue && hasFailureJob(job, queue.settings) && { hasFailureJob: true }),

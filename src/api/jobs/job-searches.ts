@@ -4,7 +4,7 @@
 import type { Node } from '../../node/contract.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
 import type { Job } from '../../store/jobs/job.ts'
-import { errorOf } from '../../store/jobs/job-error.ts'
+import { jobErrorOf } from '../../store/jobs/job-error.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
 import { waitsForMessage } from '../../store/jobs/waits.ts'
 import type { Ordered } from '../../store/ordered.ts'
@@ -21,7 +21,7 @@ const turnMs = 2
 /** Each search that runs keeps the jobs of its beginning in memory. Further ones wait until they can begin. */
 const maxLongSearches = 8
 
-export interface Search {
+export interface JobQuery {
   readonly queue: string
   readonly filter: JobFilter
   readonly order: JobOrder | StartOrder
@@ -53,7 +53,7 @@ export class JobSearches {
   }
 
   /** What the caller does with a job counts as time of the search. Rejects when the signal aborts. */
-  async *find(search: Search): AsyncGenerator<Job, void, undefined> {
+  async *find(search: JobQuery): AsyncGenerator<Job, void, undefined> {
     const { queue, filter, isLong, signal } = search
     const freeSlot = isLong ? this.#slots.take() : undefined
     if (isLong) await this.#beginLong()
@@ -142,7 +142,7 @@ export class JobSearches {
 }
 
 /** Jumps over the offset when every job of the scan matches. Otherwise the search must skip matches one by one. */
-function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, order, after, ids, offset = 0 }: Search) {
+function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, order, after, ids, offset = 0 }: JobQuery) {
   if (ids !== undefined) {
     const named = ids.flatMap((id) => jobs.get(id) ?? [])
     return { scan: named.filter(({ state }) => filter.states.includes(state)), toSkip: offset }
@@ -182,7 +182,7 @@ function isCalled({ id, group, details }: Job, text: string | null): boolean {
 /** It searches what `jobJson` shows as data, result and error, and the errors of steps in a backoff. */
 function* piecesOf({ keptData }: JobTable, job: Job, search: TextSearch): Generator<boolean, void, undefined> {
   const data = job.state === 'done' ? keptData.of(job) : undefined
-  const error = job.runs.history.length === 0 ? null : errorOf(job)
+  const error = job.runs.history.length === 0 ? null : jobErrorOf(job)
   if (error !== null) yield* search.within(error, false)
   if (job.details.waits !== undefined) for (const text of backoffErrorsOf(job)) yield* search.within(text, false)
   if (job.state !== 'cancelled') yield* search.within(job.json, true)

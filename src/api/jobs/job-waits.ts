@@ -16,7 +16,7 @@ import { JobResponse, jobJson } from './job-response.ts'
 const maxPerRequest = 1000
 const maxBodyBytes = 2 * 1024 * 1024
 /** Over all streams of a node. Each wait takes some hundred bytes that the store does not count. */
-export const maxWaits = 200_000
+export const maxAwaited = 200_000
 
 const WaitNumber = Type.Integer({
   minimum: 0,
@@ -93,8 +93,11 @@ export function addJobWaits(route: AddRoute, context: ApiContext): void {
       const waits = streams.get(request.params.id)
       if (waits === undefined) throw new Refusal('not-found', 'This node has no such stream of waits: open a new one.')
       for (const number of remove) waits.remove(number)
-      if ([...streams.values()].reduce((sum, { size }) => sum + size, add.length) > maxWaits)
-        throw new Refusal('invalid-parameter', `A node holds at most ${maxWaits} waits: wait for fewer jobs at a time.`)
+      if ([...streams.values()].reduce((sum, { size }) => sum + size, add.length) > maxAwaited)
+        throw new Refusal(
+          'invalid-parameter',
+          `A node holds at most ${maxAwaited} waits: wait for fewer jobs at a time.`,
+        )
       waits.add(add)
       return {}
     },

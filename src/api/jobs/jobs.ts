@@ -7,7 +7,7 @@ import type { FinishJob } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
 import type { RefusalCode } from '../../store/commands/refusals.ts'
 import { hasEnded } from '../../store/jobs/job.ts'
-import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupported } from '../bodies/body.ts'
+import { type BodyType, bodyTypeOf, readProposal, refuseBody, unsupportedType } from '../bodies/body.ts'
 import { checked, onOneLine, parseExact } from '../bodies/exact-body.ts'
 import { looksLikeJson, requireJson, valueJsonOf } from '../bodies/json-body.ts'
 import { linesAdvice, readOne } from '../bodies/several-values.ts'
@@ -49,7 +49,7 @@ const AddQuery = Type.Object(
   closed,
 )
 
-export const AddedJob = Type.Object(
+export const AddedJobResponse = Type.Object(
   {
     id: Type.String(),
     existed: Type.Boolean({ description: 'The id or the unique key had a job already, so nothing was added' }),
@@ -57,7 +57,7 @@ export const AddedJob = Type.Object(
   },
   { $id: 'AddedJob' },
 )
-export type AddedJob = Static<typeof AddedJob>
+export type AddedJobResponse = Static<typeof AddedJobResponse>
 
 const Finish = Type.Object({ id: Type.String(), ...finishFields }, { ...closed, $id: 'Finish' })
 
@@ -79,9 +79,9 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
         200: json(
           'The id; for `wait`, the ended job; for NDJSON, the id or the error of each line',
           Type.Union([
-            AddedJob,
+            AddedJobResponse,
             JobResponse,
-            Type.Object({ results: Type.Array(Type.Union([AddedJob, ProblemResponse])) }),
+            Type.Object({ results: Type.Array(Type.Union([AddedJobResponse, ProblemResponse])) }),
           ]),
         ),
         202: json('For `wait`: the job is added, but has not ended in time', JobResponse),
@@ -233,7 +233,7 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
 
 function dataOf(request: FastifyRequest, body: Buffer, type: BodyType): Buffer {
   if (type === 'other' || type === 'bytes')
-    throw unsupported(
+    throw unsupportedType(
       request.headers,
       'application/json or text/plain, or application/x-ndjson for many jobs, in UTF-8',
     )

@@ -21,7 +21,7 @@ import { problemOf, Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { type Action, recordChanges } from '../store/recording.ts'
+import { type RecordedAction, recordChanges } from '../store/recording.ts'
 import { changeProblems, changeStore, readStore, requireClusterVersion, transactMany } from '../store/store-calls.ts'
 import { JobCount } from './job-count.ts'
 import { FilterQuery, filterOf, givenFilters, type JobFilter } from './job-filter.ts'
@@ -69,7 +69,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
     answers: { 200: json('The jobs are changed', JobCount) },
     problems: [...changeProblems, 'too-many-streams'],
   } as const
-  const handler = (action: Action[0], work: (change: ManyJobs, query: FilterQuery) => Promise<void>) => {
+  const handler = (action: RecordedAction[0], work: (change: ManyJobs, query: FilterQuery) => Promise<void>) => {
     return (request: Request, reply: FastifyReply) => {
       const change = new ManyJobs(context, request, reply)
       const { params, query } = request

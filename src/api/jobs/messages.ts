@@ -13,14 +13,14 @@ import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, keyReused, refusalOf, transactOne } from '../store/store-calls.ts'
-import { MessageStatus, messageOf, Unread } from '../store/workflow-changes.ts'
+import { jobMessageOf, SendStatus, Unread } from '../store/workflow-changes.ts'
 import { queueParams } from './job-response.ts'
 
-export const SentMessage = Type.Object(
-  { status: MessageStatus, unread: Unread, index: Type.Integer(), duplicate: CommittedResponse.properties.duplicate },
+export const SentMessageResponse = Type.Object(
+  { status: SendStatus, unread: Unread, index: Type.Integer(), duplicate: CommittedResponse.properties.duplicate },
   { $id: 'SentMessage' },
 )
-export type SentMessage = Static<typeof SentMessage>
+export type SentMessageResponse = Static<typeof SentMessageResponse>
 
 export function addMessages(route: AddRoute, context: ApiContext): void {
   route(
@@ -36,7 +36,7 @@ export function addMessages(route: AddRoute, context: ApiContext): void {
       params: { ...queueParams, id: 'Id of the job', name: 'The name that the handler waits for' },
       headers: proposalHeaders,
       body: { 'application/json': Type.Unknown(), 'text/plain': Type.String() },
-      answers: { 200: json('Whether the job has got the message', SentMessage) },
+      answers: { 200: json('Whether the job has got the message', SentMessageResponse) },
       problems: [...changeProblems, 'job-not-found', 'store-full', 'meta-too-large'],
     },
     async (request, reply) => {
@@ -50,7 +50,7 @@ export function addMessages(route: AddRoute, context: ApiContext): void {
           'The value is in single quotes, which cmd.exe keeps: use double quotes, or send text as text/plain.',
         )
       const value = body.length === 0 ? 'null' : valueJsonOf(request, body, looksLikeJson(body, type) ? 'json' : type)
-      const message = messageOf(request.params, request.params.name, onOneLine(value.toString()))
+      const message = jobMessageOf(request.params, request.params.name, onOneLine(value.toString()))
       const { applied, result } = await transactOne(context, request, { changes: [message] })
       if ('code' in result) throw result.code === 'condition-failed' ? keyReused() : refusalOf(result.code, applied)
       const { status, unread } = (result[0] ?? {}) as Partial<SendResult>

@@ -7,18 +7,18 @@ import type { FailureTarget } from '../../protocol/failure-target.ts'
 import { limits } from '../../store/commands/limits.ts'
 import {
   publicName,
+  type QueueSetting,
   type QueueSettings,
   type Rate,
   type Setting,
-  type SettingName,
   type SomeQueueSettings,
   settingRows,
 } from '../../store/jobs/settings.ts'
-import { Duration, durationOf, durationText, rateOf, sizeOf } from '../http/fields.ts'
+import { Duration, durationOf, rateOf, showDuration, sizeOf } from '../http/fields.ts'
 import { closed } from '../http/schemas.ts'
-import { Target, targetOf } from '../store/failure-target.ts'
+import { FailureTargetField, targetOf } from '../store/failure-target.ts'
 
-type Shown<Name extends SettingName, Value = QueueSettings[Name]> = Value extends Rate
+type Shown<Name extends QueueSetting, Value = QueueSettings[Name]> = Value extends Rate
   ? string
   : Value extends number
     ? Name extends `${string}Ms`
@@ -27,7 +27,7 @@ type Shown<Name extends SettingName, Value = QueueSettings[Name]> = Value extend
         ? string | number
         : number
     : Value
-export type ShownSettings = { [Name in SettingName as Name extends `${infer Short}Ms` ? Short : Name]: Shown<Name> }
+export type ShownSettings = { [Name in QueueSetting as Name extends `${infer Short}Ms` ? Short : Name]: Shown<Name> }
 export type QueueSettingsRequest = Partial<ShownSettings> & { pauseFor?: string }
 
 const properties = Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), schemaOf(row)]))
@@ -49,16 +49,16 @@ function schemaOf(row: Setting): TSchema {
     size: () => Type.Union([Type.String(), Type.Integer({ minimum: 1 })], { description, examples: ['200MiB'] }),
     rate: () => Type.String({ description, examples: ['100/1m'] }),
     flag: () => Type.Boolean({ description }),
-    target: () => Target(description),
+    target: () => FailureTargetField(description),
   }[kind]()
   const { examples } = schema as { readonly examples?: readonly string[] }
   return initial === null ? Type.Union([schema, Type.Null()], { description, ...(examples && { examples }) }) : schema
 }
 
-function shown({ kind }: Setting, value: QueueSettings[SettingName]): unknown {
+function shown({ kind }: Setting, value: QueueSettings[QueueSetting]): unknown {
   if (value === null) return null
-  if (kind === 'rate') return `${(value as Rate).jobs}/${durationText((value as Rate).perMs)}`
-  if (kind === 'duration') return durationText(value as number)
+  if (kind === 'rate') return `${(value as Rate).jobs}/${showDuration((value as Rate).perMs)}`
+  if (kind === 'duration') return showDuration(value as number)
   return kind === 'size' ? formatSize(value as number) : value
 }
 
@@ -67,7 +67,7 @@ export function showSettings(settings: QueueSettings): ShownSettings {
 }
 
 /** Takes a request that fits its schema. Also returns the cluster version that these settings need. */
-export function readSettings(request: Readonly<Record<string, unknown>>): readonly [SomeQueueSettings, number] {
+export function readQueueSettings(request: Readonly<Record<string, unknown>>): readonly [SomeQueueSettings, number] {
   // A repeated request must give the same bytes as in earlier releases, which put the durations last.
   const given = Object.keys(request).flatMap((name) => settingRows.filter(([own]) => publicName(own) === name))
   const isText = ([, { kind }]: (typeof given)[number]) => kind === 'duration' || kind === 'rate'

@@ -15,7 +15,7 @@ import { durationOf, queueNameOf, timeText } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, Existed, orNull, WaitQuery } from '../http/schemas.ts'
+import { closed, Existed, nullable, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
@@ -29,7 +29,7 @@ import {
 } from '../store/store-calls.ts'
 import { priorityOf } from './job-filter.ts'
 import { queueParams } from './job-response.ts'
-import { QueueSettingsRequest, readSettings, ShownSettings, showSettings } from './queue-settings.ts'
+import { QueueSettingsRequest, readQueueSettings, ShownSettings, showSettings } from './queue-settings.ts'
 import { countInLines } from './start-order.ts'
 
 export const QueueResponse = Type.Object(
@@ -51,8 +51,8 @@ export const QueueResponse = Type.Object(
     ),
     keptIds: Type.Optional(KeptIdCount),
     bytes: Type.Optional(QueueBytes),
-    oldestWaitingSince: orNull(Type.String({ format: 'date-time' })),
-    oldestWaitingMs: orNull(Type.Integer(), "The same as an age, by this node's clock"),
+    oldestWaitingSince: nullable(Type.String({ format: 'date-time' })),
+    oldestWaitingMs: nullable(Type.Integer(), "The same as an age, by this node's clock"),
     workers: Type.Integer({ description: 'Sessions that take its jobs, or still run some' }),
     slots: Type.Integer(),
     takers: Type.Optional(Type.Integer({ description: 'Workers that ask for their jobs, and need no slots' })),
@@ -138,7 +138,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       const queue = queueNameOf(request.params.queue)
       const { parsed } = parseExact(await readJsonBody(context, request), 'The body', [])
       const { pauseFor, ...given } = checked(QueueSettingsRequest, parsed, 'The body')
-      const [settings, version] = readSettings(given)
+      const [settings, version] = readQueueSettings(given)
       const pauseForMs = pauseFor === undefined ? undefined : durationOf('pauseFor', pauseFor)
       await requireClusterVersion(
         context,

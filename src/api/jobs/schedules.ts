@@ -12,12 +12,12 @@ import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
 import { answerJson } from '../http/answer.ts'
-import { Duration, durationOf, durationText, nameOf, plainNameOf, Time, timeOf, timeText } from '../http/fields.ts'
+import { Duration, durationOf, nameOf, plainNameOf, showDuration, Time, timeOf, timeText } from '../http/fields.ts'
 import { limitOf, timeoutMsOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, Existed, orNull, Page, WaitQuery } from '../http/schemas.ts'
+import { closed, Existed, nullable, Page, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { additionOf } from '../store/job-changes.ts'
 import { showOwnSettings, targetFields } from '../store/job-options.ts'
@@ -69,8 +69,8 @@ export const ScheduleResponse = Type.Object(
   {
     name: Type.String(),
     ...ScheduleRequest.properties,
-    last: orNull(Type.String(), 'The due time that ran last'),
-    next: orNull(Type.String(), 'The next due time; null when there is none'),
+    last: nullable(Type.String(), 'The due time that ran last'),
+    next: nullable(Type.String(), 'The next due time; null when there is none'),
     isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
     inWords: Type.Optional(Type.String({ description: 'In a list with `words=true`: the timing in English' })),
   },
@@ -264,6 +264,6 @@ function scheduleJson(schedule: Schedule, inWords?: string): string {
 function timingFields(timing: Timing): ScheduleRequest {
   if (timing.kind === 'at') return { at: timeText(timing.atMs) }
   return timing.kind === 'every'
-    ? { every: durationText(timing.everyMs) }
+    ? { every: showDuration(timing.everyMs) }
     : { cron: timing.cron, timezone: timing.timezone }
 }

@@ -5,14 +5,14 @@ import { type Static, Type } from 'typebox'
 import { fieldsOf, parseJson } from '../../json/json.ts'
 import { prefixes, type Records, type StepError, waitKinds } from '../../protocol/workflow.ts'
 import { unixMs } from '../../store/commands/fields.ts'
-import { entriesOf, sentMsOf } from '../../store/jobs/inbox.ts'
+import { ofKind, sentMsOf } from '../../store/jobs/inbox.ts'
 import { hasEnded, type Job, type Wait } from '../../store/jobs/job.ts'
 import { isPast } from '../../store/jobs/job-error.ts'
 import { unreadTestOf } from '../../store/jobs/unread.ts'
 import { awaitedNamesOf, wasSleptByWorker } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 import { timeText } from '../http/fields.ts'
-import { orNull } from '../http/schemas.ts'
+import { nullable } from '../http/schemas.ts'
 import { Unread } from '../store/workflow-changes.ts'
 
 type Families = StoreView['queues']['families']
@@ -32,7 +32,7 @@ export const WaitResponse = Type.Object({
   kind: Type.Enum([...waitKinds], { description: '`backoff` is the pause between two tries of a step' }),
   name: Type.String(),
   startedAt: Time,
-  until: orNull(Time, 'When it ends at the latest. Null for children'),
+  until: nullable(Time, 'When it ends at the latest. Null for children'),
   ...anyFields,
 })
 
@@ -45,8 +45,8 @@ export const TimelineItem = Type.Object(
     state: Type.Enum(['done', 'failed', 'retrying', 'waiting', 'timed-out', 'abandoned'], {
       description: '`abandoned`: the job has ended without it',
     }),
-    startedAt: orNull(Time, 'Null if the worker has not saved the time'),
-    endedAt: orNull(Time),
+    startedAt: nullable(Time, 'Null if the worker has not saved the time'),
+    endedAt: nullable(Time),
     until: Type.Optional(Type.String({ format: 'date-time', description: 'The end of its wait, or of its backoff' })),
     attempts: Type.Optional(Type.Integer({ description: 'For a step: how often its work has run' })),
     error: Type.Optional(Type.String()),
@@ -76,7 +76,7 @@ export function messagesOf(job: Job): Static<typeof MessageResponse>[] {
   const { meta } = job.details
   if (!meta?.messages) return []
   const isUnread = unreadTestOf(job)
-  return entriesOf(meta, 'message').map(([name]) => ({
+  return ofKind(meta, 'message').map(([name]) => ({
     name,
     sentAt: timeOf(sentMsOf(meta, name)) ?? timeText(0),
     ...(isUnread(name) && { unread: true }),
@@ -209,9 +209,7 @@ function anyFieldsOf(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
 }
 
 function recordsOf<Kind extends keyof Records>(job: Job, kind: Kind) {
-  return entriesOf(job.details.meta, kind).map(
-    ([name, json]) => [name, fieldsOf<Records[Kind]>(parseJson(json))] as const,
-  )
+  return ofKind(job.details.meta, kind).map(([name, json]) => [name, fieldsOf<Records[Kind]>(parseJson(json))] as const)
 }
 
 function timesOf(ms: unknown): Pick<TimelineItem, 'startedAt' | 'endedAt'> {

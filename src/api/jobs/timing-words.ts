@@ -2,11 +2,11 @@
 
 import cronstrue from 'cronstrue'
 import type { Timing } from '../../store/commands/schedule-commands.ts'
-import { durationText, timeText } from '../http/fields.ts'
+import { showDuration, timeText } from '../http/fields.ts'
 
 export function timingWords(timing: Timing): string {
   if (timing.kind === 'at') return `Once, at ${timeText(timing.atMs)}`
-  if (timing.kind === 'every') return `Every ${durationText(timing.everyMs)}`
+  if (timing.kind === 'every') return `Every ${showDuration(timing.everyMs)}`
   const { cron, timezone } = timing
   try {
     // The package does not know the `+` with which day and weekday must both match.

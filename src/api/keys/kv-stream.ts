@@ -10,7 +10,7 @@
 import { type Static, Type } from 'typebox'
 import type { Node } from '../../node/contract.ts'
 import type { Change } from '../../store/changes.ts'
-import type { KeyValue } from '../../store/key-values.ts'
+import type { StoredValue } from '../../store/key-values.ts'
 import type { StoreView } from '../../store/store.ts'
 import { eventText, heartbeatMs, type NextEvents, portionBytes } from '../http/event-stream.ts'
 import { timeText } from '../http/fields.ts'
@@ -194,7 +194,7 @@ function changeText(store: StoreView, { index, key, item, isExpired }: Change, h
   return eventText(isExpired ? 'expired' : 'deleted', `{"key":${JSON.stringify(key)},"modifiedIndex":${index}}`, id)
 }
 
-export function itemJson({ now, sessions }: StoreView, item: KeyValue): string {
+export function itemJson({ now, sessions }: StoreView, item: StoredValue): string {
   const { key, valueJson, createdIndex, modifiedIndex, lifetime } = item
   let text = `{"key":${JSON.stringify(key)},"value":${valueJson},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}`
   if (lifetime === undefined) return `${text}}`
@@ -205,6 +205,6 @@ export function itemJson({ now, sessions }: StoreView, item: KeyValue): string {
 }
 
 /** JSON has line breaks only between tokens, where a space means the same. */
-function itemOnOneLine(store: StoreView, item: KeyValue): string {
+function itemOnOneLine(store: StoreView, item: StoredValue): string {
   return itemJson(store, item).replace(/[\r\n]/g, ' ')
 }

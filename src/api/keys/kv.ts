@@ -17,7 +17,7 @@ import { lastEventIdOf, limitOf, meaningless, refuseConditions, refuseKey } from
 import { nothingChanged, Refusal } from '../http/problem.ts'
 import { proposalHeaders, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, eventStream, json } from '../http/route.ts'
-import { CommittedResponse, closed, LastEventId, orNull, Page, Timeout, WaitQuery } from '../http/schemas.ts'
+import { CommittedResponse, closed, LastEventId, nullable, Page, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
@@ -278,7 +278,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       query: ReadQuery,
       headers: ['raft-min-index'],
       body: { 'application/json': ReadsRequest },
-      answers: { 200: json('The item of each key, or null', Type.Object({ items: Type.Array(orNull(KvItem)) })) },
+      answers: { 200: json('The item of each key, or null', Type.Object({ items: Type.Array(nullable(KvItem)) })) },
       problems: [
         ...readProblems,
         'invalid-command',

@@ -3,13 +3,13 @@
 import { type Static, Type } from 'typebox'
 import { nodeName } from '../../raft/configuration.ts'
 import type { Session } from '../../store/sessions.ts'
-import { orNull } from '../http/schemas.ts'
+import { nullable } from '../http/schemas.ts'
 
 export const SessionResponse = Type.Object(
   {
     session: Type.Integer({ description: 'The number of the session, which is not its secret id' }),
     member: Type.String({ description: 'The node that holds its stream' }),
-    label: orNull(Type.String()),
+    label: nullable(Type.String()),
   },
   { $id: 'Session' },
 )

@@ -20,7 +20,7 @@ import { listPieces } from '../http/long-list.ts'
 import { beginCall } from '../http/min-index.ts'
 import type { Code } from '../http/problem.ts'
 import { eventStream } from '../http/route.ts'
-import { flag, orNull, Timeout } from '../http/schemas.ts'
+import { nullable, Timeout, urlFlag } from '../http/schemas.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from '../jobs/job-parts.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, refusalOf, requireClusterVersion } from '../store/store-calls.ts'
@@ -36,7 +36,7 @@ export const SessionEvents = Type.Object({
     nowMs: Type.Number({ description: "CLOCK_MONOTONIC of the sidecar's machine" }),
     unixMs: Type.Integer({ description: 'The wall clock at the same moment' }),
     host: Type.String({ description: "Name of the sidecar's machine" }),
-    clientPort: orNull(
+    clientPort: nullable(
       Type.Integer(),
       "The port from which the stream was opened; null on a unix socket. If it is not the client's own, a proxy is between",
     ),
@@ -65,7 +65,7 @@ export const SessionEvents = Type.Object({
     lastAttempt: Type.Optional(
       Type.Literal(true, { description: 'No attempt follows if this one fails. Only for a job with meta' }),
     ),
-    group: orNull(Type.String()),
+    group: nullable(Type.String()),
     name: Type.Optional(Type.String()),
     addedAt: Type.Optional(
       Type.String({ format: 'date-time', description: 'Missing for some jobs that an earlier release has added' }),
@@ -99,7 +99,7 @@ export type SessionEvents = Static<typeof SessionEvents>
 export const streamFields = {
   timeout: Timeout,
   label: Type.Optional(Type.String({ description: 'Describes the process in listings, such as its host and its pid' })),
-  pings: flag(
+  pings: urlFlag(
     'The client pings. This is always so on another machine. Ask for it when a proxy is between client and sidecar',
   ),
 }

@@ -5,7 +5,7 @@ import type { FailureTarget } from '../../protocol/failure-target.ts'
 import { nameOf, queueNameOf } from '../http/fields.ts'
 import { closed } from '../http/schemas.ts'
 
-export function Target(description?: string) {
+export function FailureTargetField(description?: string) {
   const name = Type.Optional(Type.String({ description: 'The name of the new job' }))
   return Type.Object({ queue: Type.String(), name }, { ...closed, ...(description && { description }) })
 }

@@ -17,7 +17,7 @@ import { Duration, durationOf, nameOf, queueNameOf, timeOf } from '../http/field
 import { Refusal } from '../http/problem.ts'
 import { closed, forBullMq } from '../http/schemas.ts'
 import { jobFields, ownSettingsOf } from './job-options.ts'
-import { holdFields, stepNameOf, waitFields, waitOf } from './workflow-changes.ts'
+import { askedWaitOf, holdFields, stepNameOf, waitFields } from './workflow-changes.ts'
 
 export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const Id = Type.String({ description: 'The id' })
@@ -273,7 +273,7 @@ export function finishOf(
     throw new Refusal('invalid-command', `${what} has \`lost\` without \`release\`: give both.`)
   if (fields.nextOutcome !== undefined && fields.waits === undefined)
     throw new Refusal('invalid-command', `${what} has \`nextOutcome\` without \`waits\`: say what the job waits for.`)
-  const waits = fields.waits?.map(waitOf)
+  const waits = fields.waits?.map(askedWaitOf)
   const returned = fields.lost ? 'lost' : 'released'
   const other = release ? returned : waitForChildren ? 'blocked' : (snooze ?? waits) === undefined ? null : 'snoozed'
   return {

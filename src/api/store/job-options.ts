@@ -19,9 +19,9 @@ import {
 import { compileHasAny } from '../../store/commands/field-lists.ts'
 import type { JobSettings } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
-import { Duration, durationOf, durationText, integerOf, Time } from '../http/fields.ts'
-import { flag, orNull } from '../http/schemas.ts'
-import { Target, targetOf } from './failure-target.ts'
+import { Duration, durationOf, integerOf, showDuration, Time } from '../http/fields.ts'
+import { nullable, urlFlag } from '../http/schemas.ts'
+import { FailureTargetField, targetOf } from './failure-target.ts'
 
 const schemaOfKind = {
   name: ({ about }) => Type.String({ description: about }),
@@ -30,7 +30,7 @@ const schemaOfKind = {
   duration: ({ about }) => Duration(about),
   time: ({ about }) => Time(about),
   flag: ({ about }) => Type.Boolean({ description: about }),
-  target: ({ about }) => Target(about),
+  target: ({ about }) => FailureTargetField(about),
 } satisfies Readonly<Record<OptionKind, (row: OptionRow) => TSchema>>
 
 function fieldsOf<Name extends OptionName>(rows: readonly OptionRow<Name>[]) {
@@ -45,7 +45,7 @@ const ownSettingFields = fieldsOf(jobSettingRows)
 export const shownSettingFields = {
   ...ownSettingFields,
   onFailure: Type.Optional(
-    orNull(Target(), 'Null for a job that `onFailure` has added, because that never adds another'),
+    nullable(FailureTargetField(), 'Null for a job that `onFailure` has added, because that never adds another'),
   ),
 }
 /** What the job of a schedule takes. */
@@ -63,7 +63,7 @@ interface Conversion {
 
 const conversions: Readonly<Record<KindOf<JobSettingName>, Conversion>> = {
   count: { read: (count) => count, show: (count) => count },
-  duration: { read: (text: string, { publicName, least }) => durationOf(publicName, text, least), show: durationText },
+  duration: { read: (text: string, { publicName, least }) => durationOf(publicName, text, least), show: showDuration },
   target: { read: (target: FailureTarget) => targetOf(target), show: (target) => target },
 }
 
@@ -98,7 +98,7 @@ export const jobQueryFields = {
   ...jobFields,
   ...byPublicName(rowsToRead, ({ kind, about }) =>
     kind === 'flag'
-      ? flag(about)
+      ? urlFlag(about)
       : Type.Optional(Type.String({ description: kind === 'target' ? `${about}: QUEUE or QUEUE/NAME` : about })),
   ),
 } as Record<PublicName<OptionName>, TOptional<TString>>

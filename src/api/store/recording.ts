@@ -16,7 +16,7 @@ import { callerOf } from '../http/guard.ts'
 import { problemOf } from '../http/problem.ts'
 import type { ApiContext } from '../options.ts'
 
-export type Action = readonly [action: ActionName, subject?: string | null, detail?: string | null]
+export type RecordedAction = readonly [action: ActionName, subject?: string | null, detail?: string | null]
 
 /** An action waits this long for each note. It may be the remedy for a cluster that commits nothing. */
 const patienceMs = 1000
@@ -36,7 +36,7 @@ export function recordingOf(request: FastifyRequest): Recording | undefined {
 export async function recordChange<Result>(
   context: ApiContext,
   request: FastifyRequest,
-  action: Action,
+  action: RecordedAction,
   work: () => Promise<Result>,
 ): Promise<Result> {
   const recording = await begin(context, request, action, 'done')
@@ -49,7 +49,7 @@ export async function recordChange<Result>(
 export async function recordChanges<Result>(
   context: ApiContext,
   request: FastifyRequest,
-  action: Action,
+  action: RecordedAction,
   work: () => Promise<Result>,
 ): Promise<Result> {
   const recording = await begin(context, request, action, 'running')
@@ -69,7 +69,7 @@ export async function recordChanges<Result>(
 export async function recordAction<Result>(
   context: ApiContext,
   request: FastifyRequest,
-  action: Action,
+  action: RecordedAction,
   work: () => Promise<Result>,
 ): Promise<Result> {
   const recording = await begin(context, request, action, 'running')
@@ -89,11 +89,11 @@ export async function recordAction<Result>(
 }
 
 /** For an action that is complete, and whose commands carry no signature. */
-export async function recordEvent(context: ApiContext, request: FastifyRequest, action: Action): Promise<void> {
+export async function recordEvent(context: ApiContext, request: FastifyRequest, action: RecordedAction): Promise<void> {
   await briefly((await begin(context, request, action, 'done')).end('done'))
 }
 
-async function begin(context: ApiContext, request: FastifyRequest, action: Action, state: 'running' | 'done') {
+async function begin(context: ApiContext, request: FastifyRequest, action: RecordedAction, state: 'running' | 'done') {
   const { node } = context
   // A node that still replays its log does not know the cluster version.
   if (node.store.version < since.audit && node.leader() !== null && node.status().storeLagMs === null)

@@ -16,12 +16,12 @@ import { versionOfFields } from '../../store/commands/transaction.ts'
 import type { StoreResult, StoreView } from '../../store/store.ts'
 import { encodeLines } from '../../store/transaction-lines.ts'
 import type { TransactionResult } from '../../store/transactions.ts'
-import { bodyTypeOf, readProposal, unsupported } from '../bodies/body.ts'
-import { maxBatchBytes, maxBatchKeyLength, readLines } from '../bodies/lines.ts'
+import { bodyTypeOf, readProposal, unsupportedType } from '../bodies/body.ts'
+import { maxBatchBodyBytes, maxBatchKeyLength, readLines } from '../bodies/lines.ts'
 import { answerWrite } from '../http/answer.ts'
 import { beginCall, waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
-import { type Code, nothingChanged, type Problem, problemOf, problemText, Refusal } from '../http/problem.ts'
+import { type Code, nothingChanged, type ProblemDetails, problemOf, problemText, Refusal } from '../http/problem.ts'
 import { proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { closed, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
@@ -88,7 +88,7 @@ export function pageOf<Item>(
 /** A body that is one JSON text. */
 export async function readJsonBody(context: ApiContext, request: FastifyRequest): Promise<Buffer> {
   const type = bodyTypeOf(request.headers)
-  if (type !== 'json' && type !== 'form') throw unsupported(request.headers, 'application/json in UTF-8')
+  if (type !== 'json' && type !== 'form') throw unsupportedType(request.headers, 'application/json in UTF-8')
   return await readProposal(request, context)
 }
 
@@ -100,8 +100,8 @@ export async function readEachLine<Read>(
 ): Promise<readonly Read[]> {
   const type = bodyTypeOf(request.headers)
   if (type !== 'lines' && type !== 'form')
-    throw unsupported(request.headers, 'application/x-ndjson in UTF-8, one JSON text per line')
-  const maxBytes = Math.min(maxBatchBytes, context.maxPendingBytes)
+    throw unsupportedType(request.headers, 'application/x-ndjson in UTF-8, one JSON text per line')
+  const maxBytes = Math.min(maxBatchBodyBytes, context.maxPendingBytes)
   const tooLarge = () => new Refusal('batch-too-large', `The batch has more than ${maxBytes} bytes: send it in parts.`)
   const body = await readProposal(request, context, maxBytes, tooLarge)
   // With the default type of curl, the body may also be one JSON text on several lines.
@@ -297,10 +297,10 @@ function transactionsPayload({ node }: ApiContext, key: string | null, list: rea
 
 /** Quotes in values may take twice the space here, and a message between nodes has a limit. */
 function withinLimit(payload: Buffer): Buffer {
-  if (payload.length <= maxBatchBytes) return payload
+  if (payload.length <= maxBatchBodyBytes) return payload
   throw new Refusal(
     'command-too-large',
-    `The change takes more than ${maxBatchBytes} bytes in the log: store less at a time.`,
+    `The change takes more than ${maxBatchBodyBytes} bytes in the log: store less at a time.`,
   )
 }
 
@@ -346,7 +346,7 @@ export function answerLines(
 ): void {
   const texts = all.map((one, at) => {
     const answer = one instanceof ProposalError ? one : answerOf(one, at)
-    return typeof answer === 'string' ? answer : problemText(problemOf(answer, reply.request) as Problem)
+    return typeof answer === 'string' ? answer : problemText(problemOf(answer, reply.request) as ProblemDetails)
   })
   const place = { index: context.node.appliedIndex('store'), term: context.node.currentTerm }
   answerWrite(reply, context, place, 200, `{"results":[${texts.join(',')}]}`)

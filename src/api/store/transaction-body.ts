@@ -33,7 +33,7 @@ import {
   updateOf,
 } from './job-changes.ts'
 import { subjectsOf } from './store-calls.ts'
-import { messageOf, SendChange } from './workflow-changes.ts'
+import { jobMessageOf, SendChange } from './workflow-changes.ts'
 
 const KeyCondition = Type.Object(
   { key: Type.String(), modifiedIndex: Index },
@@ -158,7 +158,7 @@ function changeOf(value: unknown, texts: readonly string[], what: string): Trans
   if ('updateJob' in fields) return updateOf(value, texts, what)
   if ('sendMessage' in fields) {
     const { sendMessage: id, queue, name, value: at } = checked(SendChange, value, what)
-    return messageOf({ queue, id }, name, texts[at as number] ?? 'null')
+    return jobMessageOf({ queue, id }, name, texts[at as number] ?? 'null')
   }
   if ('cancelJob' in fields) {
     const { queue, cancelJob } = checked(CancelChange, value, what)

@@ -23,14 +23,14 @@ import {
   transactOne,
 } from './store-calls.ts'
 import { TransactionRequest, transactionOf } from './transaction-body.ts'
-import { MessageStatus, Unread } from './workflow-changes.ts'
+import { SendStatus, Unread } from './workflow-changes.ts'
 
 const ChangeResponse = Type.Object({
   createdIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
   modifiedIndex: Type.Optional(Type.Integer({ description: 'For set and extend' })),
   id: Type.Optional(Type.String({ description: 'For the changes of jobs' })),
   existed: Type.Optional(Type.Boolean({ description: 'For delete, addJob, cancelJob and deleteJob' })),
-  status: Type.Optional(MessageStatus),
+  status: Type.Optional(SendStatus),
   unread: Unread,
   ids: Type.Optional(Type.Array(Type.String(), { description: 'For takeJobs: the jobs that it has started' })),
   token: Type.Optional(Type.Integer({ description: 'The token of these jobs' })),

@@ -16,7 +16,7 @@ import { Duration, durationOf, nameOf, queueNameOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { closed } from '../http/schemas.ts'
 
-export const MessageStatus = Type.Enum([...messageStatuses], {
+export const SendStatus = Type.Enum([...messageStatuses], {
   description:
     'Only an accepted message is kept. `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job is done or cancelled',
 })
@@ -73,7 +73,7 @@ export const SendChange = Type.Object(
   { ...closed, description: 'The job keeps the message until it waits for it. The first message of a name counts' },
 )
 
-export function waitOf({ kind, name, for: duration, messages }: Static<typeof Wait>): AskedWait {
+export function askedWaitOf({ kind, name, for: duration, messages }: Static<typeof Wait>): AskedWait {
   const what = `The wait ${quoted(name)}`
   if (kind === 'children' && duration !== undefined)
     throw new Refusal('invalid-parameter', `${what} is for children, which have no timeout: leave out \`for\`.`)
@@ -96,7 +96,7 @@ export function waitOf({ kind, name, for: duration, messages }: Static<typeof Wa
   }
 }
 
-export function messageOf(
+export function jobMessageOf(
   to: { readonly queue: string; readonly id: string },
   name: string,
   json: string,

@@ -4,14 +4,14 @@
 import { createHash } from 'node:crypto'
 import type { DependenciesOpts, ParentKeys } from 'bullmq'
 import { splitLast } from '../names.ts'
-import type { Fields } from '../plan.ts'
-import { type JobRecord, jobJsonOf, type Meta } from '../records.ts'
+import type { ApiFields } from '../plan.ts'
+import { type BullMeta, type JobRecord, jobJsonOf } from '../records.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 
 /** `failed` is a child with `failParentOnFailure`. It keeps its parent from completing until it is tried again. */
 const prefixes = { unprocessed: 'awaits:child ', failed: 'awaits:failed ', processed: 'done ', ignored: 'ignored ' }
-export type Kind = keyof typeof prefixes
-export const kinds = Object.keys(prefixes) as readonly Kind[]
+export type Bucket = keyof typeof prefixes
+export const kinds = Object.keys(prefixes) as readonly Bucket[]
 
 /** A job of any queue. */
 export interface JobName {
@@ -41,36 +41,36 @@ export function parentNamed(from: SidecarQueue, { queueKey, id = '' }: ParentKey
   return { queue: from.sibling(queueKey), id: String(id) }
 }
 
-export function conditionOn({ queue, id }: JobName, fields?: Fields): Fields {
+export function conditionOn({ queue, id }: JobName, fields?: ApiFields): ApiFields {
   return { job: id, queue: queue.storeName, ...fields }
 }
 
-export function updateOf({ queue, id }: JobName, fields: Fields): Fields {
+export function jobUpdateOf({ queue, id }: JobName, fields: ApiFields): ApiFields {
   return { updateJob: id, queue: queue.storeName, ...fields }
 }
 
-export function entryName(kind: Kind, key: string): string {
+export function entryName(kind: Bucket, key: string): string {
   return prefixes[kind] + (storableKey.test(key) ? key : createHash('sha256').update(key).digest('hex'))
 }
 
 /** The part of a meta that holds this child. */
-export function entryOf(kind: Kind, key: string, value?: unknown): Record<string, Entry> {
+export function entryOf(kind: Bucket, key: string, value?: unknown): Record<string, Entry> {
   return { [entryName(kind, key)]: { key: storableKey.test(key) ? undefined : key, value } }
 }
 
-export function hasEntry(record: Pick<JobRecord, 'meta'> | null, kind: Kind, key: string): boolean {
+export function hasEntry(record: Pick<JobRecord, 'meta'> | null, kind: Bucket, key: string): boolean {
   return record?.meta?.[entryName(kind, key)] !== undefined
 }
 
 /** The keys of the children of this kind, each with its result or its reason. */
-export function childrenOf(meta: Meta | undefined, kind: Kind): [key: string, value: unknown][] {
+export function childrenOf(meta: BullMeta | undefined, kind: Bucket): [key: string, value: unknown][] {
   const prefix = prefixes[kind]
   return Object.entries(meta ?? {})
     .filter(([name]) => name.startsWith(prefix))
     .map(([name, entry]) => [(entry as Entry).key ?? name.slice(prefix.length), (entry as Entry).value])
 }
 
-export function childKeysOf(meta: Meta | undefined, kind: Kind): string[] {
+export function childKeysOf(meta: BullMeta | undefined, kind: Bucket): string[] {
   return childrenOf(meta, kind).map(([key]) => key)
 }
 
@@ -130,6 +130,6 @@ export const dependencies = {
   },
 } satisfies Methods
 
-async function metaOf(queue: SidecarQueue, id: string): Promise<Meta | undefined> {
+async function metaOf(queue: SidecarQueue, id: string): Promise<BullMeta | undefined> {
   return (await queue.job(id))?.meta
 }

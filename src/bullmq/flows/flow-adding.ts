@@ -5,17 +5,17 @@ import type { IQueueBackend, JobJson } from 'bullmq'
 import { maxChanges } from '../../protocol/transaction-limits.ts'
 import { planDeduplication } from '../deduplication.ts'
 import { refusals } from '../errors.ts'
-import type { Fields, Plan } from '../plan.ts'
-import { additionOf, type JobRecord } from '../records.ts'
+import type { ApiFields, Plan } from '../plan.ts'
+import { addChangeOf, type JobRecord } from '../records.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
-import { conditionOn, entryName, entryOf, type JobName, keyOf, parentNamed, updateOf } from './dependencies.ts'
+import { conditionOn, entryName, entryOf, type JobName, jobUpdateOf, keyOf, parentNamed } from './dependencies.ts'
 import { placeOfParent, planSignal } from './flows.ts'
 import { awaitFlowOf, changesOfFlow, PartialFlow, release, restOfFlow } from './partial-flows.ts'
 
 interface Node extends JobName {
   readonly job: JobJson
   readonly parent: JobName | undefined
-  readonly addition: Fields & { readonly meta?: Fields }
+  readonly addition: ApiFields & { readonly meta?: ApiFields }
   /** False for a random id. */
   readonly mayExist: boolean
 }
@@ -57,7 +57,7 @@ function nodeOfEntry(from: SidecarQueue, entry: Parameters<IQueueBackend['addFlo
 
 function nodeOf(queue: SidecarQueue, job: JobJson, id: string, mayExist: boolean): Node {
   const parent = job.parent && parentNamed(queue, job.parent)
-  return { queue, id, job, parent, addition: additionOf(queue.storeName, job, id), mayExist }
+  return { queue, id, job, parent, addition: addChangeOf(queue.storeName, job, id), mayExist }
 }
 
 /** Each parent comes before its children. */
@@ -218,7 +218,7 @@ class Part {
     if (known !== undefined) return known
     const patch = { meta: {}, deleteMeta: [] }
     this.#plan.if.push(conditionOn(job))
-    const edit = { ...patch, position: this.#plan.changes.push(updateOf(job, { ...patch, keepState: true })) - 1 }
+    const edit = { ...patch, position: this.#plan.changes.push(jobUpdateOf(job, { ...patch, keepState: true })) - 1 }
     this.#edits.set(keyOf(job), edit)
     return edit
   }

@@ -7,6 +7,7 @@ import type { Plan } from '../plan.ts'
 import { type JobRecord, stateOf } from '../records.ts'
 import { type Methods, type SidecarQueue, yieldToRivals } from '../sidecar-queue.ts'
 import {
+  type Bucket,
   childKeysOf,
   conditionOn,
   entryName,
@@ -14,11 +15,10 @@ import {
   inGroups,
   type JobName,
   jobNamed,
-  type Kind,
+  jobUpdateOf,
   keyOf,
   kinds,
   parentNamed,
-  updateOf,
 } from './dependencies.ts'
 import { planSignal } from './flows.ts'
 
@@ -83,7 +83,7 @@ async function find(jobs: readonly JobName[]): Promise<Found[]> {
 }
 
 /** Each parent comes before its children. */
-async function treeOf(root: Found, followed: readonly Kind[], includes: (child: Found) => boolean): Promise<Found[]> {
+async function treeOf(root: Found, followed: readonly Bucket[], includes: (child: Found) => boolean): Promise<Found[]> {
   const tree = new Map([[keyOf(root), root]])
   for (const [key, { queue, record }] of tree) {
     const keys = followed.flatMap((kind) => childKeysOf(record.meta, kind))
@@ -176,5 +176,5 @@ async function planLoss(name: JobName, children: readonly Found[], plan: Plan): 
   }
   const hasMeta = goesWithLast && other !== undefined ? entryName('unprocessed', other) : undefined
   plan.if.push(conditionOn(parent, { hasMeta }))
-  plan.changes.push(updateOf(parent, { deleteMeta: [...lost].map((key) => entryName('unprocessed', key)) }))
+  plan.changes.push(jobUpdateOf(parent, { deleteMeta: [...lost].map((key) => entryName('unprocessed', key)) }))
 }

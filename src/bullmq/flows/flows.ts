@@ -3,10 +3,11 @@
 
 import type { ParentKeys } from 'bullmq'
 import { refusals } from '../errors.ts'
-import type { Fields, Plan } from '../plan.ts'
-import type { Ending, JobRecord, Meta } from '../records.ts'
+import type { ApiFields, Plan } from '../plan.ts'
+import type { BullMeta, Ending, JobRecord } from '../records.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import {
+  type Bucket,
   childKeysOf,
   conditionOn,
   entryName,
@@ -14,10 +15,9 @@ import {
   hasEntry,
   type JobName,
   jobNamed,
-  type Kind,
+  jobUpdateOf,
   keyOf,
   parentNamed,
-  updateOf,
 } from './dependencies.ts'
 
 export const flows = {
@@ -32,7 +32,7 @@ export const flows = {
       planSignal(parent, keyOf(child), plan)
       const opts = record.meta?.opts && { opts: { ...record.meta.opts, parent: undefined } }
       plan.if.push(conditionOn(child))
-      plan.changes.push(updateOf(child, { deleteMeta: ['parent'], meta: opts }))
+      plan.changes.push(jobUpdateOf(child, { deleteMeta: ['parent'], meta: opts }))
       return true
     })
     return value
@@ -40,15 +40,15 @@ export const flows = {
 } satisfies Methods
 
 /** Where a parent lines up after its children. As on Redis, only a plain one goes before the waiting jobs. */
-export function placeOfParent(hasPriorityOrDelay: boolean): Fields {
+export function placeOfParent(hasPriorityOrDelay: boolean): ApiFields {
   return hasPriorityOrDelay ? { toBack: true } : { toFront: true }
 }
 
 /** The parent no longer waits for this child. */
-export function planSignal(parent: JobName, childKey: string, plan: Plan, fields?: Fields): void {
+export function planSignal(parent: JobName, childKey: string, plan: Plan, fields?: ApiFields): void {
   const name = entryName('unprocessed', childKey)
   plan.if.push(conditionOn(parent, { hasMeta: name }))
-  plan.changes.push(updateOf(parent, { deleteMeta: [name], ...fields }))
+  plan.changes.push(jobUpdateOf(parent, { deleteMeta: [name], ...fields }))
 }
 
 /** Runs for every job, so it reads nothing until a condition has failed. */
@@ -74,7 +74,7 @@ export async function planEndInFlow(queue: SidecarQueue, ending: Ending, plan: P
   else planFailure(parent, record?.state ?? 'blocked', key, meta.parent, ending, plan)
 }
 
-function refuseOpenChildren(id: string, meta: Meta): void {
+function refuseOpenChildren(id: string, meta: BullMeta): void {
   if (childKeysOf(meta, 'failed').length > 0 && childKeysOf(meta, 'unprocessed').length === 0)
     throw refusals.failedChildren(id, 'moveToFinished')
   // This includes signals that are not children, because they would fail the condition indefinitely.
@@ -101,7 +101,7 @@ function planFailure(
 }
 
 /** The entry that `planFailure` leaves in the parent. */
-function kindOfFailure({ fpof, cpof, idof }: ParentKeys): Kind | undefined {
+function kindOfFailure({ fpof, cpof, idof }: ParentKeys): Bucket | undefined {
   if (fpof) return 'failed'
   return cpof || idof ? 'ignored' : undefined
 }
@@ -123,7 +123,7 @@ export function planRetryInFlow(queue: SidecarQueue, child: JobRecord, record: J
     planReplacement(parentNamed(queue, meta.parent), entryName(kind, key), entryOf('unprocessed', key), plan)
 }
 
-function planReplacement(parent: JobName, oldName: string, entry: Fields, plan: Plan): void {
+function planReplacement(parent: JobName, oldName: string, entry: ApiFields, plan: Plan): void {
   plan.if.push(conditionOn(parent, { hasMeta: oldName }))
-  plan.changes.push(updateOf(parent, { deleteMeta: [oldName], meta: entry, keepState: true }))
+  plan.changes.push(jobUpdateOf(parent, { deleteMeta: [oldName], meta: entry, keepState: true }))
 }

@@ -13,11 +13,11 @@ import { randomUUID } from 'node:crypto'
 import { pause } from '../../client/calls/waiting.ts'
 import { inBackgroundAfter } from '../../client/clock.ts'
 import { maxChanges } from '../../protocol/transaction-limits.ts'
-import { type ChangeResult, durationOf, type Plan } from '../plan.ts'
+import { apiDuration, type Plan, type PlanResult } from '../plan.ts'
 import { pagesOf } from '../reading/sections.ts'
 import type { JobRecord } from '../records.ts'
 import type { SidecarQueue } from '../sidecar-queue.ts'
-import { conditionOn, inGroups, type JobName, keyOf, parentNamed, updateOf } from './dependencies.ts'
+import { conditionOn, inGroups, type JobName, jobUpdateOf, keyOf, parentNamed } from './dependencies.ts'
 import { type Found, removeTreeWhere } from './flow-removal.ts'
 
 interface Flow {
@@ -59,10 +59,10 @@ export class PartialFlow {
     if (round > 0 && ((await read(this.#queue, this.key))?.modifiedIndex ?? 0) !== this.#version) throw givenUp()
     plan.if.push({ key: this.key, modifiedIndex: this.#version })
     if (this.#version === 0) plan.changes.push({ set: this.key, value: { state: 'adding', queues: this.#queues } })
-    plan.changes.push({ set: this.key + leaseSuffix, value: true, ttl: durationOf(leaseMs) })
+    plan.changes.push({ set: this.key + leaseSuffix, value: true, ttl: apiDuration(leaseMs) })
   }
 
-  notePart(results: readonly ChangeResult[]): void {
+  notePart(results: readonly PlanResult[]): void {
     this.#version ||= results[0]?.modifiedIndex as number
   }
 
@@ -90,7 +90,7 @@ function givenUp(): Error {
 /** Sends the signals. The transactions are sent together, and so share requests. */
 export async function release(jobs: readonly JobName[]): Promise<void> {
   async function send(some: readonly JobName[]): Promise<void> {
-    const changes = some.map((job) => updateOf(job, { deleteMeta: [restOfFlow] }))
+    const changes = some.map((job) => jobUpdateOf(job, { deleteMeta: [restOfFlow] }))
     const { failed } = await (some[0] as JobName).queue.transact({ if: some.map((job) => conditionOn(job)), changes })
     // That job was removed meanwhile.
     if (failed !== undefined && some.length > 1) await send(some.toSpliced(failed.condition, 1))

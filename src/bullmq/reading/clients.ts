@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import { deferred, within } from '../../client/calls/waiting.ts'
-import type { Connection } from '../connection.ts'
+import type { SidecarConnection } from '../connection.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 
 interface Client {
@@ -31,7 +31,7 @@ export const clients = {
 } satisfies Methods
 
 /** For each connection, the functions that set the keys of its clients in a new session. */
-const renewals = new WeakMap<Connection, Set<() => void>>()
+const renewals = new WeakMap<SidecarConnection, Set<() => void>>()
 
 /** Lists the object under this name until it closes. Never rejects. */
 export async function announce(queue: SidecarQueue, name: string): Promise<void> {
@@ -62,7 +62,7 @@ export async function announce(queue: SidecarQueue, name: string): Promise<void>
   await within(promise, patienceMs)
 }
 
-function renewalsOf(connection: Connection): Set<() => void> {
+function renewalsOf(connection: SidecarConnection): Set<() => void> {
   const known = renewals.get(connection)
   if (known !== undefined) return known
   const all = new Set<() => void>()

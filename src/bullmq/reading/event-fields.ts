@@ -11,7 +11,7 @@ type Change = JobEvents['done']
 
 const cancelled = 'The job was cancelled'
 
-export function eventsOf({ type, data }: JobEvent): readonly EventFields[] {
+export function bullEventsOf({ type, data }: JobEvent): readonly EventFields[] {
   if (type === 'drained') return [{ event: 'drained' }]
   if (type === 'published') return [{ ...textsOf(data.data), event: data.event }]
   if (!('state' in data)) return []
@@ -49,7 +49,7 @@ export function eventsOf({ type, data }: JobEvent): readonly EventFields[] {
 }
 
 /** The event of a job that has ended. Null for any other. */
-export function endOf(record: JobRecord): EventFields | null {
+export function endEventOf(record: JobRecord): EventFields | null {
   const { returnvalue, failedReason = cancelled } = jobJsonOf(record)
   const event = stateOf(record)
   if (event === 'completed') return { event, jobId: record.id, returnvalue, prev: 'active' }

@@ -7,7 +7,7 @@ import { unsupported } from '../errors.ts'
 import { noEvents } from '../option-uses.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import { warnOfIgnored } from '../warnings.ts'
-import { type EventFields, endOf, eventsOf, textsOf } from './event-fields.ts'
+import { bullEventsOf, type EventFields, endEventOf, textsOf } from './event-fields.ts'
 import { readAll } from './reading-together.ts'
 
 type Entries = Awaited<ReturnType<IQueueBackend['readEvents']>>
@@ -117,14 +117,14 @@ class Listener {
 
   async #eventsOf(event: JobEvent): Promise<readonly EventFields[]> {
     const { type, data } = event
-    if (!('state' in data)) return eventsOf(event)
+    if (!('state' in data)) return bullEventsOf(event)
     const isEnd = type === 'done' || type === 'failed' || type === 'cancelled'
     if (isEnd && this.#told.get(data.id) === data.at) return []
     const isPartial =
       (data.tooLarge && (type === 'done' || type === 'progress')) ||
       (type === 'failed' && (data.error?.length ?? 0) >= maxErrorLength) ||
       (type === 'added' && data.name === null)
-    const read = isPartial ? await this.#completed(event, data) : eventsOf(event)
+    const read = isPartial ? await this.#completed(event, data) : bullEventsOf(event)
     if (isEnd || type === 'deleted') this.awaited.delete(data.id)
     return read
   }
@@ -136,7 +136,7 @@ class Listener {
     if (event.type === 'progress' && record === null) return []
     const { progress, result, meta } = record ?? {}
     const whole = { ...data, progress, result, name: meta?.name ?? data.name, error: meta?.failedReason ?? data.error }
-    return eventsOf({ ...event, data: whole } as JobEvent)
+    return bullEventsOf({ ...event, data: whole } as JobEvent)
   }
 
   async #missedEnds(): Promise<readonly EventFields[]> {
@@ -145,7 +145,7 @@ class Listener {
     this.#told.clear()
     return ids.flatMap((id, at) => {
       const record = records[at] ?? null
-      const end = record === null ? lostEnd(id) : endOf(record)
+      const end = record === null ? lostEnd(id) : endEventOf(record)
       if (end === null) return []
       this.awaited.delete(id)
       if (record !== null) this.#told.set(id, record.at)

@@ -6,7 +6,7 @@ import type { SidecarQueue } from '../sidecar-queue.ts'
 /** The filter of one list. */
 export type Section = Readonly<Record<string, string>>
 
-export interface Page {
+export interface SectionPage {
   readonly jobs: readonly JobRecord[]
   readonly more: boolean
   readonly next: string | null
@@ -35,7 +35,7 @@ export function sectionsOf(type: string): readonly Section[] {
   return Object.hasOwn(sections, type) ? (sections[type] as readonly Section[]) : []
 }
 
-export function readPage(queue: SidecarQueue, query: Section): Promise<Page> {
+export function readPage(queue: SidecarQueue, query: Section): Promise<SectionPage> {
   return queue.read(`GET /v1/jobs/${queue.storeName}`, query)
 }
 

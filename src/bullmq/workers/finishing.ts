@@ -2,7 +2,7 @@
 // BullMQ fails a job on any error of this call. So an outcome is sent until the cluster has it, or can never take it.
 
 import { type KeepJobs, UnrecoverableError } from 'bullmq'
-import { hasCode, SidecarError } from '../../client/error.ts'
+import { failedWith, SidecarError } from '../../client/error.ts'
 import { isFinal } from '../../client/jobs/outcomes.ts'
 import { Resends } from '../../client/jobs/resends.ts'
 import { planEndOfDeduplicated } from '../deduplication.ts'
@@ -11,17 +11,17 @@ import { refusals, unsupported } from '../errors.ts'
 import { planEndInFlow } from '../flows/flows.ts'
 import { patiently } from '../options.ts'
 import { withoutNulls } from '../parameters.ts'
-import { type Answer, durationOf, type Fields, maxCount, type Plan, transactionJson } from '../plan.ts'
+import { type ApiFields, apiDuration, maxCount, type Plan, type PlanAnswer, transactionJson } from '../plan.ts'
 import { limitedForMs } from '../rate-limits.ts'
 import { countEnd } from '../reading/metrics.ts'
-import type { Ending, Meta } from '../records.ts'
+import type { BullMeta, Ending } from '../records.ts'
 import { type Methods, type SidecarQueue, yieldToRivals } from '../sidecar-queue.ts'
-import { type Hold, lockLost } from './holds.ts'
-import { fetcherOf, type Next, nextOf } from './working.ts'
+import { lockLost, type TakenJob } from './holds.ts'
+import { fetcherOf, type NextJob, nextOf } from './working.ts'
 
 /** Adds to the plan, and returns the fields of `finishJob`. Null leaves the job running. */
-type Decide = (plan: Plan, meta: Meta, round: number) => Finish | null | Promise<Finish | null>
-type Finish = Fields & { readonly meta?: Meta }
+type Decide = (plan: Plan, meta: BullMeta, round: number) => Finish | null | Promise<Finish | null>
+type Finish = ApiFields & { readonly meta?: BullMeta }
 type Updates = { readonly failedReason?: string; readonly stacktrace?: string; readonly tm?: string } | undefined
 
 /** With this token, Redis checks no lock. */
@@ -56,9 +56,9 @@ export const finishing = {
 
   async moveToDelayed(queue, id, _timestamp, delay, lock = anyLock, options = {}) {
     const decide: Decide = (_plan, meta) => {
-      if (options.skipAttempt) return { snooze: durationOf(delay), toBack: true, meta: { delay } }
+      if (options.skipAttempt) return { snooze: apiDuration(delay), toBack: true, meta: { delay } }
       const failure = failureOf(meta, options.fieldsToUpdate)
-      return { ...failure, retryIn: durationOf(delay), toBack: true, meta: { ...failure.meta, delay } }
+      return { ...failure, retryIn: apiDuration(delay), toBack: true, meta: { ...failure.meta, delay } }
     }
     const next = await endAttempt(queue, id, lock, 'moveToDelayed', decide, options.fetchNext)
     return next && next[0] !== 0 ? next : []
@@ -81,20 +81,20 @@ async function planEnd(queue: SidecarQueue, ending: Ending, plan: Plan): Promise
   if (ending.meta.opts?.deduplication) await planEndOfDeduplicated(queue, ending, plan)
 }
 
-function retentionOf(keep: boolean | number | KeepJobs | undefined): Fields {
+function retentionOf(keep: boolean | number | KeepJobs | undefined): ApiFields {
   if (keep === undefined || keep === false) return {}
   const { count, age }: { readonly count?: number; readonly age?: number } =
     typeof keep === 'object' ? keep : { count: keep === true ? 0 : keep }
   if (count === 0) return { delete: true }
   const trim = {
     ...(count !== undefined && count > 0 && { count: Math.min(Math.ceil(count), maxCount) }),
-    ...(age !== undefined && { age: durationOf(age * 1000) }),
+    ...(age !== undefined && { age: apiDuration(age * 1000) }),
   }
   return Object.keys(trim).length === 0 ? {} : { trim }
 }
 
 /** The dashboard shows `error` and `stack`. BullMQ reads the meta, where nothing is shortened. */
-function failureOf({ attemptsMade = 0, opts }: Meta, updates: Updates): Fields & { readonly meta: Meta } {
+function failureOf({ attemptsMade = 0, opts }: BullMeta, updates: Updates): ApiFields & { readonly meta: BullMeta } {
   const stacktrace: string[] | undefined =
     updates?.stacktrace === undefined ? undefined : JSON.parse(updates.stacktrace)
   const failedReason = String(updates?.failedReason ?? '')
@@ -130,7 +130,7 @@ export async function endAttempt(
   command: string,
   decide: Decide,
   fetchesNext = false,
-): Promise<Next | undefined | false> {
+): Promise<NextJob | undefined | false> {
   const { holds, session } = queue.connection
   const hold = holds.find(queue.storeName, id)
   if (hold?.lock !== lock) holds.confirmStop(queue.storeName, id, lock)
@@ -156,7 +156,7 @@ export async function endAttempt(
       const sessionId = fetchesNext && queue.isWorker ? session.currentId : undefined
       const take = sessionId === undefined ? undefined : takes.begin(sessionId)
       if (take !== undefined) plan.changes.push(take.change)
-      let answer: Answer | null | undefined
+      let answer: PlanAnswer | null | undefined
       let taken: ReturnType<typeof takes.end> = []
       try {
         answer = await deliver(queue, plan)
@@ -176,7 +176,7 @@ export async function endAttempt(
       meta = record.meta ?? {}
     }
   } catch (error) {
-    if (hasCode(error, 'job-passed-on') || hasCode(error, 'session-ended')) {
+    if (failedWith(error, 'job-passed-on') || failedWith(error, 'session-ended')) {
       holds.drop(hold)
       throw await whyNotHeld(queue, id, lock, command, false)
     }
@@ -188,7 +188,7 @@ export async function endAttempt(
   }
 }
 
-function finishOf({ options: { name } }: SidecarQueue, { job }: Hold, finish: Finish): Fields {
+function finishOf({ options: { name } }: SidecarQueue, { job }: TakenJob, finish: Finish): ApiFields {
   const { id, queue, token, lost = 0, meta: { otherStarts = 0 } = {} } = job
   const isUnspent = finish.release || finish.snooze || finish.waitForChildren
   const meta = (finish.meta || name || isUnspent) && {
@@ -201,7 +201,7 @@ function finishOf({ options: { name } }: SidecarQueue, { job }: Hold, finish: Fi
 }
 
 /** Resolves with null when an earlier copy has taken effect, and its answer is lost. */
-async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<Answer | null> {
+async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<PlanAnswer | null> {
   const line = transactionJson(plan)
   for (const { addJob } of plan.changes) if (addJob) await connection.limits.lift(addJob as string, patiently)
   await connection.endOfTurn()
@@ -210,8 +210,8 @@ async function deliver({ connection }: SidecarQueue, plan: Plan): Promise<Answer
     try {
       return await connection.transactions.sendForAttempt(line, patiently)
     } catch (error) {
-      if (hasCode(error, 'job-finished')) return null
-      const isOver = hasCode(error, 'job-passed-on') || hasCode(error, 'client-closed')
+      if (failedWith(error, 'job-finished')) return null
+      const isOver = failedWith(error, 'job-passed-on') || failedWith(error, 'client-closed')
       if (!(error instanceof SidecarError) || isOver || isFinal(error)) throw error
       await resends.pauseAfter(error)
     }

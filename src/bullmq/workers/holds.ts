@@ -5,14 +5,14 @@
 // find its lock expired. A blocked event loop keeps its job: the overdue renewal runs before the second check.
 
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
-import { hasCode } from '../../client/error.ts'
+import { failedWith } from '../../client/error.ts'
 import type { Session } from '../../client/session/session.ts'
 import type { Transactions } from '../../client/transactions.ts'
 import { patiently } from '../options.ts'
-import { type Fields, transactionJson } from '../plan.ts'
+import { type ApiFields, transactionJson } from '../plan.ts'
 import type { StartedJob } from '../records.ts'
 
-export interface Hold {
+export interface TakenJob {
   readonly job: StartedJob
   /** `arrived`: no worker has it yet. `finishing`: its outcome is on its way. `over`: the session no longer has it. */
   state: 'arrived' | 'locked' | 'finishing' | 'over'
@@ -49,8 +49,8 @@ interface Parts {
 
 export class Holds {
   readonly #connection: Parts
-  readonly #onArrival: (hold: Hold) => void
-  #all = new Map<string, Hold>()
+  readonly #onArrival: (hold: TakenJob) => void
+  #all = new Map<string, TakenJob>()
   #arrived = 0
   /** Attempts that a new stream may repeat, even after the answer to their finish has arrived. */
   #known = new Set<string>()
@@ -60,10 +60,10 @@ export class Holds {
   #abandoned: string[] = []
   #isCheckPlanned = false
   /** Attempts that were taken from this process, and whose processors have not ended. */
-  readonly #lost = new Set<Hold>()
+  readonly #lost = new Set<TakenJob>()
   #stopOutageChecks: Cancel | undefined
 
-  constructor(connection: Parts, onArrival: (hold: Hold) => void) {
+  constructor(connection: Parts, onArrival: (hold: TakenJob) => void) {
     this.#connection = connection
     this.#onArrival = onArrival
     connection.session.listen({
@@ -89,7 +89,7 @@ export class Holds {
   }
 
   /** The newest attempt of this job that runs in this process. */
-  find(storeName: string, id: string): Hold | undefined {
+  find(storeName: string, id: string): TakenJob | undefined {
     return this.#all.get(`${storeName} ${id}`)
   }
 
@@ -135,7 +135,7 @@ export class Holds {
     }
   }
 
-  lock(hold: Hold, lock: string, durationMs: number): void {
+  lock(hold: TakenJob, lock: string, durationMs: number): void {
     if (hold.state === 'arrived') hold.state = 'locked'
     hold.lock = lock
     hold.lockMs = durationMs
@@ -143,14 +143,14 @@ export class Holds {
     hold.isOverdue = false
   }
 
-  drop(hold: Hold): void {
+  drop(hold: TakenJob): void {
     const { queue, id } = hold.job
     hold.state = 'over'
     if (this.find(queue, id) === hold) this.#all.delete(`${queue} ${id}`)
   }
 
   /** The job waits again, before the others. Never rejects. */
-  async giveBack(hold: Hold, fields?: Fields): Promise<boolean> {
+  async giveBack(hold: TakenJob, fields?: ApiFields): Promise<boolean> {
     if (hold.state === 'over') return false
     abortProcessor(hold)
     hold.state = 'finishing'
@@ -159,7 +159,7 @@ export class Holds {
       this.drop(hold)
       return true
     } catch (error) {
-      if (['job-passed-on', 'job-finished', 'client-closed'].some((code) => hasCode(error, code))) this.drop(hold)
+      if (['job-passed-on', 'job-finished', 'client-closed'].some((code) => failedWith(error, code))) this.drop(hold)
       // The next checks try again.
       else if (hold.state === 'finishing') Object.assign(hold, { state: 'locked', lock: '', lockedUntilMs: 0 })
       return false
@@ -178,12 +178,12 @@ export class Holds {
     this.#stalled.delete(storeName)
   }
 
-  #release({ job: { queue, id, token } }: Hold, fields?: Fields): Promise<unknown> {
+  #release({ job: { queue, id, token } }: TakenJob, fields?: ApiFields): Promise<unknown> {
     const changes = [{ finishJob: id, queue, token, release: true, toFront: true, ...fields }]
     return this.#connection.transactions.sendForAttempt(transactionJson({ changes }), patiently)
   }
 
-  #lose(hold: Hold): void {
+  #lose(hold: TakenJob): void {
     if (hold.state === 'locked') {
       this.#lost.add(hold)
       inBackgroundAfter(hold.lockMs + keepsPlaceMs, () => this.#lost.delete(hold))
@@ -211,7 +211,7 @@ export class Holds {
     if (earlier !== undefined) this.#lose(earlier)
     // An old Map keeps deleted attempts alive until a full garbage collection. See node/writes/pending.ts.
     if (++this.#arrived > renewAfterJobs + this.#all.size) [this.#all, this.#arrived] = [new Map(this.#all), 0]
-    const hold: Hold = {
+    const hold: TakenJob = {
       job,
       state: 'arrived',
       lock: '',
@@ -262,11 +262,11 @@ export class Holds {
 }
 
 /** A processor whose outcome is on its way has ended. */
-function abortProcessor({ state, abort }: Hold): void {
+function abortProcessor({ state, abort }: TakenJob): void {
   if (state === 'locked') abort?.abort(lockLost)
 }
 
-function hasExpired({ state, lockedUntilMs }: Hold): boolean {
+function hasExpired({ state, lockedUntilMs }: TakenJob): boolean {
   return state === 'locked' && lockedUntilMs < nowMs()
 }
 

@@ -2,12 +2,12 @@
 // after it has taken the job from a process that may still run it.
 
 import type { Caller } from '../../client/calls/caller.ts'
-import { call, requestOf } from '../../client/calls/request.ts'
+import { requestOf, retried } from '../../client/calls/request.ts'
 import { inBackgroundAfter } from '../../client/clock.ts'
-import { hasCode } from '../../client/error.ts'
+import { failedWith } from '../../client/error.ts'
 import type { Transactions } from '../../client/transactions.ts'
 import { patiently } from '../options.ts'
-import { type Answer, durationOf, type Fields, transactionJson } from '../plan.ts'
+import { type ApiFields, apiDuration, type PlanAnswer, transactionJson } from '../plan.ts'
 import { warnOfIgnored } from '../warnings.ts'
 
 interface Parts {
@@ -35,7 +35,7 @@ export class TakeLock {
 
   /** The field `lock` of a take. Undefined until the cluster has accepted it once. */
   get field(): string | undefined {
-    return this.#state === 'accepted' ? durationOf(this.#durationMs) : undefined
+    return this.#state === 'accepted' ? apiDuration(this.#durationMs) : undefined
   }
 
   /** Returns whether the lock has become longer. */
@@ -46,22 +46,24 @@ export class TakeLock {
   }
 
   /** Sends a transaction of takes. */
-  async send(takes: readonly Fields[]): Promise<Answer> {
+  async send(takes: readonly ApiFields[]): Promise<PlanAnswer> {
     const answer = this.#state === 'untried' || this.#state === 'due' ? await this.#try(takes) : null
-    return answer ?? (await this.#parts.transactions.send(transactionJson({ changes: takes as Fields[] }), patiently))
+    return (
+      answer ?? (await this.#parts.transactions.send(transactionJson({ changes: takes as ApiFields[] }), patiently))
+    )
   }
 
   /** Null when the cluster does not know locks yet. It would refuse a shared request as a whole. */
-  async #try(takes: readonly Fields[]): Promise<Answer | null> {
-    const line = transactionJson({ changes: takes.map((take) => ({ ...take, lock: durationOf(this.#durationMs) })) })
-    const request = requestOf('transaction', 'POST /v1/transactions', patiently, call, line)
+  async #try(takes: readonly ApiFields[]): Promise<PlanAnswer | null> {
+    const line = transactionJson({ changes: takes.map((take) => ({ ...take, lock: apiDuration(this.#durationMs) })) })
+    const request = requestOf('transaction', 'POST /v1/transactions', patiently, retried, line)
     try {
-      const answer = await this.#parts.caller.writeRequest<Answer>(request, { ...patiently, awaitsUpgrade: false })
+      const answer = await this.#parts.caller.writeRequest<PlanAnswer>(request, { ...patiently, awaitsUpgrade: false })
       this.#state = 'accepted'
       return answer
     } catch (error) {
       // A node of release 0.5 does not know the field.
-      if (!hasCode(error, 'upgrade-pending') && !hasCode(error, 'invalid-command')) throw error
+      if (!failedWith(error, 'upgrade-pending') && !failedWith(error, 'invalid-command')) throw error
       warnOfIgnored('lockDuration', 'the cluster has not been upgraded to release 0.6')
       if (this.#state !== 'refused') this.#tryLater()
       return null

@@ -7,11 +7,11 @@
 import type { Caller } from '../../client/calls/caller.ts'
 import { type Deferred, deferred } from '../../client/calls/waiting.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
-import { hasCode } from '../../client/error.ts'
+import { failedWith } from '../../client/error.ts'
 import type { Session } from '../../client/session/session.ts'
 import type { Transactions } from '../../client/transactions.ts'
-import type { ChangeResult, Fields } from '../plan.ts'
-import type { Hold, Holds } from './holds.ts'
+import type { ApiFields, PlanResult } from '../plan.ts'
+import type { Holds, TakenJob } from './holds.ts'
 import { TakeLock } from './take-lock.ts'
 
 interface Parts {
@@ -24,12 +24,12 @@ interface Parts {
 
 /** A take that is sent and not yet answered. */
 export interface Take {
-  readonly change: Fields
+  readonly change: ApiFields
   readonly session: string
 }
 
 /** Gets null when its wait is interrupted. */
-export type Idler = Pick<Deferred<Hold | null>, 'resolve' | 'reject'>
+export type Idler = Pick<Deferred<TakenJob | null>, 'resolve' | 'reject'>
 
 /** BullMQ ends its wait every few seconds, and begins the next one at once. That must not cost entries in the log. */
 const lingerMs = 50
@@ -37,7 +37,7 @@ const lingerMs = 50
 const renewWaitingAfterMs = 14_000
 const lateAfterMs = 1000
 
-export class Takes {
+export class ManualTakes {
   readonly lock: TakeLock
   /** The workers that have not closed. A paused one counts, because `lock` holds its duration. */
   openWorkers = 0
@@ -48,9 +48,9 @@ export class Takes {
   readonly #open = new Map<Take, number>()
   #sent = 0
   /** Jobs that no answer has claimed yet, each with the number of the last take that may still do so. */
-  readonly #unclaimed = new Map<Hold, number>()
+  readonly #unclaimed = new Map<TakenJob, number>()
   /** Claims whose jobs have not arrived, oldest first. */
-  readonly #expected: Deferred<Hold | null>[] = []
+  readonly #expected: Deferred<TakenJob | null>[] = []
   #isLateCheckPlanned = false
   /** The workers that are not paused or closing. */
   readonly #workers = new Set<object>()
@@ -96,7 +96,7 @@ export class Takes {
   }
 
   /** Call `end` for each take, whatever becomes of it. */
-  begin(session: string, fields?: Fields): Take {
+  begin(session: string, fields?: ApiFields): Take {
     const take = { change: { takeJobs: this.#storeName, session, count: 1, lock: this.lock.field, ...fields }, session }
     this.#open.set(take, ++this.#sent)
     if (take.change.count > 0) this.#isWorker = true
@@ -104,7 +104,7 @@ export class Takes {
   }
 
   /** One job for each that the take has started, or null if it is gone. */
-  end(take: Take, result?: ChangeResult): readonly (Hold | null | Promise<Hold | null>)[] {
+  end(take: Take, result?: PlanResult): readonly (TakenJob | null | Promise<TakenJob | null>)[] {
     const holds = result?.ids?.map(() => this.#claim(take)) ?? []
     this.#open.delete(take)
     if (this.#unclaimed.size > 0) this.#placeUnclaimed()
@@ -112,17 +112,17 @@ export class Takes {
   }
 
   /** Sends a take in a transaction of its own. One that waits replaces the one that may wait already. */
-  async take(session: string, fields?: Fields): Promise<readonly [Hold[], ChangeResult | undefined]> {
+  async take(session: string, fields?: ApiFields): Promise<readonly [TakenJob[], PlanResult | undefined]> {
     const take = this.begin(session, fields)
     const replaces = take.change.wait === true && take.change.count === 1
     const changes = replaces ? [{ ...take.change, count: 0 }, take.change] : [take.change]
-    let result: ChangeResult | undefined
+    let result: PlanResult | undefined
     try {
       await this.#parts.endOfTurn()
       result = (await this.lock.send(changes)).results.at(-1)
     } catch (error) {
       this.end(take)
-      if (hasCode(error, 'session-ended')) return [[], undefined]
+      if (failedWith(error, 'session-ended')) return [[], undefined]
       throw error
     }
     return [(await Promise.all(this.end(take, result))).filter((hold) => hold !== null), result]
@@ -134,7 +134,7 @@ export class Takes {
     if (session !== undefined && this.lock.raise(durationMs)) await this.#sendLock(session)
   }
 
-  arrive(hold: Hold): void {
+  arrive(hold: TakenJob): void {
     const expected = this.#expected.shift()
     if (expected !== undefined) {
       expected.resolve(hold)
@@ -168,7 +168,7 @@ export class Takes {
   }
 
   /** For a job without a worker. */
-  passOn(hold: Hold): void {
+  passOn(hold: TakenJob): void {
     if (hold.state !== 'arrived') return
     const idler = this.#idlers.shift()
     if (idler === undefined) void this.#parts.holds.giveBack(hold)
@@ -195,14 +195,14 @@ export class Takes {
     if (at !== -1) this.#idlers.splice(at, 1)
   }
 
-  #claim({ session }: Take): Hold | null | Promise<Hold | null> {
+  #claim({ session }: Take): TakenJob | null | Promise<TakenJob | null> {
     const [hold] = this.#unclaimed.keys()
     if (hold !== undefined) {
       this.#unclaimed.delete(hold)
       return hold.state === 'arrived' ? hold : null
     }
     if (session !== this.#parts.session.currentId) return null
-    const expected = deferred<Hold | null>()
+    const expected = deferred<TakenJob | null>()
     this.#expected.push(expected)
     this.#planLateCheck()
     return expected.promise
@@ -214,7 +214,7 @@ export class Takes {
     this.#isLateCheckPlanned = true
     const before = new Set(this.#expected)
     const check = () => {
-      while (before.has(this.#expected[0] as Deferred<Hold | null>)) this.#expected.shift()?.resolve(null)
+      while (before.has(this.#expected[0] as Deferred<TakenJob | null>)) this.#expected.shift()?.resolve(null)
       this.#isLateCheckPlanned = false
       if (this.#expected.length > 0) this.#planLateCheck()
     }
@@ -248,7 +248,7 @@ export class Takes {
   }
 
   /** The take that brings the cluster up to date, if it needs one. */
-  #adjustment(): Fields | null {
+  #adjustment(): ApiFields | null {
     if (this.#idlers.length > 0) return this.isWaiting ? null : { wait: true }
     if (this.#workers.size === 0) return this.#isWorker ? { count: 0 } : null
     return this.isWaiting && this.#stopLingering === null ? { count: 0, wait: true } : null

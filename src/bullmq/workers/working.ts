@@ -4,15 +4,15 @@ import type { JobJson } from 'bullmq'
 import { deferred, within } from '../../client/calls/waiting.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
 import { patiently } from '../options.ts'
-import type { ChangeResult } from '../plan.ts'
+import type { PlanResult } from '../plan.ts'
 import { followLimiter } from '../rate-limits.ts'
 import { jobJsonOfStarted } from '../records.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
-import type { Hold } from './holds.ts'
+import type { TakenJob } from './holds.ts'
 import type { Idler } from './takes.ts'
 
 /** The job, its id, the time for which a rate limit holds, and when to ask again. */
-export type Next = [JobJson | 0, string | 0, number, number]
+export type NextJob = [JobJson | 0, string | 0, number, number]
 
 /** A worker that stops does not wait longer for a cluster that is away. */
 const patienceMs = 2000
@@ -35,9 +35,9 @@ class Fetcher {
   /** The jobs that takes in progress may bring. */
   #asked = 0
   /** Jobs for the next calls. */
-  readonly #spare: Hold[] = []
+  readonly #spare: TakenJob[] = []
   /** The result of a take that got fewer jobs than it asked for. It answers one call in the same turn. */
-  #shortfall: ChangeResult | undefined
+  #shortfall: PlanResult | undefined
   #keepSpare: Cancel | undefined
   #hasWaitedInVain = false
   #idler: Idler | null = null
@@ -60,7 +60,7 @@ class Fetcher {
     })
   }
 
-  async next(lock: string): Promise<Next> {
+  async next(lock: string): Promise<NextJob> {
     if (this.#pausedUntilMs > nowMs() && (await this.#isInterruptedInPause())) return [0, 0, 0, 0]
     try {
       return await this.#fetch(lock)
@@ -79,7 +79,7 @@ class Fetcher {
     return isInterrupted ?? false
   }
 
-  async #fetch(lock: string): Promise<Next> {
+  async #fetch(lock: string): Promise<NextJob> {
     const { connection, storeName } = this.#queue
     const takes = connection.takesOf(storeName)
     const hasWaitedInVain = this.#hasWaitedInVain
@@ -95,7 +95,7 @@ class Fetcher {
       if (!isWanted) this.#returnSpare()
       return this.#nextSpare(lock) ?? nextOf(this.#queue, null, lock)
     })
-    const { promise, resolve, reject } = deferred<Next>()
+    const { promise, resolve, reject } = deferred<NextJob>()
     const giveUp = () => {
       isWanted = false
       resolve([0, 0, 0, 0])
@@ -109,8 +109,8 @@ class Fetcher {
   async wait(timeoutMs: number): Promise<typeof interrupted | null> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
     if (this.#spare.length > 0) return { member: '0', score: 0 }
-    const { promise, resolve, reject } = deferred<Hold | null>()
-    let hold: Hold | null | undefined
+    const { promise, resolve, reject } = deferred<TakenJob | null>()
+    let hold: TakenJob | null | undefined
     const idler: Idler = {
       resolve(given) {
         hold = given
@@ -134,7 +134,7 @@ class Fetcher {
   }
 
   /** BullMQ starts no job while it waits for a take. So it must not ask for what the cluster has just denied. */
-  noteShortfall(result: ChangeResult | undefined): void {
+  noteShortfall(result: PlanResult | undefined): void {
     if (result === undefined || result.nextInMs === 0) return
     if (this.#shortfall === undefined)
       afterTurn(() => {
@@ -152,7 +152,7 @@ class Fetcher {
     await within(withdrawn, patienceMs)
   }
 
-  async #take(isWanted: () => boolean): Promise<readonly [Hold[], ChangeResult | undefined, number]> {
+  async #take(isWanted: () => boolean): Promise<readonly [TakenJob[], PlanResult | undefined, number]> {
     const { connection, storeName } = this.#queue
     const session = await this.#session()
     if (!isWanted()) return [[], undefined, 0]
@@ -167,7 +167,7 @@ class Fetcher {
     }
   }
 
-  #nextSpare(lock: string): Next | undefined {
+  #nextSpare(lock: string): NextJob | undefined {
     let hold = this.#spare.shift()
     while (hold !== undefined && hold.state !== 'arrived') hold = this.#spare.shift()
     const shortfall = this.#shortfall
@@ -208,7 +208,7 @@ export function fetcherOf(queue: SidecarQueue): Fetcher {
 }
 
 /** Hands a started job to BullMQ, under its lock. */
-export function nextOf(queue: SidecarQueue, hold: Hold | null, lock: string, result?: ChangeResult): Next {
+export function nextOf(queue: SidecarQueue, hold: TakenJob | null, lock: string, result?: PlanResult): NextJob {
   if (hold === null) return [0, 0, result?.limited ? (result.nextInMs ?? 0) : 0, 0]
   const { name, maxStalledCount = 1 } = queue.options
   const { id, lost = 0, meta } = hold.job

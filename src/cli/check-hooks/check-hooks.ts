@@ -5,21 +5,21 @@ import { undescribed } from '../../delivery/release/machine.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { printable } from '../terminal.ts'
-import { type Finding, type Peer, runChecks } from './check.ts'
+import { type Checked, type PeerSubject, runChecks } from './check.ts'
 import { listenerChecks } from './checks/listener.ts'
 import { checksFor } from './checks.ts'
 import { Failure } from './finding.ts'
-import { Hooks, type Introduction } from './hooks.ts'
+import { HookCaller, type PositionReply } from './hooks.ts'
 import { ListenerRoute } from './listener-route.ts'
-import { Log } from './log.ts'
-import { type CheckFlags, type Options, readOptions } from './options.ts'
+import { SampleLog } from './log.ts'
+import { type CheckFlags, type Options, readFlags } from './options.ts'
 import { Subject } from './subject.ts'
 
 /** Resolves with the exit code. */
 export async function checkHooks(target: string, flags: CheckFlags, environment: CliEnvironment): Promise<number> {
-  const options = await readOptions(target, flags, environment.stdin)
+  const options = await readFlags(target, flags, environment.stdin)
   const say = (line: string) => void environment.stdout(`${printable(line)}\n`)
-  const findings: Finding[] = []
+  const findings: Checked[] = []
   await (options.isListener ? examineListener : examineHooks)(options, {
     begin(start, overwritten) {
       if (!options.isJson) say(heading(options, start))
@@ -38,13 +38,13 @@ export async function checkHooks(target: string, flags: CheckFlags, environment:
 interface Progress {
   /** Called before the first write. */
   begin(start: number, overwritten: string): void
-  found(finding: Finding): void
+  found(finding: Checked): void
 }
 
 async function examineHooks(options: Options, { begin, found }: Progress): Promise<void> {
   const { peerUrl, secret, samples } = options
-  const hooks = new Hooks(options)
-  const peerHooks = peerUrl === null ? null : new Hooks({ ...options, url: peerUrl })
+  const hooks = new HookCaller(options)
+  const peerHooks = peerUrl === null ? null : new HookCaller({ ...options, url: peerUrl })
   try {
     const subject = await start(hooks, options, found)
     if (subject === null) return
@@ -64,7 +64,7 @@ async function examineListener(options: Options, { begin, found }: Progress): Pr
     throw usageError(
       `Cannot see whether the listener at ${shownUrl} holds data, and the checks send it thousands of commands. Start a new instance with an empty database, and add --allow-reset`,
     )
-  const log = new Log(0, options.commands)
+  const log = new SampleLog(0, options.commands)
   const route = new ListenerRoute(options, log)
   try {
     begin(log.start, shownUrl)
@@ -79,7 +79,7 @@ async function examineListener(options: Options, { begin, found }: Progress): Pr
 }
 
 /** Sends the first commands, and then one after a gap. Only a listener that saves its position refuses that one. */
-async function startListener(route: ListenerRoute, log: Log): Promise<Subject> {
+async function startListener(route: ListenerRoute, log: SampleLog): Promise<Subject> {
   const plain = new Subject(route, log, { position: null, ...undescribed })
   const batch = log.append(3)
   const outcome = await plain.deliver(batch)
@@ -96,7 +96,7 @@ async function startListener(route: ListenerRoute, log: Log): Promise<Subject> {
 }
 
 /** Throws every error that is not a Failure. */
-function failedStart(check: string, error: unknown, { secret }: Options): Finding {
+function failedStart(check: string, error: unknown, { secret }: Options): Checked {
   if (!(error instanceof Failure)) throw error
   const hint = /answered 401/.test(error.message) && secret === null ? '; give its secret with --secret' : ''
   return { check, status: 'failed', sentence: `${error.message}${hint}` }
@@ -106,8 +106,8 @@ function failedStart(check: string, error: unknown, { secret }: Options): Findin
  * Null, with a finding, when the application does not answer correctly. Throws when its state must not be
  * overwritten.
  */
-async function start(hooks: Hooks, options: Options, found: (finding: Finding) => void): Promise<Subject | null> {
-  let introduction: Introduction
+async function start(hooks: HookCaller, options: Options, found: (finding: Checked) => void): Promise<Subject | null> {
+  let introduction: PositionReply
   try {
     introduction = await hooks.describe()
   } catch (error) {
@@ -116,10 +116,10 @@ async function start(hooks: Hooks, options: Options, found: (finding: Finding) =
   }
   const { position, machine } = introduction
   mayBeWritten(hooks.url, position, options)
-  return new Subject(hooks, new Log(position ?? 0, options.commands, machine?.version ?? null), introduction)
+  return new Subject(hooks, new SampleLog(position ?? 0, options.commands, machine?.version ?? null), introduction)
 }
 
-async function startPeer(hooks: Hooks, subject: Subject, options: Options): Promise<Peer> {
+async function startPeer(hooks: HookCaller, subject: Subject, options: Options): Promise<PeerSubject> {
   try {
     const introduction = await hooks.describe()
     const { position } = introduction
@@ -149,12 +149,12 @@ function heading({ shownUrl, commands, samples }: Options, start: number): strin
 
 const words = { ok: 'ok      ', failed: 'FAILED  ', skipped: 'skipped ' } as const
 
-function line({ check, status, sentence }: Finding): string {
+function line({ check, status, sentence }: Checked): string {
   return `${words[status]} ${check}: ${sentence}`
 }
 
-function report({ shownUrl: url, isJson }: Options, findings: readonly Finding[], say: (line: string) => void): number {
-  const count = (status: Finding['status']) => findings.filter((finding) => finding.status === status).length
+function report({ shownUrl: url, isJson }: Options, findings: readonly Checked[], say: (line: string) => void): number {
+  const count = (status: Checked['status']) => findings.filter((finding) => finding.status === status).length
   const failed = count('failed')
   if (isJson) {
     say(JSON.stringify({ url, ok: failed === 0, findings }, null, 2))

@@ -7,14 +7,14 @@ import type { Subject } from './subject.ts'
 export interface Examination {
   readonly subject: Subject
   /** A second instance to compare with the first. Null: there is none. */
-  readonly peer: Peer | null
+  readonly peer: PeerSubject | null
   /** APP_SECRET, which signs the requests. Null: requests are not signed. */
   readonly secret: string | null
   /** The commands that the user has given, as templates. */
   readonly samples: readonly string[]
 }
 
-export interface Peer {
+export interface PeerSubject {
   readonly subject: Subject
   /** Position of the instance at the start of the run. Null: it does not report its position. */
   readonly position: number | null
@@ -30,7 +30,7 @@ export interface Check {
   run(examination: Examination): Promise<string | undefined>
 }
 
-export interface Finding {
+export interface Checked {
   readonly check: string
   readonly status: 'ok' | 'failed' | 'skipped'
   readonly sentence: string
@@ -39,12 +39,12 @@ export interface Finding {
 export async function runChecks(
   checks: readonly Check[],
   examination: Examination,
-  onFinding: (finding: Finding) => void,
-): Promise<readonly Finding[]> {
-  const findings: Finding[] = []
+  onFinding: (finding: Checked) => void,
+): Promise<readonly Checked[]> {
+  const findings: Checked[] = []
   let missing: string | null = null
   for (const check of checks) {
-    const finding: Finding =
+    const finding: Checked =
       missing === null
         ? await runOne(
             check,
@@ -59,7 +59,7 @@ export async function runChecks(
   return findings
 }
 
-async function runOne(check: Check, examination: Examination, hasFailedBefore: boolean): Promise<Finding> {
+async function runOne(check: Check, examination: Examination, hasFailedBefore: boolean): Promise<Checked> {
   const { name, claim, run } = check
   try {
     await examination.subject.settle()

@@ -23,7 +23,7 @@ export interface ExchangeOptions {
 const unaskedContinue =
   'The application sent "100 Continue" unasked, so a node cannot read its answer: send it only to a request with the header Expect'
 
-export class Exchange {
+export class HookExchange {
   readonly #options: ExchangeOptions
   readonly #timeout: AbortSignal
   readonly #request: ClientRequest

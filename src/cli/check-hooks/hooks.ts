@@ -19,11 +19,11 @@ import {
 import { type Description, undescribed } from '../../delivery/release/machine.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { sender } from './apply-body.ts'
-import { Exchange, type ExchangeOptions } from './exchange.ts'
+import { type ExchangeOptions, HookExchange } from './exchange.ts'
 import { Failure } from './finding.ts'
 import { sign, signatureHeaders } from './signature.ts'
 
-export interface HooksOptions {
+export interface HookCallerOptions {
   readonly url: string
   /** Null: requests are not signed. */
   readonly secret: string | null
@@ -31,17 +31,17 @@ export interface HooksOptions {
 }
 
 /** The answer to GET /position. */
-export interface Introduction extends Description {
+export interface PositionReply extends Description {
   /** Null: the application does not offer the hook. */
   readonly position: number | null
 }
 
-export interface Digest {
+export interface DigestAnswer {
   readonly position: number
   readonly digest: string
 }
 
-export interface TakenSnapshot {
+export interface FetchedSnapshot {
   readonly position: number
   readonly body: Buffer
 }
@@ -53,7 +53,7 @@ export interface OpenedSnapshot {
   read(): Promise<Buffer>
 }
 
-export type Target = Pick<ExchangeOptions, 'url' | 'shownUrl'>
+export type HookTarget = Pick<ExchangeOptions, 'url' | 'shownUrl'>
 
 type Headers = Readonly<Record<string, string>>
 type Call = Pick<ExchangeOptions, 'method' | 'headers' | 'sizeBytes' | 'agent'> & {
@@ -64,13 +64,13 @@ type Call = Pick<ExchangeOptions, 'method' | 'headers' | 'sizeBytes' | 'agent'> 
 const nothing = Buffer.alloc(0)
 const json = { 'content-type': 'application/json' }
 
-export class Hooks {
+export class HookCaller {
   readonly kind: 'hooks' | 'listener' = 'hooks'
-  readonly #options: HooksOptions
+  readonly #options: HookCallerOptions
   readonly #agent: HttpAgent | HttpsAgent
   #asked = 0
 
-  constructor(options: HooksOptions) {
+  constructor(options: HookCallerOptions) {
     this.#options = options
     // One persistent connection for all requests that are sent one after the other.
     const keptAlive = { keepAlive: true, maxSockets: 1 }
@@ -87,7 +87,7 @@ export class Hooks {
     return (await this.describe({ apart })).position
   }
 
-  async describe({ apart = false } = {}): Promise<Introduction> {
+  async describe({ apart = false } = {}): Promise<PositionReply> {
     const headers = this.signed(this.#freshId('position'), nothing)
     const call = { method: 'GET', hook: '/position', headers, sizeBytes: null } as const
     const answer = await this.#ask(apart ? call : { ...call, agent: this.#agent }, nothing)
@@ -96,7 +96,7 @@ export class Hooks {
   }
 
   /** Uses a new connection, so that it can overtake a batch. */
-  async digest(): Promise<Digest> {
+  async digest(): Promise<DigestAnswer> {
     const headers = this.signed(this.#freshId('digest'), nothing)
     const answer = await this.#ask({ method: 'GET', hook: '/digest', headers, sizeBytes: null }, nothing)
     return judged(() => judgeDigestAnswer(answer))
@@ -118,14 +118,14 @@ export class Hooks {
   }
 
   /** Begins a request on a new connection. The caller writes the body. */
-  beginApply(body: Buffer, commands: readonly Entry[]): Exchange {
+  beginApply(body: Buffer, commands: readonly Entry[]): HookExchange {
     const headers = { ...json, ...this.signed(this.applyId(commands), body) }
     // The caller may wait for a second request before it ends this one. The second request must time out first.
     const timeoutMs = 2 * this.#options.timeoutMs
     return this.#begin({ method: 'POST', hook: '/apply', headers, sizeBytes: body.length, timeoutMs })
   }
 
-  async endApply(exchange: Exchange, commands: readonly Entry[]): Promise<ApplyOutcome> {
+  async endApply(exchange: HookExchange, commands: readonly Entry[]): Promise<ApplyOutcome> {
     return this.judgeApply(await answerOf(exchange), commands)
   }
 
@@ -145,17 +145,17 @@ export class Hooks {
     return { position, headers: response.headers, read: readState }
   }
 
-  async snapshot(): Promise<TakenSnapshot | null> {
+  async snapshot(): Promise<FetchedSnapshot | null> {
     const opened = await this.openSnapshot()
     return opened === null ? null : { position: opened.position, body: await opened.read() }
   }
 
   /** `version` is null for an application that does not describe itself. */
-  async restore(snapshot: TakenSnapshot, version: number | null): Promise<RestoreOutcome> {
+  async restore(snapshot: FetchedSnapshot, version: number | null): Promise<RestoreOutcome> {
     return judgeRestoreAnswer(await this.putSnapshot(snapshot, version), true, Date.now())
   }
 
-  async putSnapshot({ position, body }: TakenSnapshot, version: number | null): Promise<HookAnswer> {
+  async putSnapshot({ position, body }: FetchedSnapshot, version: number | null): Promise<HookAnswer> {
     const exchange = this.beginRestore({ position, version })
     await exchange.write(body)
     return await answerOf(exchange)
@@ -165,7 +165,7 @@ export class Hooks {
    * Sends the body in chunks and signs only the position, as a sidecar does, because it does not know the whole state
    * in advance.
    */
-  beginRestore({ position, version }: { readonly position: number; readonly version: number | null }): Exchange {
+  beginRestore({ position, version }: { readonly position: number; readonly version: number | null }): HookExchange {
     const headers = {
       ...this.signed(this.#id(`restore-${position}`), Buffer.from(String(position))),
       ...restoreHeaders(position),
@@ -214,7 +214,7 @@ export class Hooks {
     this.#agent.destroy()
   }
 
-  protected target(hook: string): Target {
+  protected target(hook: string): HookTarget {
     const url = `${this.#options.url}${hook}`
     return { url: new URL(url), shownUrl: shownUrl(url) }
   }
@@ -228,8 +228,8 @@ export class Hooks {
     return this.#id(`${what}-${Date.now()}-${++this.#asked}`)
   }
 
-  #begin({ hook, ...call }: Call): Exchange {
-    return new Exchange({ timeoutMs: this.#options.timeoutMs, ...call, ...this.target(hook) })
+  #begin({ hook, ...call }: Call): HookExchange {
+    return new HookExchange({ timeoutMs: this.#options.timeoutMs, ...call, ...this.target(hook) })
   }
 
   async #ask(call: Call, body: Uint8Array): Promise<HookAnswer> {
@@ -256,11 +256,11 @@ function restoreHeaders(position: number): Headers {
   return { 'content-type': 'application/octet-stream', 'raft-position': String(position) }
 }
 
-async function answerOf(exchange: Exchange): Promise<HookAnswer> {
+async function answerOf(exchange: HookExchange): Promise<HookAnswer> {
   return await read(exchange, await exchange.head())
 }
 
-async function read(exchange: Exchange, response: IncomingMessage): Promise<HookAnswer> {
+async function read(exchange: HookExchange, response: IncomingMessage): Promise<HookAnswer> {
   const body = await exchange.read(response)
   return {
     status: response.statusCode ?? 0,

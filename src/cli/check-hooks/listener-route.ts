@@ -8,15 +8,15 @@ import { censorOf } from '../../delivery/listener/url-secrets.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { applyBody } from './apply-body.ts'
 import { Failure } from './finding.ts'
-import { Hooks, type HooksOptions, type Target } from './hooks.ts'
-import type { Log } from './log.ts'
+import { HookCaller, type HookCallerOptions, type HookTarget } from './hooks.ts'
+import type { SampleLog } from './log.ts'
 
-export class ListenerRoute extends Hooks {
+export class ListenerRoute extends HookCaller {
   override readonly kind = 'listener'
   readonly #url: URL
-  readonly #log: Log
+  readonly #log: SampleLog
 
-  constructor(options: HooksOptions, log: Log) {
+  constructor(options: HookCallerOptions, log: SampleLog) {
     super(options)
     this.#url = new URL(options.url)
     this.#log = log
@@ -46,7 +46,7 @@ export class ListenerRoute extends Hooks {
     return null
   }
 
-  protected override target(): Target {
+  protected override target(): HookTarget {
     return { url: this.#url, shownUrl: shownListenerUrl(this.#url.href) }
   }
 }

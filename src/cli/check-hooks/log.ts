@@ -15,7 +15,7 @@ const term = 7
 /** A new cluster begins at version 1. The version rises after this index, in the middle of the first batch. */
 const lastOfFirstVersion = 2
 
-export class Log {
+export class SampleLog {
   /** Position of the application at the start of the run. */
   readonly start: number
   /** JSON texts that are used in turn. `{n}` is replaced by the number of the command. */

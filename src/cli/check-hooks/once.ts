@@ -3,16 +3,16 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { Failure } from './finding.ts'
-import type { TakenSnapshot } from './hooks.ts'
+import type { FetchedSnapshot } from './hooks.ts'
 import type { Subject } from './subject.ts'
 
 /** A snapshot of the state before a disturbance. Null: it cannot be restored. */
-export async function snapshotBefore(subject: Subject): Promise<TakenSnapshot | null> {
+export async function snapshotBefore(subject: Subject): Promise<FetchedSnapshot | null> {
   return subject.restoresWell ? await subject.snapshot() : null
 }
 
 /** Restores the earlier snapshot and applies the commands after it again. The result must be the current state. */
-export async function expectOnce(subject: Subject, earlier: TakenSnapshot | null, what: string): Promise<void> {
+export async function expectOnce(subject: Subject, earlier: FetchedSnapshot | null, what: string): Promise<void> {
   if (earlier === null) return
   const commands = subject.log.after(earlier.position)
   const next = subject.log.append(4)

@@ -4,7 +4,7 @@ import { findAppSecret } from '../../config/app-secret.ts'
 import { wanted } from '../../config/settings.ts'
 import { parseHttpUrl, shownListenerUrl, shownUrl } from '../../config/urls.ts'
 import { usageError } from '../failure.ts'
-import { parseDocument, readLines } from '../input.ts'
+import { parseDocument, readInputLines } from '../input.ts'
 
 /** The options as the user gave them. */
 export interface CheckFlags {
@@ -40,14 +40,14 @@ export interface Options {
 
 const neutralCommand = '{"op":"custom","name":"conformance","payload":{n}}'
 
-export async function readOptions(url: string, flags: CheckFlags, stdin: AsyncIterable<Uint8Array>): Promise<Options> {
+export async function readFlags(url: string, flags: CheckFlags, stdin: AsyncIterable<Uint8Array>): Promise<Options> {
   const isListener = flags.listener === true
   if (isListener && flags.peer !== undefined)
     throw usageError(
       'Cannot compare two listeners, because they return no results: leave out --peer to check a listener, or --listener to check hooks',
     )
   const target = isListener ? listenerUrl(url) : hooksUrl(url)
-  const lines = flags.commands === undefined ? [] : await readLines(flags.commands, stdin)
+  const lines = flags.commands === undefined ? [] : await readInputLines(flags.commands, stdin)
   const own = [...(flags.command ?? []), ...lines.filter((line) => line.trim() !== '')]
   for (const text of own) parseDocument(text.replaceAll('{n}', '1'), `The command ${text}`)
   const timeoutMs = Number(flags.timeoutMs)

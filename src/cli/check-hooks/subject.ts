@@ -8,8 +8,8 @@ import type { Description } from '../../delivery/release/machine.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type ApplyBodyOptions, applyBody } from './apply-body.ts'
 import { clipped, Failure, Skip } from './finding.ts'
-import type { Hooks, Introduction, OpenedSnapshot, TakenSnapshot } from './hooks.ts'
-import type { Log } from './log.ts'
+import type { FetchedSnapshot, HookCaller, OpenedSnapshot, PositionReply } from './hooks.ts'
+import type { SampleLog } from './log.ts'
 
 /** The state of an application as far as its hooks show it. */
 export interface State {
@@ -23,8 +23,8 @@ export interface State {
 const batchCommands = 1000
 
 export class Subject {
-  readonly hooks: Hooks
-  readonly log: Log
+  readonly hooks: HookCaller
+  readonly log: SampleLog
   readonly tellsPosition: boolean
   /** What the application said about itself at the start of the run. */
   readonly description: Description
@@ -38,7 +38,7 @@ export class Subject {
   #snapshotsAreRepeatable: boolean | null = null
   #bytesShowState: boolean | null = null
 
-  constructor(hooks: Hooks, log: Log, { position, ...description }: Introduction) {
+  constructor(hooks: HookCaller, log: SampleLog, { position, ...description }: PositionReply) {
     this.hooks = hooks
     this.log = log
     this.tellsPosition = position !== null
@@ -122,13 +122,13 @@ export class Subject {
     )
   }
 
-  async snapshot(): Promise<TakenSnapshot> {
+  async snapshot(): Promise<FetchedSnapshot> {
     const { position, read } = await this.openSnapshot()
     return { position, body: await read() }
   }
 
   /** Throws Skip when the application cannot restore snapshots. */
-  async restore(snapshot: TakenSnapshot): Promise<void> {
+  async restore(snapshot: FetchedSnapshot): Promise<void> {
     const outcome = await this.hooks.restore(snapshot, this.log.versionAt(snapshot.position))
     if (outcome.type === 'restored') return
     if (outcome.type === 'failed') {

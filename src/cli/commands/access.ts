@@ -2,7 +2,7 @@
 
 import { Argument, type Command, InvalidArgumentError } from 'commander'
 import type { Client } from '../../client/client.ts'
-import { type Role, roles } from '../../config/roles.ts'
+import { roles, type TokenRole } from '../../config/roles.ts'
 import { newTokenLine, readTokens, whyNoName } from '../../config/tokens.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { type OutputOptions, type Printed, runHere } from '../sidecar-call.ts'
@@ -20,7 +20,7 @@ export function addTokenCommands(program: Command, environment: CliEnvironment, 
     .description('print a line with a new token for API_TOKENS_FILE')
     .argument('<name>', 'the person or program that gets the token', parseName)
     .addArgument(new Argument('<role>', 'what the token may do').choices(roles))
-    .action(async (name: string, role: Role) => {
+    .action(async (name: string, role: TokenRole) => {
       environment.makeOutputPrivate()
       done(await runHere(environment, {}, async () => ({ text: newTokenLine(name, role) })))
     })

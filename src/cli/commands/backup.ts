@@ -11,7 +11,7 @@ import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { BackupDirectory } from './backup-directory.ts'
 
-export interface SnapshotOptions {
+export interface SnapshotFlags {
   readonly force?: boolean
   readonly keep?: number
   readonly maxAge?: string
@@ -23,7 +23,7 @@ export const defaultMaxAge = '26h'
 
 type Saved = Printed & { readonly json: Snapshot & { readonly file: string } }
 
-export async function snapshot(client: Client, file: string | undefined, options: SnapshotOptions): Promise<Printed> {
+export async function snapshot(client: Client, file: string | undefined, options: SnapshotFlags): Promise<Printed> {
   const { force = false, keep, failed, maxAge = keep === undefined ? undefined : defaultMaxAge } = options
   const regular = maxAge === undefined ? {} : { maxAge }
   if (failed !== undefined) {

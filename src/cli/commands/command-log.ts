@@ -1,7 +1,7 @@
 // `commands`: the committed commands of the application, one per line.
 
 import { type Client, CompactedError, type LoggedCommand } from '../../client/client.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 
 export interface CommandLogOptions {
@@ -50,7 +50,7 @@ export async function* commandsBetween(client: Client, after: number, last: numb
 }
 
 export function commandText({ command, skipped }: LoggedCommand): string {
-  return `${skipped ? '(skipped) ' : ''}${command instanceof Uint8Array ? `bytes ${base64Of(command)}` : jsonOf(command)}`
+  return `${skipped ? '(skipped) ' : ''}${command instanceof Uint8Array ? `bytes ${base64Of(command)}` : toJson(command)}`
 }
 
 export function commandJson({ command, ...about }: LoggedCommand): object {

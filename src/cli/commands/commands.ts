@@ -3,11 +3,11 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf } from '../../base/errors.ts'
 import type { Client, KeyEvent, Leader, Transaction, WriteOptions } from '../../client/client.ts'
-import { hasCode } from '../../client/error.ts'
+import { failedWith } from '../../client/error.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, serviceAdvice, usageError } from '../failure.ts'
 import { given, parseDocument, parseValue } from '../input.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns, oneLine } from '../terminal.ts'
 import { disputedCommands } from './differences.ts'
@@ -19,7 +19,7 @@ export interface TimeoutOption {
   readonly timeout: number
 }
 
-export interface ProposeOptions extends TimeoutOption {
+export interface ProposeFlags extends TimeoutOption {
   readonly key?: string
   readonly wait: 'applied' | 'committed' | 'delivered'
 }
@@ -29,7 +29,7 @@ export interface ConditionOptions extends TimeoutOption {
   readonly ifNoneMatch?: boolean
 }
 
-export interface SetOptions extends ConditionOptions {
+export interface SetFlags extends ConditionOptions {
   readonly ttl?: string
 }
 
@@ -37,12 +37,12 @@ export interface DeleteOptions extends ConditionOptions {
   readonly prefix?: string
 }
 
-export interface SkipOptions extends TimeoutOption {
+export interface SkipFlags extends TimeoutOption {
   readonly force?: boolean
   readonly strict?: boolean
 }
 
-export interface ReadOptions extends TimeoutOption {
+export interface ReadFlags extends TimeoutOption {
   readonly local?: boolean
 }
 
@@ -151,7 +151,7 @@ async function whyNotDelivered(client: Client, leftMs: number, startMs: number):
     // An earlier answer may have come from the release that was just replaced.
     return (listener.healthAgeMs ?? 0) > waitedMs ? 'APP_HEALTH has not answered since this command began' : null
   } catch (error) {
-    if (!hasCode(error, 'invalid-parameter')) return messageOf(error).replace('Cannot read: ', '')
+    if (!failedWith(error, 'invalid-parameter')) return messageOf(error).replace('Cannot read: ', '')
     const message =
       'Cannot wait for the listener: this node is older than release 0.8. Upgrade it, or leave out --delivered'
     throw new CliFailure(cliExitCodes.refused, 'invalid-parameter', message)
@@ -184,7 +184,7 @@ export async function showMembers(client: Client, { all = false }: { readonly al
   return { json: members, text: memberTable(members, all).join('\n') }
 }
 
-export async function skip(client: Client, index: number, options: SkipOptions): Promise<Printed> {
+export async function skip(client: Client, index: number, options: SkipFlags): Promise<Printed> {
   const { timeout: timeoutMs, force = false, strict = false } = options
   const skipped = await client.skip(index, { timeoutMs, force, strict })
   const states = Object.entries(skipped.applications).map(([id, state]) => [id, state])
@@ -202,7 +202,7 @@ export async function* watchKeys(client: Client, prefix: string): AsyncGenerator
 function keyEvent({ type, data }: KeyEvent): string {
   switch (type) {
     case 'set':
-      return `set      ${data.key}  ${jsonOf(data.value)}`
+      return `set      ${data.key}  ${toJson(data.value)}`
     case 'deleted':
     case 'expired':
       return `${type}  ${data.key}`
@@ -218,14 +218,14 @@ function keyEvent({ type, data }: KeyEvent): string {
 export async function* listKeys(
   client: Client,
   prefix: string | undefined,
-  options: ReadOptions,
+  options: ReadFlags,
 ): AsyncGenerator<Printed> {
   for await (const item of client.kv.list({ ...readOptions(options), ...(prefix === undefined ? {} : { prefix }) })) {
-    yield { json: item, text: `${item.key}  ${jsonOf(item.value)}` }
+    yield { json: item, text: `${item.key}  ${toJson(item.value)}` }
   }
 }
 
-export async function propose(client: Client, command: unknown, options: ProposeOptions): Promise<Printed> {
+export async function propose(client: Client, command: unknown, options: ProposeFlags): Promise<Printed> {
   const asked = { timeoutMs: options.timeout, ...(options.key === undefined ? {} : { key: options.key }) }
   if (options.wait === 'committed') {
     const committed = await client.propose(command, { ...asked, wait: 'committed' })
@@ -233,24 +233,24 @@ export async function propose(client: Client, command: unknown, options: Propose
   }
   if (options.wait === 'delivered') {
     const delivered = await client.propose(command, { ...asked, wait: 'delivered' })
-    const result = delivered.result === null ? '' : `: ${jsonOf(delivered.result)}`
+    const result = delivered.result === null ? '' : `: ${toJson(delivered.result)}`
     return { json: delivered, text: `Delivered ${place(delivered)}${repeated(delivered)}${result}` }
   }
   const applied = await client.propose(command, asked)
-  return { json: applied, text: `Applied ${place(applied)}${repeated(applied)}: ${jsonOf(applied.result)}` }
+  return { json: applied, text: `Applied ${place(applied)}${repeated(applied)}: ${toJson(applied.result)}` }
 }
 
 function repeated({ duplicate = false }: { readonly duplicate?: boolean }): string {
   return duplicate ? ' earlier, under the same key' : ''
 }
 
-export async function getKey(client: Client, key: string, options: ReadOptions): Promise<Printed> {
+export async function getKey(client: Client, key: string, options: ReadFlags): Promise<Printed> {
   const item = await client.kv.get(key, readOptions(options))
   if (item === null) throw noKey(key)
-  return { json: item, text: jsonOf(item.value) }
+  return { json: item, text: toJson(item.value) }
 }
 
-export async function setKey(client: Client, key: string, value: string, options: SetOptions): Promise<Printed> {
+export async function setKey(client: Client, key: string, value: string, options: SetFlags): Promise<Printed> {
   const { ttl } = options
   const response = await client.kv.set(key, parseValue(value), { ...writeOptions(options), ...given({ ttl }) })
   const expiry = ttl === undefined ? '' : `; it expires in ${ttl}`
@@ -259,7 +259,7 @@ export async function setKey(client: Client, key: string, value: string, options
   return { json: response, text: `Set ${key} at index ${response.modifiedIndex}${expiry}${note}` }
 }
 
-export async function transact(client: Client, text: string, { timeout }: TimeoutOption): Promise<Printed> {
+export async function sendTransaction(client: Client, text: string, { timeout }: TimeoutOption): Promise<Printed> {
   // The sidecar checks all else.
   const transaction: Transaction = Object(parseDocument(text, 'The transaction'))
   if (!Array.isArray(transaction.then) || transaction.then.some((change) => change !== Object(change)))
@@ -268,8 +268,8 @@ export async function transact(client: Client, text: string, { timeout }: Timeou
     )
   const answer = await client.transaction(transaction, { timeoutMs: timeout })
   const { index, results, failed } = answer
-  if (failed === undefined) return { json: answer, text: `Applied at index ${index}: ${jsonOf(results)}` }
-  const condition = oneLine(jsonOf(transaction.if?.[failed.condition]))
+  if (failed === undefined) return { json: answer, text: `Applied at index ${index}: ${toJson(results)}` }
+  const condition = oneLine(toJson(transaction.if?.[failed.condition]))
   const found = failed.modifiedIndex === undefined ? '' : `: the key has the modifiedIndex ${failed.modifiedIndex}`
   const message = `Nothing was changed, because the condition ${condition} does not hold${found}`
   return { json: answer, failure: new CliFailure(cliExitCodes.conditionFailed, 'condition-failed', message) }
@@ -303,7 +303,7 @@ function leaderLine({ id, term, self, appUrl }: Leader): string {
   return `${id}${self ? ' (this node)' : ''} leads in term ${term}${application}`
 }
 
-function readOptions({ timeout, local = false }: ReadOptions) {
+function readOptions({ timeout, local = false }: ReadFlags) {
   return { timeoutMs: timeout, consistency: local ? 'local' : 'linearizable' } as const
 }
 

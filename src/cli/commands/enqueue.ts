@@ -5,8 +5,8 @@ import { optionRows } from '../../protocol/job-options.ts'
 import { maxChanges } from '../../protocol/transaction-limits.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
-import { given, parseData, parseJson, readData, readLines } from '../input.ts'
-import { jsonOf } from '../number-text.ts'
+import { given, parseData, parseInput, readData, readInputLines } from '../input.ts'
+import { toJson } from '../number-text.ts'
 import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
@@ -32,14 +32,14 @@ export async function* enqueue(
   const queue = client.queue(name)
   if (data === undefined && lines !== undefined) {
     const warn = (warning: string) => stderr(`${json ? JSON.stringify({ warning }) : warning}\n`)
-    return yield* addLines(queue, await readLines(lines, stdin), options, warn)
+    return yield* addLines(queue, await readInputLines(lines, stdin), options, warn)
   }
   if (data === undefined || lines !== undefined) throw usageError('Give either the data of one job or --lines')
   const added = await queue.add(await readData(data, stdin, 'The data'), addOptions(options))
   if (added.existed && !json) stderr(`${whyExisted(options, added.id)}\n`)
   if (!wait) return yield { json: added, text: oneLine(added.id) }
   const result = await queue.result(added.id, { timeoutMs: Number.POSITIVE_INFINITY })
-  yield { json: { ...added, result }, text: jsonOf(result) }
+  yield { json: { ...added, result }, text: toJson(result) }
 }
 
 async function* addLines(
@@ -55,7 +55,7 @@ async function* addLines(
   const dataAt = (at: number) => parseData(lines[at] as string, `Line ${at + 1}`)
   const overhead = JSON.stringify({ addJob: queue.name, ...addOptions(options), data: 0 }).length
   // This also checks every line before the first one is sent.
-  const steps = stepsOf(lines.map((line, at) => (line.trim() === '' ? 0 : overhead + jsonOf(dataAt(at)).length)))
+  const steps = stepsOf(lines.map((line, at) => (line.trim() === '' ? 0 : overhead + toJson(dataAt(at)).length)))
   const warning = checkTextLines(lines)
   if (warning !== null) warn(warning)
   for (const step of steps) {
@@ -78,7 +78,7 @@ function checkTextLines(lines: readonly string[]): string | null {
   const comment = lines.findIndex((line) => /^\s*(\/\/|\/\*|#|--(\s|$))/.test(line))
   if (hasObjects && comment !== -1)
     throw usageError(`Line ${comment + 1} is a comment among JSON lines: remove it, or write it as a JSON string`)
-  const isText = (line: string) => line.trim() !== '' && !isNested(line) && parseJson(line) === undefined
+  const isText = (line: string) => line.trim() !== '' && !isNested(line) && parseInput(line) === undefined
   const first = hasObjects ? lines.findIndex(isText) : comment
   if (first === -1) return null
   const what = hasObjects ? 'is not JSON, unlike other lines' : 'looks like a comment'

@@ -13,7 +13,7 @@ const patienceMs = { stuck: 5000, working: 10 * 60_000 }
 const complete = `Erased: no member's data directory holds what was deleted before this command.
 Earlier backups still hold it. Take a new backup now, because a restore can no longer go on from an earlier one.`
 
-export async function* erase(client: Client, file: string | undefined): AsyncGenerator<Printed> {
+export async function* eraseCluster(client: Client, file: string | undefined): AsyncGenerator<Printed> {
   if (file !== undefined) throw usageError('--erase takes no file: erase first, and then take a backup')
   const { index } = await client.erase()
   yield { text: `The erasure is entry ${index}. The members complete it even if this command ends.` }

@@ -25,7 +25,7 @@ export function withFilters(command: Command): Command {
     )
 }
 
-export function filterOf(options: JobFilter): JobFilter {
+export function givenFilter(options: JobFilter): JobFilter {
   const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob } = options
   return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob })
 }

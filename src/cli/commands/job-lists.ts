@@ -4,14 +4,14 @@ import type { Client, JobCount, JobEvent, JobFilter, JobInfo, JobState, Queue } 
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
-import { filterOf, lacksFilter } from './job-filters.ts'
+import { givenFilter, lacksFilter } from './job-filters.ts'
 import { counted, emptyHint, isEmpty, noJob } from './queues.ts'
 import { table } from './table.ts'
-import { endText, errorText, nextWait, waitsText, waitText } from './workflow-words.ts'
+import { endText, jobErrorText, nextWait, waitsText, waitText } from './workflow-words.ts'
 
 const endedStates: readonly JobState[] = ['failed', 'done', 'cancelled']
 const notUndone = 'onFailure has added a job, whose work a retry does not undo'
@@ -31,7 +31,7 @@ export interface AllOptions extends FilterOptions {
 export async function* listJobs(client: Client, name: string, options: ListOptions): AsyncGenerator<Printed> {
   const { state, order, limit = Number.POSITIVE_INFINITY, timeout: timeoutMs } = options
   const queue = client.queue(name)
-  const filter = { ...filterOf(options), timeoutMs }
+  const filter = { ...givenFilter(options), timeoutMs }
   if (options.count) {
     const count = await queue.count(filter)
     return yield { json: { count }, text: String(count) }
@@ -46,10 +46,10 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
     ATTEMPTS: (job) => job.attempts,
     NAME: (job) => job.name,
     GROUP: (job) => job.group,
-    DATA: (job) => (job.data === undefined ? null : oneLine(jsonOf(job.data), 40)),
+    DATA: (job) => (job.data === undefined ? null : oneLine(toJson(job.data), 40)),
     WAITS: (job) => waitsText(job, Date.now()),
     ERROR: (job) => {
-      const error = errorText(job)
+      const error = jobErrorText(job)
       return error && oneLine(error, 120)
     },
   }
@@ -67,7 +67,7 @@ export async function retry(
   const call = { timeoutMs: options.timeout }
   const answer: JobCount =
     id === undefined
-      ? await queue.retryAll(await agreedRetries(queue, { ...filterOf(options), ...call }, options.confirm))
+      ? await queue.retryAll(await agreedRetries(queue, { ...givenFilter(options), ...call }, options.confirm))
       : await queue.retry(id, call)
   const { withFailureJob } = answer
   const note = withFailureJob === undefined ? '' : `. For ${withFailureJob} of them, ${notUndone}`
@@ -116,7 +116,7 @@ export async function runNow(
   const call = { timeoutMs: options.timeout }
   const textOf = (answer: JobCount) => `Made ${counted(answer.count, 'job')} of ${name} due now${skippedOf(answer)}`
   if (id === undefined) {
-    const filter = { ...filterOf(options), state: 'delayed', ...call } as const
+    const filter = { ...givenFilter(options), state: 'delayed', ...call } as const
     const answer = await queue.runAllNow(await agreedFilter(queue, filter, options.confirm))
     const { messageWaits } = answer
     const note = `. ${messageWaits} of them waited for a message. Where that was the earliest wait, it has timed out`
@@ -155,7 +155,7 @@ export async function cancel(client: Client, name: string, id: string | undefine
     const answer = await queue.remove(id, call)
     return { json: answer, text: `${verbFor(job.state)} the ${job.state} job ${oneLine(id)} of ${name}` }
   }
-  const filter = { ...filterOf(options), ...call }
+  const filter = { ...givenFilter(options), ...call }
   if (state === undefined) {
     const answer = await queue.cancelAll(filter)
     return { json: answer, text: `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedOf(answer)}` }
@@ -170,7 +170,7 @@ export async function cancel(client: Client, name: string, id: string | undefine
 }
 
 /** The events of one job end with the job. */
-export async function* follow(client: Client, name: string, id: string | undefined): AsyncGenerator<Printed> {
+export async function* followJobs(client: Client, name: string, id: string | undefined): AsyncGenerator<Printed> {
   for await (const event of client.queue(name).events(id === undefined ? {} : { job: id })) {
     if (event.type === 'missing') throw noJob(name, event.data.id)
     yield { json: event, text: eventLine(name, event) }
@@ -182,27 +182,27 @@ export async function* follow(client: Client, name: string, id: string | undefin
 function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>): string {
   if (event.type === 'synced') return `Following ${queue}`
   if (event.type === 'reset') return 'Some events may be missing here'
-  if (event.type === 'published') return oneLine(`published  ${event.data.event}  ${jsonOf(event.data.data)}`, 400)
+  if (event.type === 'published') return oneLine(`published  ${event.data.event}  ${toJson(event.data.data)}`, 400)
   if (event.type === 'drained') return 'No job waits or runs'
   const { type, data } = event
   const kind = type === 'state' ? data.state : type
   const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined
-  const error = (kind === 'failed' || kind === 'attempt-failed' || data.expired) && errorText(data)
+  const error = (kind === 'failed' || kind === 'attempt-failed' || data.expired) && jobErrorText(data)
   const wait = kind !== 'progress' && data.wait && waitText(data.wait, Date.now())
-  const detail = error || wait || (value === undefined ? null : jsonOf(value))
+  const detail = error || wait || (value === undefined ? null : toJson(value))
   const cells = [kind.padEnd('attempt-failed'.length), data.id, data.name, detail]
   return cells.flatMap((cell) => (cell === null ? [] : oneLine(cell, 200))).join('  ')
 }
 
 /** `flag` is the command's way to name many jobs without another filter. */
 function requireOneChoice(id: string | undefined, options: AllOptions, flag: string): void {
-  const meansMany = options.all === true || Object.keys(filterOf(options)).length > 0
+  const meansMany = options.all === true || Object.keys(givenFilter(options)).length > 0
   if (meansMany === (id !== undefined))
     throw usageError(`Give either the id of a job or ${flag}, or filters such as --group and --search`)
 }
 
 function hasMoreThanState(filter: JobFilter): boolean {
-  return Object.keys(filterOf(filter)).some((name) => name !== 'state')
+  return Object.keys(givenFilter(filter)).some((name) => name !== 'state')
 }
 
 function skippedOf({ skipped }: JobCount, cause = 'changed meanwhile'): string {

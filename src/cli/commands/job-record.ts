@@ -7,7 +7,7 @@ import { prefixes } from '../../protocol/workflow.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { given, readData } from '../input.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns, oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
@@ -43,7 +43,7 @@ export async function* showJob(
     QUEUE: (child) => child.queue,
     ID: (child) => child.id,
     STATE: (child) => child.state,
-    OUTCOME: ({ result, error }) => oneLine(error ?? (result === undefined ? '-' : jsonOf(result)), 120),
+    OUTCOME: ({ result, error }) => oneLine(error ?? (result === undefined ? '-' : toJson(result)), 120),
   })
 }
 
@@ -94,9 +94,9 @@ function recordOf(job: JobResponse): string {
     Children: openChildren === undefined ? null : `${openChildren} open; --children lists them`,
     Worker: worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`,
     Attempts: job.attempts,
-    Progress: job.progress === undefined ? null : jsonOf(job.progress),
-    Data: job.data === undefined ? null : jsonOf(job.data),
-    Result: job.result === undefined ? null : jsonOf(job.result),
+    Progress: job.progress === undefined ? null : toJson(job.progress),
+    Data: job.data === undefined ? null : toJson(job.data),
+    Result: job.result === undefined ? null : toJson(job.result),
   })
   const parts = [summary, shortLines(timelineRows(job)), shortLines(metaRows(job)), job.history.flatMap(attemptLines)]
   return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
@@ -107,7 +107,7 @@ function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (rea
   const hidden = (timeline ?? messages) === undefined ? [prefixes.pin] : Object.values(prefixes)
   return Object.entries(meta)
     .filter(([name]) => name !== 'progress' && !hidden.some((prefix) => name.startsWith(prefix)))
-    .map(([name, value]) => ['Meta', name, jsonOf(value)])
+    .map(([name, value]) => ['Meta', name, toJson(value)])
 }
 
 function settingFlags({ onFailure, ...others }: NonNullable<JobResponse['settings']>): string {

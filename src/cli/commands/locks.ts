@@ -13,7 +13,7 @@ import type { Printed } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
 import { table } from './table.ts'
 
-export interface LockOptions {
+interface LockOptions {
   /** In milliseconds. */
   readonly wait?: number
 }

@@ -75,10 +75,10 @@ export function byZone(members: readonly Member[]): string {
 /** How much of the log the member lacks, as far as this node knows. */
 export function progressOf({ snapshotPercent, lag, lagMs }: Member): string {
   if (snapshotPercent !== null) return `${snapshotPercent} % of the snapshot`
-  return lag === null ? '-' : `${lag}${age(lagMs)}`
+  return lag === null ? '-' : `${lag}${lagNote(lagMs)}`
 }
 
 /** Age of a state. Empty while it is less than a second. */
-export function age(lagMs: number | null): string {
+export function lagNote(lagMs: number | null): string {
   return isNoticeable(lagMs) ? ` (${Math.round(lagMs / 1000)} s behind)` : ''
 }

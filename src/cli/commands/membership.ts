@@ -14,7 +14,7 @@ export interface ChangeOptions extends TimeoutOption {
   readonly dryRun?: boolean
 }
 
-export interface AddOptions extends ChangeOptions {
+interface AddOptions extends ChangeOptions {
   readonly force?: boolean
 }
 
@@ -86,7 +86,7 @@ export async function* removeMembers(
 }
 
 /** Sets the limit, or shows it with the voters. */
-export async function voters(client: Client, limit: number | undefined, options: ChangeOptions): Promise<Printed> {
+export async function voterLimit(client: Client, limit: number | undefined, options: ChangeOptions): Promise<Printed> {
   if (limit !== undefined) {
     const changed = await client.setMaxVoters(limit, membershipOptions(options))
     const done = `From now on, at most ${limit} members vote. In a few seconds, \`raft-sidecar voters\` shows which`

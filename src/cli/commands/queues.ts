@@ -14,7 +14,7 @@ import { fieldLines, table } from './table.ts'
 
 type JobState = JobResponse['state']
 
-export const jobStates: readonly JobState[] = [
+export const shownStates: readonly JobState[] = [
   'waiting',
   'delayed',
   'running',
@@ -95,12 +95,12 @@ export function noJob(queue: string, id: string): CliFailure {
 
 /** Every name is a valid queue, so a misspelt one looks like this. */
 export function isEmpty(queue: QueueResponse): boolean {
-  return queue.workers === 0 && !queue.keptIds && jobStates.every((state) => !queue[state])
+  return queue.workers === 0 && !queue.keptIds && shownStates.every((state) => !queue[state])
 }
 
 /** A node of an earlier release has no blocked jobs. */
 function jobCounts(queue: QueueResponse): string {
-  return jobStates.map((state) => `${queue[state] ?? 0} ${state}`).join(', ')
+  return shownStates.map((state) => `${queue[state] ?? 0} ${state}`).join(', ')
 }
 
 function memoryOf({ bytes }: QueueResponse): string | null {

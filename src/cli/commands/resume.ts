@@ -3,7 +3,7 @@
 import type { Client, JobInfo } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
-import type { Answer, Printed } from '../sidecar-call.ts'
+import type { Printed, Printout } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
 import { lacksFilter } from './job-filters.ts'
 import { table } from './table.ts'
@@ -14,7 +14,7 @@ interface ResumeOptions extends TimeoutOption {
   readonly schedule?: string
 }
 
-export function resume(client: Client, { all, queue, schedule, timeout }: ResumeOptions): Answer {
+export function resume(client: Client, { all, queue, schedule, timeout }: ResumeOptions): Printout {
   const call = { timeoutMs: timeout }
   if (all) return withTimeouts(overdueWaits(client, call), () => resumeAll(client, call))
   if (queue !== undefined)

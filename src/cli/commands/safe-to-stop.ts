@@ -6,7 +6,7 @@ import { failsHandshakes, impairmentOf } from '../../status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
 
-export interface Verdict {
+interface Verdict {
   readonly safeToStop: boolean
   /**
    * `too-few-voters`: all voters are well, but one or two never have a majority without one of them.

@@ -6,7 +6,7 @@ import type { NameFor } from '../../protocol/job-options.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { given, parseData, parseDocument } from '../input.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
@@ -36,7 +36,7 @@ export function listSchedules(client: Client, { timeout }: TimeoutOption) {
     NEXT: (schedule) => (schedule.isPausedByRestore ? 'paused' : schedule.next),
     LAST: (schedule) => schedule.last,
     ACTION: ({ job, command }) =>
-      `${job ? `enqueue ${job.queue}${job.name === undefined ? '' : ` --name ${job.name}`}` : 'propose'} ${oneLine(jsonOf(job ? job.data : command), 60)}`,
+      `${job ? `enqueue ${job.queue}${job.name === undefined ? '' : ` --name ${job.name}`}` : 'propose'} ${oneLine(toJson(job ? job.data : command), 60)}`,
   })
 }
 

@@ -9,7 +9,7 @@ import { readData } from '../input.ts'
 import type { Printed } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
 
-export interface Message {
+interface Message {
   readonly queue: string
   readonly id: string
   readonly name: string
@@ -23,7 +23,7 @@ const meanings: Readonly<Record<MessageStatus, string>> = {
 }
 
 /** A duplicate is a success, so that a script can repeat the command. */
-export async function send(
+export async function sendToJob(
   client: Client,
   { queue, id, name, text }: Message,
   { timeout }: TimeoutOption,

@@ -7,7 +7,7 @@ import { joinEqualProblems } from '../../status/equal-problems.ts'
 import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
 import { columns, printable } from '../terminal.ts'
 import { comparisonOf, oldRulesOf, versionsDiffer } from './instances.ts'
-import { age, byZone, fewMembers, inOrder } from './member-table.ts'
+import { byZone, fewMembers, inOrder, lagNote } from './member-table.ts'
 
 /** The size of the smallest usual terminal. */
 const screen = { columns: 80, lines: 24 }
@@ -348,7 +348,7 @@ function applicationOf(status: Status): string {
     return `a listener, ${stateText(listenerState(id, listener, status), listener.lagMs)}, at position ${listener.position}`
   if (application === null) return 'none'
   const { appliedIndex, lagMs } = application
-  return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : age(lagMs)}`
+  return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : lagNote(lagMs)}`
 }
 
 function snapshotOf({ snapshot }: Status): string {

@@ -16,7 +16,7 @@ import { type OutputOptions, type Printed, printFailure } from '../sidecar-call.
 import { oneLine, printable, printableJson } from '../terminal.ts'
 import { counted } from './queues.ts'
 
-export interface WorkOptions extends OutputOptions {
+export interface WorkFlags extends OutputOptions {
   readonly slots: number
   /** In milliseconds. */
   readonly grace: number
@@ -28,7 +28,7 @@ export async function work(
   client: Client,
   queue: string,
   command: readonly string[],
-  options: WorkOptions,
+  options: WorkFlags,
   environment: CliEnvironment,
 ): Promise<Printed> {
   const { post, raw = false } = options
@@ -49,7 +49,7 @@ async function takeJobs(
   client: Client,
   queue: string,
   handler: Handler,
-  { slots, grace, json = false }: WorkOptions,
+  { slots, grace, json = false }: WorkFlags,
   environment: CliEnvironment,
 ): Promise<Printed> {
   const running = new Map<AbortController, Promise<unknown>>()

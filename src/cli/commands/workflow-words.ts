@@ -3,7 +3,7 @@
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import { timeLeftText, unitsMs } from '../../protocol/duration.ts'
 import { prefixes } from '../../protocol/workflow.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 
 type Wait = NonNullable<JobResponse['waits']>[number]
 type TimelineItem = NonNullable<JobResponse['timeline']>[number]
@@ -32,7 +32,7 @@ function timeLeft(ms: number): string {
 }
 
 /** The error of the job, or of a step that it tries again, with the name of the step. Or why it is held. */
-export function errorText({
+export function jobErrorText({
   error,
   failedStep,
   waits,
@@ -73,7 +73,7 @@ export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
       unread ? 'unread' : 'sent',
       sentAt,
       '-',
-      movedToOnUnread ? 'moved to a job of onUnread' : jsonOf(value),
+      movedToOnUnread ? 'moved to a job of onUnread' : toJson(value),
     ]
   })
   return [...items, ...messages]
@@ -89,7 +89,7 @@ function outcomeText(job: JobResponse, item: TimelineItem) {
     attempts > 1 && `${attempts} attempts`,
     children && `${children.open} of ${children.total} open`,
     until && `${state === 'retrying' ? 'again at' : 'until'} ${until}`,
-    kind === 'step' && state === 'done' ? result !== undefined && jsonOf(result) : error,
+    kind === 'step' && state === 'done' ? result !== undefined && toJson(result) : error,
   ]
   return parts.filter(Boolean).join(', ')
 }

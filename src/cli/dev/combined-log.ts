@@ -32,7 +32,7 @@ export class CombinedLog {
 }
 
 /** Passes on each line of the program's output. Resolves after its end and its last line. */
-export async function follow(program: GuardedProgram, onLine: (line: string) => void | Promise<void>) {
+export async function followOutput(program: GuardedProgram, onLine: (line: string) => void | Promise<void>) {
   const { stdout, stderr, stdio } = program.child
   const closed = [stdout, stderr].map((input) => {
     const lines = createInterface({ input: input as Readable, crlfDelay: Number.POSITIVE_INFINITY })

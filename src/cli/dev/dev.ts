@@ -15,10 +15,10 @@ import { programFailure } from '../programs/find-program.ts'
 import { Guard } from '../programs/guard.ts'
 import { GuardedProgram } from '../programs/guarded-program.ts'
 import { onSignals } from '../programs/signals.ts'
-import { CombinedLog, follow } from './combined-log.ts'
+import { CombinedLog, followOutput } from './combined-log.ts'
 import { LocalNode } from './local-node.ts'
 import { MachineEdits } from './machine-edits.ts'
-import { type DevOptions, type Place, planPlaces } from './plan.ts'
+import { type DevOptions, type PlannedNode, planPlaces } from './plan.ts'
 
 /** Workers give their jobs 25 s by default. */
 const graceMs = 30_000
@@ -28,7 +28,7 @@ const graceAfterEditMs = 1000
 interface Run {
   readonly command: readonly string[]
   readonly options: DevOptions
-  readonly places: readonly Place[]
+  readonly places: readonly PlannedNode[]
   readonly temporary: string
   readonly guard: Guard
   readonly log: CombinedLog
@@ -163,7 +163,7 @@ async function runCopies(run: Run, signal: AbortSignal): Promise<number> {
     const kill = () => program.kill('SIGKILL')
     hurrying.addEventListener('abort', kill)
     edits.found.addEventListener('abort', () => setTimeout(kill, graceAfterEditMs).unref())
-    const ending = await follow(program, (line) => (edits.found.aborted ? undefined : log.write(name, line)))
+    const ending = await followOutput(program, (line) => (edits.found.aborted ? undefined : log.write(name, line)))
     hurrying.removeEventListener('abort', kill)
     if (signal.aborted) return
     exitCode ||= ending.exitCode

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path'
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import { usageError } from '../failure.ts'
-import { parseJson } from '../input.ts'
+import { parseInput } from '../input.ts'
 import { freePorts } from './ports.ts'
 
 /** Creates the directory at the first run. */
@@ -28,7 +28,7 @@ export async function keptPeerPorts(directory: string, nodes: number): Promise<r
     onDisk(() => writeFileSync(file, `${JSON.stringify({ peerPorts })}\n`, { flag: 'wx' }))
     return peerPorts
   }
-  const { peerPorts } = Object(parseJson(onDisk(() => readFileSync(file, 'utf8'))))
+  const { peerPorts } = Object(parseInput(onDisk(() => readFileSync(file, 'utf8'))))
   if (!Array.isArray(peerPorts) || !peerPorts.every((port) => Number.isInteger(port) && port > 0 && port < 65_536))
     throw new FatalError(exitCodes.dataError, `${cannot}: ${file} is damaged. Delete the directory, or give another`)
   if (peerPorts.length !== nodes)

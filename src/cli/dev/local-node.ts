@@ -6,12 +6,12 @@ import { type Client, createClient } from '../../client/client.ts'
 import { childEnvironment } from '../../config/child-environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
-import { parseJson } from '../input.ts'
+import { parseInput } from '../input.ts'
 import type { Guard } from '../programs/guard.ts'
 import { GuardedProgram } from '../programs/guarded-program.ts'
 import { printable } from '../terminal.ts'
-import { type CombinedLog, follow } from './combined-log.ts'
-import type { Place } from './plan.ts'
+import { type CombinedLog, followOutput } from './combined-log.ts'
+import type { PlannedNode } from './plan.ts'
 
 /** Longer than an election, so that another node takes over. */
 const downMs = 3000
@@ -22,7 +22,7 @@ export class LocalNode {
   readonly id: string
   /** Called when the application answers an old command differently. Returns whether `dev` has dealt with that. */
   onChangedReplay = (): boolean => false
-  readonly #place: Place
+  readonly #place: PlannedNode
   readonly #log: CombinedLog
   readonly #isVerbose: boolean
   readonly #client: Client
@@ -32,7 +32,7 @@ export class LocalNode {
   /** Warnings about an application that does not listen yet, by the activity that they concern. */
   readonly #heldBack = new Map<string, string>()
 
-  constructor(place: Place, log: CombinedLog, isVerbose: boolean) {
+  constructor(place: PlannedNode, log: CombinedLog, isVerbose: boolean) {
     this.id = place.id
     this.#place = place
     this.#log = log
@@ -50,7 +50,7 @@ export class LocalNode {
       while (!signal.aborted) {
         const options = { streams: 'pipe', variables: {}, signal, killAfterMs: 0, env, cwd } as const
         this.#program = new GuardedProgram(guard, [process.execPath, programFile, 'run'], options)
-        const ending = await follow(this.#program, (line) => (signal.aborted ? undefined : this.#show(line)))
+        const ending = await followOutput(this.#program, (line) => (signal.aborted ? undefined : this.#show(line)))
         this.#isListening = false
         if (signal.aborted) return
         if (ending.exitCode !== cliExitCodes.ok && ending.signal !== 'SIGKILL') {
@@ -86,7 +86,7 @@ export class LocalNode {
   }
 
   #show(line: string): void | Promise<void> {
-    const { level, event, role, peer, outcome, msg } = Object(parseJson(line))
+    const { level, event, role, peer, outcome, msg } = Object(parseInput(line))
     if (typeof msg !== 'string') return this.#log.write(this.id, printable(line))
     if (event === 'started') this.#isListening = true
     if (outcome === 'replay-differs' && this.onChangedReplay()) return

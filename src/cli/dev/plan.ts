@@ -23,7 +23,7 @@ export interface DevOptions {
 }
 
 /** One node, and the copy of the application beside it. */
-export interface Place {
+export interface PlannedNode {
   readonly id: string
   readonly url: string
   readonly settings: Readonly<Record<string, string>>
@@ -36,7 +36,7 @@ const usualAppPort = 3000
 const usualHooksPort = 8080
 const lastPort = 65_535
 
-export async function planPlaces(options: DevOptions, hasProgram: boolean, temporary: string): Promise<Place[]> {
+export async function planPlaces(options: DevOptions, hasProgram: boolean, temporary: string): Promise<PlannedNode[]> {
   const { nodes, port, data, hooks, webhook } = options
   const apiPorts = port === 0 ? await freePorts(nodes) : portsFrom(port, nodes, '--port')
   if (port !== 0) await refuseTaken(apiPorts, 'Give another one with --port, or --port 0 for any free one')

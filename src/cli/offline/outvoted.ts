@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { InvalidSnapshotError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { Survivor } from '../../storage/directory/survivor.ts'
-import { type ApplicationRecord, type Instance, noApplication, withCommand } from '../../store/application.ts'
+import { type AppInstance, type ApplicationRecord, noApplication, withCommand } from '../../store/application.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import { decodeStore } from '../../store/snapshot.ts'
 
@@ -19,9 +19,9 @@ export async function outvotedWarning(survivor: Survivor): Promise<string | null
 }
 
 /** The records after the last entry. Null when no entry changes the findings. */
-async function fromLog(survivor: Survivor): Promise<readonly Instance[] | null> {
+async function fromLog(survivor: Survivor): Promise<readonly AppInstance[] | null> {
   const { snapshot, recovered, entriesAfter } = survivor
-  let instances: readonly Instance[] | null = null
+  let instances: readonly AppInstance[] | null = null
   for await (const { index, kind, payload } of entriesAfter(
     snapshot?.metadata.lastIncluded.index ?? recovered.base.index,
   )) {
@@ -34,7 +34,7 @@ async function fromLog(survivor: Survivor): Promise<readonly Instance[] | null> 
   return instances
 }
 
-async function fromSnapshot({ snapshot, hasApplicationState }: Survivor): Promise<readonly Instance[]> {
+async function fromSnapshot({ snapshot, hasApplicationState }: Survivor): Promise<readonly AppInstance[]> {
   if (snapshot === null || !hasApplicationState) return []
   try {
     return (await decodeStore(snapshot.store(), snapshot.metadata, nextTurn)).application.instances

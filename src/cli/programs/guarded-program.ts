@@ -26,7 +26,7 @@ export interface ProgramOptions {
   readonly cwd?: string
 }
 
-export interface Ending {
+export interface ProgramExit {
   /** As in a shell: 128 plus the number of the signal, if one has ended the program. */
   readonly exitCode: number
   readonly signal: NodeJS.Signals | null
@@ -44,7 +44,7 @@ const pollMs = 25
 
 export class GuardedProgram {
   readonly child: ChildProcess
-  readonly ended: Promise<Ending>
+  readonly ended: Promise<ProgramExit>
   /** Undefined after the end, because another process may get the number. */
   #pid: number | undefined
   #isKilled = false
@@ -74,7 +74,7 @@ export class GuardedProgram {
     for (const group of groupsOf(pid)) if (group !== pid) signalGroup(group, signal)
   }
 
-  async #run(guard: Guard, name: string, options: ProgramOptions): Promise<Ending> {
+  async #run(guard: Guard, name: string, options: ProgramOptions): Promise<ProgramExit> {
     const { signal, killAfterMs, childrenGetGrace } = options
     const pid = this.#pid
     if (pid === undefined) throw cannotRun(name, messageOf((await once(this.child, 'error'))[0]))

@@ -10,7 +10,7 @@ import { messageOf } from '../../base/errors.ts'
 import { type Job, JobError } from '../../client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { parseValue } from '../input.ts'
-import { jsonOf } from '../number-text.ts'
+import { toJson } from '../number-text.ts'
 import { programFailure } from './find-program.ts'
 import type { Guard } from './guard.ts'
 import { GuardedProgram } from './guarded-program.ts'
@@ -20,7 +20,7 @@ import type { Reports } from './job-reports.ts'
 export type Handler = (job: Job, signal: AbortSignal, reports: Reports) => Promise<unknown>
 
 /** Fits the default of MAX_COMMAND_BYTES even if each byte needs an escape. */
-export const maxResultBytes = 128 * 1024
+export const maxJobResultBytes = 128 * 1024
 /** The sidecar keeps the first 2,000 characters of an error. */
 const maxErrorLength = 1900
 const killAfterMs = 1000
@@ -44,7 +44,7 @@ export function programHandler(
     const output = new Output()
     let errors = ''
     // The program need not read its input.
-    child.stdin?.on('error', () => {}).end(`${isRaw && typeof job.data === 'string' ? job.data : jsonOf(job.data)}\n`)
+    child.stdin?.on('error', () => {}).end(`${isRaw && typeof job.data === 'string' ? job.data : toJson(job.data)}\n`)
     child.stdout?.on('data', (chunk: Buffer) => output.add(chunk))
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       errors = (errors + text).slice(-maxErrorLength)
@@ -84,7 +84,7 @@ export function postHandler(url: URL): Handler {
         request(url, { method: 'POST', headers, signal, agent: false }, resolve)
           .on('error', reject)
           .on('information', (early) => readProgress(early.headers, reports))
-          .end(jsonOf(job.data))
+          .end(toJson(job.data))
       })
       for await (const chunk of response) output.add(chunk)
     } catch (error) {
@@ -147,7 +147,7 @@ class Output {
   #sizeBytes = 0
 
   add(chunk: Buffer): void {
-    if (this.#sizeBytes < maxResultBytes) this.#chunks.push(chunk.subarray(0, maxResultBytes - this.#sizeBytes))
+    if (this.#sizeBytes < maxJobResultBytes) this.#chunks.push(chunk.subarray(0, maxJobResultBytes - this.#sizeBytes))
     this.#sizeBytes += chunk.length
   }
 

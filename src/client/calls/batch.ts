@@ -7,7 +7,7 @@ import type { Caller, CallOptions } from './caller.ts'
 import type { Call, Together } from './gathering.ts'
 import { type ApiRequest, requestOf } from './request.ts'
 import { isTransient } from './retries.ts'
-import type { Node } from './send.ts'
+import type { Endpoint } from './send.ts'
 
 export interface BatchEnd {
   /** For each line without an answer: its error, with the outcome of all attempts. */
@@ -93,7 +93,12 @@ function resultsOf(answer: unknown, count: number): readonly object[] {
 }
 
 /** Sends gathered writes to a route that takes lines. With `node`, only that node gets them. */
-export function writeTogether(caller: Caller, target: string, query: ApiRequest['query'] = {}, node?: Node): Together {
+export function writeTogether(
+  caller: Caller,
+  target: string,
+  query: ApiRequest['query'] = {},
+  node?: Endpoint,
+): Together {
   const { method, path } = requestOf('', target, {}, {})
   return (calls, timeoutMs) =>
     caller.keys.use(calls.length, async (key) => {

@@ -5,15 +5,15 @@ import { setMaxListeners } from 'node:events'
 import type { ProblemResponse } from '../../api/http/problem.ts'
 import type { Outcome } from '../../base/errors.ts'
 import { nowMs } from '../clock.ts'
-import { afterEarlier, errorOf, hasCode, isFromProxy, type OwnCodes, parse, SidecarError } from '../error.ts'
+import { afterEarlier, errorOf, failedWith, isFromProxy, type OwnCodes, parse, SidecarError } from '../error.ts'
 import { exactJson, type Json } from '../exact-json.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { Nodes } from './nodes.ts'
-import { NumberedKeys } from './numbered-keys.ts'
+import { KeyIssuer } from './numbered-keys.ts'
 import { type OnError, reporterOf } from './reports.ts'
 import { type ApiRequest, type Body, idempotencyKey, once, type Places, requestOf } from './request.ts'
 import { isTransient, Retries } from './retries.ts'
-import type { Fetch, Node, Send, Use } from './send.ts'
+import type { Endpoint, Fetch, Send, Use } from './send.ts'
 import { within } from './waiting.ts'
 
 export interface ClientOptions {
@@ -92,7 +92,7 @@ export interface OnceOptions {
 
 type Response = Awaited<ReturnType<Send>>
 
-export type Opened = (response: Response, node: Node) => void
+export type Opened = (response: Response, node: Endpoint) => void
 
 interface TextAnswer {
   readonly status: number
@@ -103,9 +103,9 @@ interface TextAnswer {
 /** One request on its way. */
 interface Trip {
   readonly limited: LimitedSignal
-  node: Node
+  node: Endpoint
   /** The nodes that could not be reached before this one. */
-  skipped?: readonly Node[]
+  skipped?: readonly Endpoint[]
   unguard?: () => void
 }
 
@@ -122,7 +122,7 @@ export const quietOutageMs = 3000
 export class Caller {
   readonly json: Json
   readonly report: OnError
-  readonly keys = new NumberedKeys()
+  readonly keys = new KeyIssuer()
   readonly nodes: Nodes
   readonly #retryUnreachable: boolean
   readonly #closing = new AbortController()
@@ -168,11 +168,11 @@ export class Caller {
         request.node,
       )) as Answer
     // A frozen node may still act on the request when it wakes, and so undo a later call. So the repeats stay there.
-    let node: Node | undefined
+    let node: Endpoint | undefined
     return (await this.repeat(options, async (attemptMs) => {
       node ??= request.node ?? (await within(this.nodes.choose(), attemptMs + graceMs, signal)) ?? this.nodes.current
       return await this.attempt({ ...request, node }, attemptMs, signal).catch((error) => {
-        if (!hasCode(error, 'no-answer')) node = undefined
+        if (!failedWith(error, 'no-answer')) node = undefined
         throw error
       })
     })) as Answer
@@ -205,7 +205,7 @@ export class Caller {
   async repeat<T>(
     options: RepeatOptions | undefined,
     attempt: (attemptMs: number) => Promise<T>,
-    onlyNode?: Node,
+    onlyNode?: Endpoint,
   ): Promise<T> {
     const retries = new Retries(options?.timeoutMs ?? defaultTimeoutMs, options?.signal)
     const startedMs = nowMs()
@@ -288,7 +288,7 @@ export class Caller {
       const response = await this.#open(request, trip, 'call')
       if (response.status < 300) this.#isOutageReported = false
       const answer = await textOf(response)
-      if (answer.status >= 500 && this.nodes.areSeveral) this.nodes.noteFailure(trip.node, problemOf(answer))
+      if (answer.status >= 500 && this.nodes.areSeveral) this.nodes.noteFailure(trip.node, answerErrorOf(answer))
       return answer
     } catch (cause) {
       throw this.#noted(trip, this.#failure(cause, signal, proposes, trip))
@@ -348,7 +348,7 @@ export class Caller {
     // Only attempts that are repeated tell the sidecar their time-out.
     const isRepeated = use === 'stream' || (mayEnd && request.query.timeout !== undefined)
     if (!isRepeated)
-      trip.node = (await within(this.nodes.choose(), Number.POSITIVE_INFINITY, trip.limited.signal)) as Node
+      trip.node = (await within(this.nodes.choose(), Number.POSITIVE_INFINITY, trip.limited.signal)) as Endpoint
     for (;;) {
       if (mayEnd) trip.unguard = this.nodes.guard(trip.node, trip.limited)
       try {
@@ -371,7 +371,7 @@ export class Caller {
   }
 
   #problemOf(answer: TextAnswer, proposes: boolean): SidecarError {
-    const error = problemOf(answer, proposes)
+    const error = answerErrorOf(answer, proposes)
     if (isFromProxy(error)) this.#hasMetProxy = true
     else this.#isOutageReported = false
     return error
@@ -441,7 +441,7 @@ async function textOf(response: Response): Promise<TextAnswer> {
   return { status: response.status, retryAfter: response.headers.get('retry-after'), text: await response.text() }
 }
 
-export function problemOf({ status, retryAfter, text }: TextAnswer, proposes = false): SidecarError {
+export function answerErrorOf({ status, retryAfter, text }: TextAnswer, proposes = false): SidecarError {
   const seconds = Number(retryAfter ?? Number.NaN)
   const retryAfterMs = Number.isFinite(seconds) ? seconds * 1_000 : null
   const problem = problemIn(text)

@@ -11,7 +11,7 @@ import { addressesOf, withoutPassword } from './addresses.ts'
 import { sendOver } from './http.ts'
 import { LimitedSignal } from './limited-signal.ts'
 import { isTransient } from './retries.ts'
-import type { Fetch, Node } from './send.ts'
+import type { Endpoint, Fetch } from './send.ts'
 import { pause } from './waiting.ts'
 
 interface NodeOptions {
@@ -29,40 +29,40 @@ const slowMs = 500
 const answerWithinMs = 1000
 
 export class Nodes {
-  readonly all: readonly Node[]
-  readonly first: Node
+  readonly all: readonly Endpoint[]
+  readonly first: Endpoint
   readonly areSeveral: boolean
   readonly #closing: AbortSignal
-  #current: Node
+  #current: Endpoint
   /** For each node that is being checked: the requests that may be ended, with their start. Oldest first. */
-  readonly #waiting = new Map<Node, Map<LimitedSignal, number>>()
-  #choosing: Promise<Node> | null = null
+  readonly #waiting = new Map<Endpoint, Map<LimitedSignal, number>>()
+  #choosing: Promise<Endpoint> | null = null
 
   /** `closing` closes all connections. */
   constructor(options: NodeOptions, closing: AbortSignal) {
     this.all = addressesOf(options.url).map((url) => nodeAt(url, options, closing))
-    this.first = this.all[0] as Node
+    this.first = this.all[0] as Endpoint
     this.areSeveral = this.all.length > 1
     this.#current = this.first
     this.#closing = closing
   }
 
-  get current(): Node {
+  get current(): Endpoint {
     return this.#current
   }
 
   /** All other nodes, beginning with the next one. */
-  after(node: Node): readonly Node[] {
+  after(node: Endpoint): readonly Endpoint[] {
     const at = this.all.indexOf(node)
     return [...this.all.slice(at + 1), ...this.all.slice(0, at)]
   }
 
   /** Many requests fail together, and only the first of them moves the client on. */
-  leave(node: Node): void {
+  leave(node: Endpoint): void {
     if (node === this.#current) this.#current = this.after(node)[0] ?? node
   }
 
-  noteFailure(node: Node, error: SidecarError): void {
+  noteFailure(node: Endpoint, error: SidecarError): void {
     if (this.mayHelp(error)) this.leave(node)
   }
 
@@ -72,7 +72,7 @@ export class Nodes {
   }
 
   /** For a request that gets no second chance: a node that serves now, or else one that answers. Never rejects. */
-  choose(): Promise<Node> {
+  choose(): Promise<Endpoint> {
     if (!this.areSeveral) return Promise.resolve(this.first)
     this.#choosing ??= this.#best([this.#current, ...this.after(this.#current)]).then((best) => {
       this.#choosing = null
@@ -83,14 +83,14 @@ export class Nodes {
   }
 
   /** Ends the request if its node stops serving while another one serves. Call the result when the request is over. */
-  guard(node: Node, request: LimitedSignal): () => void {
+  guard(node: Endpoint, request: LimitedSignal): () => void {
     const requests = this.#waiting.get(node) ?? new Map<LimitedSignal, number>()
     requests.set(request, nowMs())
     if (!this.#waiting.has(node)) void this.#check(node, requests)
     return () => requests.delete(request)
   }
 
-  async #check(node: Node, requests: Map<LimitedSignal, number>): Promise<void> {
+  async #check(node: Endpoint, requests: Map<LimitedSignal, number>): Promise<void> {
     this.#waiting.set(node, requests)
     while (requests.size > 0 && !this.#closing.aborted) {
       await pause(checkEveryMs)
@@ -107,7 +107,7 @@ export class Nodes {
   }
 
   /** Null when none of them answers. */
-  async #best(nodes: readonly Node[]): Promise<{ readonly node: Node; readonly health: Health } | null> {
+  async #best(nodes: readonly Endpoint[]): Promise<{ readonly node: Endpoint; readonly health: Health } | null> {
     let best = null
     for (const node of nodes) {
       const health = await this.#healthOf(node)
@@ -117,7 +117,7 @@ export class Nodes {
     return best
   }
 
-  async #healthOf({ send, authorization }: Node): Promise<Health> {
+  async #healthOf({ send, authorization }: Endpoint): Promise<Health> {
     const limited = new LimitedSignal(this.#closing)
     try {
       limited.limit(answerWithinMs)
@@ -134,7 +134,7 @@ export class Nodes {
   }
 }
 
-function nodeAt(url: string, { fetch, token: given }: NodeOptions, closing: AbortSignal): Node {
+function nodeAt(url: string, { fetch, token: given }: NodeOptions, closing: AbortSignal): Endpoint {
   if (fetch !== undefined && url.startsWith('unix:'))
     throw new TypeError('Cannot reach a unix socket with `fetch`: leave out one of them')
   const address = withoutPassword(url)

@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto'
 const maxRequests = 1000
 const maxCommands = 20_000
 
-export class NumberedKeys {
+export class KeyIssuer {
   #series = newSeries()
 
   /** Runs a request of so many commands with a new key. When `request` has ended, the key must not be sent again. */

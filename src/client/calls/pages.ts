@@ -2,14 +2,14 @@
 
 import type { ReadOptions } from '../key-value.ts'
 import type { Caller } from './caller.ts'
-import { call, type Places } from './request.ts'
+import { type Places, retried } from './request.ts'
 
 export interface PageOptions extends ReadOptions {
   /** Items per request. Default: the sidecar's. */
   readonly pageSize?: number
 }
 
-export const read = { ...call, consistency: '?consistency' } as const
+export const read = { ...retried, consistency: '?consistency' } as const
 export const paged = { ...read, pageSize: '?limit' } as const
 
 /** Yields the items in this field of each page. The other parameters are those of `requestOf`. */

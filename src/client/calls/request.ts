@@ -3,7 +3,7 @@
 
 import type { Json } from '../exact-json.ts'
 import { refuseUnknown } from './refuse-unknown.ts'
-import type { Bytes, Node } from './send.ts'
+import type { Bytes, Endpoint } from './send.ts'
 
 /** A header, or `?` and a query parameter. Empty for an option that only the client uses. */
 export type Places<Options> = { readonly [Name in keyof Options]-?: string }
@@ -15,7 +15,7 @@ export interface ApiRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string | Bytes | undefined
   /** The only node that may get it. By default, any node may. */
-  readonly node?: Node | undefined
+  readonly node?: Endpoint | undefined
 }
 
 /** The content, and its type if it is not JSON. */
@@ -24,7 +24,7 @@ export type Body = readonly [content?: string | Bytes, type?: string]
 /** Options of calls that are sent only once. */
 export const once = { timeoutMs: '', signal: '' } as const
 /** Options of calls that are repeated. */
-export const call = { ...once, minIndex: 'raft-min-index' } as const
+export const retried = { ...once, minIndex: 'raft-min-index' } as const
 
 /** `name` is the function that was called. `target` is a method and a path. */
 export function requestOf<Options extends object>(

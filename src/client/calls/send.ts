@@ -33,7 +33,7 @@ export type Send = (
 ) => ReturnType<Fetch>
 
 /** The way to one node. */
-export interface Node {
+export interface Endpoint {
   /** The URL without a password, for messages. */
   readonly address: string
   readonly authorization: Readonly<Record<string, string>>

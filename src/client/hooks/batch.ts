@@ -32,12 +32,12 @@ export interface DeliveredCommand extends CommandMeta {
   readonly command: unknown
 }
 
-export interface Batch {
+export interface HookBatch {
   readonly after: number
   readonly commands: readonly DeliveredCommand[]
 }
 
-export function readBatch(body: unknown): Batch {
+export function readBatch(body: unknown): HookBatch {
   const { after, commands } = objectOf(body, 'The body')
   if (!isIndex(after)) throw new Refusal(400, '`after` is not an index')
   if (!Array.isArray(commands) || commands.length === 0) throw new Refusal(400, '`commands` is not a list of commands')

@@ -2,7 +2,7 @@
 // application. The caller ensures that nothing else changes the state meanwhile.
 
 import type { Json } from '../exact-json.ts'
-import type { Batch, CommandMeta, DeliveredCommand } from './batch.ts'
+import type { CommandMeta, DeliveredCommand, HookBatch } from './batch.ts'
 import { PoisonCommand } from './poison.ts'
 
 /**
@@ -22,13 +22,13 @@ export type ApplyBatch = (
   after: number,
 ) => readonly unknown[] | undefined | Promise<readonly unknown[] | undefined>
 
-export type ApplyAnswer =
+type ApplyAnswer =
   /** One JSON text per command. Null when all results are null. */
   | { readonly type: 'applied'; readonly results: readonly string[] | null }
   | { readonly type: 'elsewhere'; readonly position: number }
   | { readonly type: 'poison'; readonly index: number; readonly reason: string }
 
-export interface DeliveryOptions {
+interface DeliveryOptions {
   /** Exactly one of these two is set. */
   readonly apply: Apply | null
   readonly applyBatch: ApplyBatch | null
@@ -49,7 +49,7 @@ interface Unfinished {
   readonly results: readonly string[]
 }
 
-export class Delivery {
+export class CommandApplier {
   readonly #options: DeliveryOptions
   #position = 0
   #unfinished: Unfinished | null = null
@@ -73,7 +73,7 @@ export class Delivery {
   }
 
   /** Rethrows what `apply` threw. */
-  async take(batch: Batch): Promise<ApplyAnswer> {
+  async take(batch: HookBatch): Promise<ApplyAnswer> {
     const position = await this.position()
     const known = position === batch.after ? [] : this.#resultsUpTo(position, batch)
     if (known === null) return { type: 'elsewhere', position }
@@ -88,14 +88,14 @@ export class Delivery {
   /**
    * Null when the state does not fit the start of this batch, or when the results of its first commands are unknown.
    */
-  #resultsUpTo(position: number, { after, commands }: Batch): readonly string[] | null {
+  #resultsUpTo(position: number, { after, commands }: HookBatch): readonly string[] | null {
     const unfinished = this.#unfinished
     if (unfinished === null || unfinished.after !== after || unfinished.indexes.at(-1) !== position) return null
     const isSame = unfinished.indexes.every((index, at) => commands[at]?.index === index)
     return isSame ? unfinished.results : null
   }
 
-  async #apply(batch: Batch, known: readonly string[]): Promise<ApplyAnswer> {
+  async #apply(batch: HookBatch, known: readonly string[]): Promise<ApplyAnswer> {
     const { apply, applyBatch } = this.#options
     if (apply !== null) return { type: 'applied', results: await this.#oneByOne(apply, batch, known) }
     const { commands, after } = batch
@@ -108,7 +108,7 @@ export class Delivery {
     return { type: 'applied', results: results.map((result) => this.#jsonOf(result)) }
   }
 
-  async #oneByOne(apply: Apply, { after, commands }: Batch, known: readonly string[]): Promise<readonly string[]> {
+  async #oneByOne(apply: Apply, { after, commands }: HookBatch, known: readonly string[]): Promise<readonly string[]> {
     const results = [...known]
     try {
       while (results.length < commands.length) {
@@ -155,7 +155,7 @@ function metaOf({
   return schedule === undefined ? meta : { ...meta, schedule }
 }
 
-function poisonOf(error: PoisonCommand, { commands }: Batch): ApplyAnswer {
+function poisonOf(error: PoisonCommand, { commands }: HookBatch): ApplyAnswer {
   const index = error.index ?? (commands.length === 1 ? commands[0]?.index : undefined)
   if (index !== undefined && commands.some((command) => command.index === index))
     return { type: 'poison', index, reason: error.message }

@@ -13,7 +13,7 @@ export interface LostCollection {
 }
 
 /** `instanceof` misses one from another realm, as under jest. `types` misses one inside a proxy. */
-export function kindOf(value: object): LostCollection['kind'] | null {
+export function collectionOf(value: object): LostCollection['kind'] | null {
   if (value instanceof Map || types.isMap(value)) return 'Map'
   return value instanceof Set || types.isSet(value) ? 'Set' : null
 }
@@ -42,7 +42,7 @@ export function findLostCollection(state: unknown, json: Json): LostCollection |
   }
 
   function visitObject(value: object, key: string | number): LostCollection | null {
-    const kind = Object.getPrototypeOf(value) === Object.prototype ? null : kindOf(value)
+    const kind = Object.getPrototypeOf(value) === Object.prototype ? null : collectionOf(value)
     if (kind !== null) return visitCollection(value as Collection, kind, key)
     for (const name of Object.keys(value)) {
       const field: unknown = value[name as keyof object]

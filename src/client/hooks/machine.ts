@@ -9,7 +9,7 @@ import { Refusal } from './reply.ts'
 /** Only `defineMachine` has this key. */
 export const reportKey = Symbol('report')
 
-export interface MachineOptions {
+export interface CapabilityOptions {
   readonly [reportKey]?: () => MachineReport
   /**
    * The newest version of the rules that this code knows. Default: 1. Raise it whenever `apply` changes what a command
@@ -31,7 +31,7 @@ export interface MachineOptions {
 }
 
 /** The field `machine` in the answer to `GET /position`. JSON leaves out what is undefined. */
-interface Machine {
+interface Capabilities {
   readonly version: number | undefined
   readonly deterministic: boolean | undefined
   readonly digest: true | undefined
@@ -40,7 +40,7 @@ interface Machine {
 const maxDigestLength = 256
 
 /** Undefined for an application that sets none of the options. Throws TypeError. */
-export function describeMachine({ version, deterministic, digest }: MachineOptions): Machine | undefined {
+export function capabilitiesOf({ version, deterministic, digest }: CapabilityOptions): Capabilities | undefined {
   if (version !== undefined && !isVersion(version)) throw wrongOption('version', version, versionRange)
   if (deterministic !== undefined && typeof deterministic !== 'boolean')
     throw wrongOption('deterministic', deterministic, 'true or false')
@@ -51,11 +51,11 @@ export function describeMachine({ version, deterministic, digest }: MachineOptio
 }
 
 /** An empty report is left out, because a node of release 0.6 warns of a field that it does not know. */
-export function withReport(machine: Machine | undefined, report: MachineReport = {}): object | undefined {
+export function addReport(machine: Capabilities | undefined, report: MachineReport = {}): object | undefined {
   return Object.keys(report).length === 0 ? machine : { ...machine, report }
 }
 
-function wrongOption(name: keyof MachineOptions & string, value: unknown, wanted: string): TypeError {
+function wrongOption(name: keyof CapabilityOptions & string, value: unknown, wanted: string): TypeError {
   return new TypeError(`Cannot call createHooks with \`${name}: ${inspect(value)}\`: give ${wanted}, or leave it out`)
 }
 

@@ -23,14 +23,14 @@ export class Refusal extends Error {
 }
 
 export function problem(status: number, error: string): Reply {
-  return json(status, { error })
+  return jsonReply(status, { error })
 }
 
-export function json(status: number, body: object): Reply {
+export function jsonReply(status: number, body: object): Reply {
   return { status, body: JSON.stringify(body) }
 }
 
-export function send(response: ServerResponse, { status, body, headers = {} }: Reply): void {
+export function sendReply(response: ServerResponse, { status, body, headers = {} }: Reply): void {
   if (response.headersSent || response.destroyed) {
     response.destroy()
     return

@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http'
 import { Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Json } from '../exact-json.ts'
-import { findLostCollection, kindOf } from './lost-collection.ts'
+import { collectionOf, findLostCollection } from './lost-collection.ts'
 
 type Part = Uint8Array | string
 type Parts = AsyncIterable<Part> | Iterable<Part>
@@ -28,7 +28,7 @@ export function outgoing(state: unknown, json: Json): Uint8Array | Parts {
 }
 
 function isParts(state: unknown): state is Parts {
-  if (typeof state !== 'object' || state === null || Array.isArray(state) || kindOf(state) !== null) return false
+  if (typeof state !== 'object' || state === null || Array.isArray(state) || collectionOf(state) !== null) return false
   return Symbol.asyncIterator in state || Symbol.iterator in state
 }
 

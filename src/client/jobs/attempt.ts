@@ -5,29 +5,29 @@ import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import type { OnError } from '../calls/reports.ts'
 import { jsonOf } from '../calls/request.ts'
 import type { TransactionChange } from '../changes.ts'
-import { hasCode, ownError, type SidecarError } from '../error.ts'
+import { failedWith, ownError, type SidecarError } from '../error.ts'
 import { exactJson } from '../exact-json.ts'
 import type { Transactions } from '../transactions.ts'
 import type { JobContext, JobHandler, WaitOptions } from './context.ts'
 import { errorTextOf, stepErrorOf } from './error-text.ts'
 import {
-  Changes,
-  type Failure,
+  type FailedOutcome,
+  FinishChanges,
   failureOf,
   finishJson,
   forOlderCluster,
   isFinal,
   type JobToken,
-  type Outcome,
+  type RunResult,
   replacementOf,
   unstorable,
 } from './outcomes.ts'
 import { Resends } from './resends.ts'
 import { hasTracer, inTrace, type SpanError } from './trace.ts'
 import { forNewerWorker } from './workflow/hold.ts'
-import type { Stop } from './workflow/missing-calls.ts'
+import type { StopPoint } from './workflow/missing-calls.ts'
 import type { WorkerParts } from './workflow/owner.ts'
-import { hasSaved, hasSavedAny, versionOf } from './workflow/version.ts'
+import { hasSaved, hasSavedAny, jobVersionOf } from './workflow/version.ts'
 import { Workflow } from './workflow/workflow.ts'
 
 /** The handler of a worker that is stopping throws it to release its job, which costs no attempt. */
@@ -38,7 +38,7 @@ interface Thrown {
   readonly error: unknown
 }
 
-export class Attempt implements JobContext {
+export class RunningAttempt implements JobContext {
   readonly job: SessionEvents['job']
   /**
    * `aborted`: the worker stops, and releases the job when the handler has returned. `finishing`: the outcome is on its
@@ -52,7 +52,7 @@ export class Attempt implements JobContext {
   #hasReturned = false
   /** The error that has failed the attempt. */
   #error: unknown
-  #changes: Changes | undefined
+  #changes: FinishChanges | undefined
   #workflow: Workflow | undefined
   /** Writes the marks of a changed path, which must arrive before the finish. */
   #marking: Promise<void> | undefined
@@ -117,20 +117,20 @@ export class Attempt implements JobContext {
   }
 
   /** Resolves with null when the handler gives the job back. Never rejects. */
-  run(handler: JobHandler, parts: WorkerParts): Promise<Outcome | null> {
+  run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
     this.#parts = parts
     const ofWorker = parts.version ?? 1
-    this.version = versionOf(this.job, ofWorker)
+    this.version = jobVersionOf(this.job, ofWorker)
     const hold =
       this.version > ofWorker ? forNewerWorker({ ofJob: this.version, ofWorker }) : parts.spoiledJobs.holdOf(this.#text)
     if (hold !== undefined) return Promise.resolve(hold)
     if (!hasTracer()) return this.#run(handler, parts)
-    const errorOf = (outcome: Outcome | null) => this.#spanErrorOf(outcome)
+    const errorOf = (outcome: RunResult | null) => this.#spanErrorOf(outcome)
     return inTrace(this.job, () => this.#run(handler, parts), errorOf)
   }
 
   /** A timeout fails the attempt too, although the handler's outcome no longer counts. */
-  #spanErrorOf(outcome: Outcome | null): SpanError | undefined {
+  #spanErrorOf(outcome: RunResult | null): SpanError | undefined {
     const reason: SidecarError | undefined = this.#abort?.signal.reason
     if (reason?.code === 'job-timed-out') return { type: reason.code, message: reason.message }
     if (outcome?.kind !== 'failed') return undefined
@@ -138,7 +138,7 @@ export class Attempt implements JobContext {
     return { type: String(code ?? name), message: outcome.error }
   }
 
-  async #run(handler: JobHandler, parts: WorkerParts): Promise<Outcome | null> {
+  async #run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
     const { json } = parts.caller
     let result: unknown
     let thrown: Thrown | undefined
@@ -163,14 +163,14 @@ export class Attempt implements JobContext {
   }
 
   /** Undefined if the job continues in any case. */
-  #endOf(workflow: Workflow, thrown: Thrown | undefined): Stop | undefined {
+  #endOf(workflow: Workflow, thrown: Thrown | undefined): StopPoint | undefined {
     if (thrown === undefined) return { action: 'returned' }
     if (workflow.suspension !== null || thrown.error instanceof GiveBack) return undefined
     const { retryIn, error } = workflow.failureOf(thrown.error)
     return retryIn === 'never' || this.job.lastAttempt ? { action: 'failed', detail: ` (${error})` } : undefined
   }
 
-  #outcomeOf(result: unknown, thrown: Thrown | undefined, { caller: { json }, report }: WorkerParts): Outcome | null {
+  #outcomeOf(result: unknown, thrown: Thrown | undefined, { caller: { json }, report }: WorkerParts): RunResult | null {
     if (this.#workflow?.suspension) return this.#workflow.suspension
     if (thrown !== undefined) {
       if (thrown.error instanceof GiveBack) return null
@@ -198,7 +198,7 @@ export class Attempt implements JobContext {
   }
 
   /** Sends the outcome until the cluster has it, or no longer wants it. Never rejects. */
-  async finish(transactions: Transactions, report: OnError, outcome: Outcome = { kind: 'released' }): Promise<void> {
+  async finish(transactions: Transactions, report: OnError, outcome: RunResult = { kind: 'released' }): Promise<void> {
     this.state = 'finishing'
     if (this.#marking !== undefined) await this.#marking
     const resends = new Resends('the outcome', (error) => report(error, this.job))
@@ -211,13 +211,13 @@ export class Attempt implements JobContext {
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
           // The failure is refused too if the refusal was about this job.
-          outcome = replacementOf(outcome, error) as Failure
+          outcome = replacementOf(outcome, error) as FailedOutcome
           continue
         }
         // An earlier copy has arrived.
-        if (hasCode(error, 'job-finished')) return this.#accepted(outcome, report)
-        if (hasCode(error, 'job-passed-on') || hasCode(error, 'client-closed')) {
-          if (hasCode(error, 'job-passed-on') && outcome.kind !== 'released' && !lacksRoom) report(error, this.job)
+        if (failedWith(error, 'job-finished')) return this.#accepted(outcome, report)
+        if (failedWith(error, 'job-passed-on') || failedWith(error, 'client-closed')) {
+          if (failedWith(error, 'job-passed-on') && outcome.kind !== 'released' && !lacksRoom) report(error, this.job)
           this.state = 'over'
           return
         }
@@ -233,13 +233,13 @@ export class Attempt implements JobContext {
           outcome = replacement
           continue
         }
-        lacksRoom ||= hasCode(error, 'store-full')
+        lacksRoom ||= failedWith(error, 'store-full')
         await resends.pauseAfter(error)
       }
     }
   }
 
-  #accepted({ kind }: Outcome, report: OnError): void {
+  #accepted({ kind }: RunResult, report: OnError): void {
     this.state = 'over'
     const { queue, id } = this.job
     if (kind !== 'done' || !this.#changes?.list.some((one) => 'addJob' in one && one.addJob === queue && one.id === id))
@@ -249,7 +249,7 @@ export class Attempt implements JobContext {
   }
 
   #mayBeAboutOtherJob(error: unknown): boolean {
-    const isAboutJob = hasCode(error, 'job-finished') || hasCode(error, 'job-passed-on')
+    const isAboutJob = failedWith(error, 'job-finished') || failedWith(error, 'job-passed-on')
     return isAboutJob && this.#changes?.list.some((change) => 'finishJob' in change) === true
   }
 
@@ -257,12 +257,12 @@ export class Attempt implements JobContext {
     const ofStep = this.#workflow?.changesOfStep
     if (ofStep === undefined && this.#hasReturned && !this.signal.aborted)
       throw new TypeError('Cannot add changes to a job that is finished: call onFinish before the handler returns')
-    this.#changes ??= new Changes()
+    this.#changes ??= new FinishChanges()
     const collected = ofStep ?? this.#changes
     collected.add(changes)
   }
 
-  #transactionOf(outcome: Outcome): string {
+  #transactionOf(outcome: RunResult): string {
     if (outcome.kind === 'done') return outcome.line
     if (outcome.kind === 'released') return finishJson(this.job, releaseField)
     if (outcome.kind === 'suspended') return finishJson(this.job, `,${JSON.stringify(outcome.fields).slice(1, -1)}`)

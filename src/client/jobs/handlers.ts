@@ -2,8 +2,8 @@
 
 import type { Job } from '../answers.ts'
 import type { OnError } from '../calls/reports.ts'
-import { hasCode, JobError } from '../error.ts'
-import { Attempt } from './attempt.ts'
+import { failedWith, JobError } from '../error.ts'
+import { RunningAttempt } from './attempt.ts'
 import type { Around, JobHandler, JobHandlers } from './context.ts'
 
 export type Handlers = JobHandler | JobHandlers<Record<string, unknown>>
@@ -59,10 +59,10 @@ function wrapped(handler: JobHandler, around: Around): JobHandler {
         return await handler(job, context)
       } catch (error) {
         // Logs and metrics must not count a sleep as a failure.
-        if (!hasCode(context.signal.reason ?? error, 'job-suspended')) throw error
+        if (!failedWith(context.signal.reason ?? error, 'job-suspended')) throw error
         return undefined
       } finally {
-        if (context instanceof Attempt) context.handlerReturned()
+        if (context instanceof RunningAttempt) context.handlerReturned()
       }
     }
     try {

@@ -8,7 +8,7 @@ import { outsideCalls } from '../async-context.ts'
 import { type Caller, type Opened, quietOutageMs } from '../calls/caller.ts'
 import { EventParser, openTimeoutMs, requireEvents, type ServerEvent } from '../calls/event-stream.ts'
 import { Retries } from '../calls/retries.ts'
-import type { Node } from '../calls/send.ts'
+import type { Endpoint } from '../calls/send.ts'
 import { deferred, within } from '../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter, keepProcessAlive, nextTurn, nowMs } from '../clock.ts'
 import { parse, SidecarError } from '../error.ts'
@@ -29,7 +29,7 @@ interface Stream {
   /** Null until the sidecar has named it. */
   id: string | null
   /** The node that knows this id. */
-  node?: Node
+  node?: Endpoint
   /** Numbers of the waits that the sidecar has not heard of yet, and of those that it should forget. */
   readonly toAdd: Set<number>
   readonly toRemove: number[]

@@ -4,7 +4,7 @@ import type { JobCount } from '../../api/jobs/job-count.ts'
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs } from '../calls/caller.ts'
 import { type PageOptions, paged, read } from '../calls/pages.ts'
-import { type ApiRequest, call, requestOf } from '../calls/request.ts'
+import { type ApiRequest, requestOf, retried } from '../calls/request.ts'
 import { SidecarError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
 
@@ -92,7 +92,7 @@ export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs
   /** These requests take no idempotency key. A repeat could hit jobs that came after the first one. */
   async function change(name: string, target: string, options: ChangeJobsOptions | undefined): Promise<JobCount> {
     refuseMissingValues(name, options)
-    const request = requestOf(name, target, withTimeTexts(options), { ...call, ...filters })
+    const request = requestOf(name, target, withTimeTexts(options), { ...retried, ...filters })
     const answer = await caller.repeat(options, () =>
       attempt(request, options).catch((error) => {
         if (error instanceof SidecarError && (error.outcome ?? 'not_applied') !== 'not_applied') return error

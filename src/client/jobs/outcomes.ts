@@ -4,14 +4,14 @@ import { prefixes } from '../../protocol/workflow.ts'
 import type { Job } from '../answers.ts'
 import { jsonOf } from '../calls/request.ts'
 import { changeOf, durationText, type TransactionChange } from '../changes.ts'
-import { hasCode, JobError, SidecarError } from '../error.ts'
+import { failedWith, JobError, SidecarError } from '../error.ts'
 import type { Json } from '../exact-json.ts'
 import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
 import { currentTrace, type Trace } from './trace.ts'
 
 export type JobToken = Pick<Job, 'id' | 'queue' | 'token'>
 
-export type Failure = ErrorText & {
+export type FailedOutcome = ErrorText & {
   readonly kind: 'failed'
   readonly retryIn: string | undefined
   /** The step whose error is the cause. */
@@ -28,15 +28,15 @@ export interface Suspension {
   readonly what: string
   readonly fields: object
   /** What to send to a cluster that does not know these fields. */
-  readonly forOlderCluster?: () => Suspension | Failure
+  readonly forOlderCluster?: () => Suspension | FailedOutcome
   /** What to send if the sidecar refuses these fields for another reason. Without it, the job fails. */
   readonly plain?: Suspension
 }
 
 /** `line` is the transaction. */
-export type Outcome =
+export type RunResult =
   | { readonly kind: 'done'; readonly line: string }
-  | Failure
+  | FailedOutcome
   | Suspension
   | { readonly kind: 'released' }
 
@@ -65,7 +65,7 @@ const finalCodes: ReadonlySet<string> = new Set([
 ])
 
 /** The changes that `onFinish` has collected for a job or a step. */
-export class Changes {
+export class FinishChanges {
   readonly list: TransactionChange[] = []
   /** For each change: the trace in which it was made. */
   readonly #traces: (Trace | undefined)[] = []
@@ -100,7 +100,7 @@ export function metaLineOf(job: JobToken, name: string, value: string): string {
   return `{"if":[${runningText(job)}],"then":[${update}]}`
 }
 
-export function failureOf(error: unknown): Failure {
+export function failureOf(error: unknown): FailedOutcome {
   return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error) }
 }
 
@@ -117,9 +117,9 @@ export function isFinal(error: unknown): error is SidecarError {
 }
 
 /** The outcome in the form of an earlier release, if the refusal shows that the cluster needs it. Otherwise null. */
-export function forOlderCluster(outcome: Outcome, refusal: unknown): Outcome | null {
-  const isUnknown = hasCode(refusal, 'invalid-command') && unknownField.test((refusal as SidecarError).message)
-  if (!isUnknown && !hasCode(refusal, 'upgrade-pending')) return null
+export function forOlderCluster(outcome: RunResult, refusal: unknown): RunResult | null {
+  const isUnknown = failedWith(refusal, 'invalid-command') && unknownField.test((refusal as SidecarError).message)
+  if (!isUnknown && !failedWith(refusal, 'upgrade-pending')) return null
   if (outcome.kind === 'suspended') return outcome.forOlderCluster?.() ?? null
   if (outcome.kind !== 'failed' || outcome.step === undefined) return null
   const { failedStep, undone = [] } = outcome
@@ -129,7 +129,7 @@ export function forOlderCluster(outcome: Outcome, refusal: unknown): Outcome | n
 }
 
 /** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
-export function replacementOf(outcome: Outcome, refusal: unknown): Failure | Suspension | null {
+export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutcome | Suspension | null {
   const { message } = refusal as SidecarError
   if (outcome.kind === 'released') return null
   if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
@@ -146,10 +146,10 @@ export function replacementOf(outcome: Outcome, refusal: unknown): Failure | Sus
 }
 
 /** Another attempt would repeat work that has succeeded, and most likely end the same way. */
-export function unstorable(reason: string): Failure {
+export function unstorable(reason: string): FailedOutcome {
   return forGood(`The handler has succeeded, but ${reason}`)
 }
 
-function forGood(error: string): Failure {
+function forGood(error: string): FailedOutcome {
   return { kind: 'failed', error: error.slice(0, maxErrorLength), stack: undefined, retryIn: 'never' }
 }

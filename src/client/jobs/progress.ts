@@ -8,7 +8,7 @@ const intervalMs = 500
 /** The work does not wait longer for a cluster that is slow or away. */
 const patienceMs = 1000
 
-export class Progress {
+export class ProgressWriter {
   readonly #write: (text: string) => Promise<unknown>
   readonly #report: (error: unknown) => void
   /** The newest value, and the one that the cluster has, as JSON. */

@@ -8,11 +8,11 @@ import type { Caller, CallOptions, OnceOptions } from '../calls/caller.ts'
 import { read } from '../calls/pages.ts'
 import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'
 import { refuseUnknown } from '../calls/refuse-unknown.ts'
-import { call, jsonOf, once, requestOf } from '../calls/request.ts'
+import { jsonOf, once, requestOf, retried } from '../calls/request.ts'
 import { Retries } from '../calls/retries.ts'
 import { changeOf, type Duration, type JobOptions, type JobUpdate, jobOptions, partsOf, withTexts } from '../changes.ts'
 import { nowMs } from '../clock.ts'
-import { hasCode, ownError } from '../error.ts'
+import { failedWith, ownError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
 import type { TransactionResponse, Transactions } from '../transactions.ts'
 import { type ChildInfo, type ChildrenOptions, listChildren } from './children.ts'
@@ -125,7 +125,7 @@ export interface NamedQueue<Jobs, Result = unknown>
   ): Worker
 }
 
-const forOne = { ...call, ...jobOptions } as const
+const forOne = { ...retried, ...jobOptions } as const
 const { id: _id, ...forMany } = { ...forOne, each: '' } as const
 const updateFields = {
   data: '',
@@ -194,7 +194,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     async function configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse> {
       refuseNonNumbers('configure', settings)
       const body = JSON.stringify(withTexts({ ...settings }))
-      return await caller.write('configure', `PUT ${settingsPath}`, options, call, body)
+      return await caller.write('configure', `PUT ${settingsPath}`, options, retried, body)
     }
 
     return {
@@ -236,28 +236,28 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
           name: message,
         }).slice(0, -1)
         const line = `{"then":[${head},"value":${jsonOf(caller.json, value ?? null)}}]}`
-        const { results } = await transactions.send(line, refuseUnknown('send', options, call))
+        const { results } = await transactions.send(line, refuseUnknown('send', options, retried))
         const { status, unread } = results[0] as SentMessage
         return unread ? { status, unread } : { status }
       },
       async update(id, update, options) {
         const change = { updateJob: id, queue: name, ...refuseUnknown('update', update, updateFields) }
-        await transactions.run({ then: [change] }, refuseUnknown('update', options, call))
+        await transactions.run({ then: [change] }, refuseUnknown('update', options, retried))
       },
-      delete: (options) => caller.write('delete', `DELETE ${settingsPath}`, options, call),
+      delete: (options) => caller.write('delete', `DELETE ${settingsPath}`, options, retried),
       async get(id, options) {
         try {
           return await caller.call('get', `GET ${pathOf(id)}`, options, read)
         } catch (error) {
-          if (hasCode(error, 'job-not-found')) return null
+          if (failedWith(error, 'job-not-found')) return null
           throw error
         }
       },
       result: async (id, options) => await result(name, id, `GET ${pathOf(id)}`, options),
       ...manyJobsOf(caller, jobs),
       events: (options) => jobEvents(caller, settingsPath, options),
-      remove: async (id, options) => await caller.write('remove', `DELETE ${pathOf(id)}`, options, call),
-      retry: async (id, options) => await caller.write('retry', `POST ${pathOf(id)}/retry`, options, call),
+      remove: async (id, options) => await caller.write('remove', `DELETE ${pathOf(id)}`, options, retried),
+      retry: async (id, options) => await caller.write('retry', `POST ${pathOf(id)}/retry`, options, retried),
       info: (options) => caller.call('info', `GET ${settingsPath}`, options, read),
       configure,
       pause: (options) => configure({ paused: true }, options),

@@ -15,14 +15,14 @@ import { inBackgroundAfter, nextTurn } from '../clock.ts'
 import { closedError, ownError, type SidecarError } from '../error.ts'
 import type { Session } from '../session/session.ts'
 import type { Transactions } from '../transactions.ts'
-import { Attempt, freePlace } from './attempt.ts'
+import { freePlace, RunningAttempt } from './attempt.ts'
 import type { Around, JobHandler } from './context.ts'
 import { stopBeforeExit } from './exit-signals.ts'
 import { type Handlers, handlerOf } from './handlers.ts'
 import type { WorkerParts } from './workflow/owner.ts'
 import { Patience } from './workflow/patience.ts'
 import { SpoiledJobs } from './workflow/spoiled-jobs.ts'
-import { versionOf } from './workflow/version.ts'
+import { jobVersionOf } from './workflow/version.ts'
 
 export interface WorkOptions<Data = unknown> {
   /** The concurrency of this worker: how many jobs it runs at the same time. Default: 1. */
@@ -72,16 +72,16 @@ interface LocalWorker extends WorkerParts {
   readonly stopped: Deferred<void>
   state: 'starting' | 'working' | 'stopping'
   /** Attempts whose handlers run. */
-  running: Set<Attempt>
+  running: Set<RunningAttempt>
   /** Attempts that the worker still waits for. */
-  unfinished: Set<Attempt>
+  unfinished: Set<RunningAttempt>
 }
 
 interface LocalQueue {
   readonly name: string
   readonly workers: Set<LocalWorker>
   /** Jobs that found no free slot. They are released as soon as the cluster knows the lower number of slots. */
-  readonly surplus: Attempt[]
+  readonly surplus: RunningAttempt[]
   /** The requests that set the slots, one after the other. */
   offered: Promise<void>
   isOfferWaiting: boolean
@@ -109,7 +109,7 @@ export class Workers {
   readonly #caller: Caller
   readonly #report: OnError
   readonly #queues = new Map<string, LocalQueue>()
-  #attempts = new Map<string, Attempt>()
+  #attempts = new Map<string, RunningAttempt>()
   /** Jobs that have arrived since the collections of attempts were renewed. */
   #arrived = 0
   /** Attempts that a new stream may repeat, even after the answer to their finish has arrived. */
@@ -232,7 +232,7 @@ export class Workers {
     const key = keyOf(job)
     if (this.#attempts.has(key) || this.#known.has(key)) return
     if (++this.#arrived > renewAfterJobs + this.#attempts.size) this.#renewCollections()
-    const attempt = new Attempt(job, text)
+    const attempt = new RunningAttempt(job, text)
     const queue = this.#queueOf(job.queue)
     const worker = workerFor(queue, job)
     this.#attempts.set(key, attempt)
@@ -253,7 +253,7 @@ export class Workers {
     }
   }
 
-  async #run(worker: LocalWorker, attempt: Attempt, key: string): Promise<void> {
+  async #run(worker: LocalWorker, attempt: RunningAttempt, key: string): Promise<void> {
     const { handler, report } = worker
     worker.running.add(attempt)
     worker.unfinished.add(attempt)
@@ -272,7 +272,7 @@ export class Workers {
   }
 
   /** The release waits for the lower number of slots, because the job would otherwise come straight back. */
-  #giveBack(attempt: Attempt): void {
+  #giveBack(attempt: RunningAttempt): void {
     const queue = this.#queueOf(attempt.job.queue)
     attempt.state = 'finishing'
     queue.surplus.push(attempt)
@@ -280,7 +280,7 @@ export class Workers {
   }
 
   /** Call it when the handler has returned, or will never start. */
-  async #forget(attempt: Attempt, key: string): Promise<void> {
+  async #forget(attempt: RunningAttempt, key: string): Promise<void> {
     const hasPlace = attempt.state === 'cancelled'
     attempt.state = 'over'
     if (hasPlace) await within(freePlace(this.#transactions, attempt.job), releasePatienceMs)
@@ -288,7 +288,7 @@ export class Workers {
   }
 
   /** Starts a job that found no free slot before, or releases it. */
-  async #passOn(queue: LocalQueue, attempt: Attempt): Promise<void> {
+  async #passOn(queue: LocalQueue, attempt: RunningAttempt): Promise<void> {
     const key = keyOf(attempt.job)
     const worker = attempt.state === 'open' ? workerFor(queue, attempt.job) : undefined
     if (worker !== undefined) return void worker.inContext(() => this.#run(worker, attempt, key))
@@ -379,7 +379,7 @@ export class Workers {
 }
 
 /** The session no longer has the job. */
-function drop(attempt: Attempt, state: 'cancelled' | 'over', reason: SidecarError): void {
+function drop(attempt: RunningAttempt, state: 'cancelled' | 'over', reason: SidecarError): void {
   const before = attempt.state
   if (before === 'cancelled' || before === 'over') return
   attempt.state = state
@@ -392,7 +392,7 @@ function keyOf({ queue, token, id }: Pick<Job, 'queue' | 'token' | 'id'>): strin
 
 /** The cluster sees one worker for each process, so it cannot choose among the versions within one. */
 function workerFor(queue: LocalQueue, job: SessionEvents['job']): LocalWorker | undefined {
-  return freestOf(queue, versionOf(job)) ?? freestOf(queue, 1)
+  return freestOf(queue, jobVersionOf(job)) ?? freestOf(queue, 1)
 }
 
 function freestOf({ workers }: LocalQueue, leastVersion: number): LocalWorker | undefined {

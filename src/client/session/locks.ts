@@ -57,7 +57,7 @@ const reasons = {
   freed: 'the cluster has freed it',
 }
 
-export class Locks {
+export class SessionLocks {
   readonly #session: Session
   readonly #report: (error: unknown) => void
   readonly #claims = new Map<string, Claim>()

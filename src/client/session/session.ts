@@ -21,12 +21,12 @@ import {
 import { EventParser, openTimeoutMs, requireEvents } from '../calls/event-stream.ts'
 import type { ApiRequest } from '../calls/request.ts'
 import { backoffMs, isTransient } from '../calls/retries.ts'
-import type { Node } from '../calls/send.ts'
+import type { Endpoint } from '../calls/send.ts'
 import { deferred, pause, within } from '../calls/waiting.ts'
 import { type Cancel, keepProcessAlive, nowMs } from '../clock.ts'
-import { closedError, hasCode, ownError, parse, SidecarError } from '../error.ts'
+import { closedError, failedWith, ownError, parse, SidecarError } from '../error.ts'
 import { exactJson } from '../exact-json.ts'
-import { type Connection, connectionOf, isDirect, offsetMsOf } from './sidecar-clock.ts'
+import { connectionOf, isDirect, offsetMsOf, type StreamConnection } from './sidecar-clock.ts'
 import { Validity } from './validity.ts'
 
 export interface CurrentSession {
@@ -48,16 +48,16 @@ interface Events extends Pick<SessionEvents, 'synced' | 'held' | 'lost' | 'relea
 }
 
 /** `text` is the JSON of an event from the sidecar. A listener must not throw. */
-export type SessionListener = { readonly [Type in keyof Events]?: (event: Events[Type], text: string) => void }
+export type SessionHandlers = { readonly [Type in keyof Events]?: (event: Events[Type], text: string) => void }
 
 interface Stream {
   readonly abort: AbortController
   readonly askedMs: number
   /** Undefined until a node has answered. */
-  node?: Node
+  node?: Endpoint
   /** The own clock minus that of the sidecar, or less. */
   offsetMs: number
-  connection: Connection
+  connection: StreamConnection
   isSynced: boolean
   /** When each unanswered ping was sent, by its number. */
   readonly pings: Map<number, number>
@@ -76,10 +76,10 @@ export class Session {
   readonly #caller: Caller
   readonly #label: string
   readonly #report: (error: unknown) => void
-  readonly #listeners = new Set<SessionListener>()
+  readonly #listeners = new Set<SessionHandlers>()
   readonly #validity = new Validity(() => this.#expire())
   #state: 'idle' | 'running' | 'closed' = 'idle'
-  #current: { readonly id: string; readonly node: Node; readonly abort: AbortController; hasKeys: boolean } | null =
+  #current: { readonly id: string; readonly node: Endpoint; readonly abort: AbortController; hasKeys: boolean } | null =
     null
   #opened = deferred()
   #stream: Stream | null = null
@@ -119,7 +119,7 @@ export class Session {
   }
 
   /** Returns a function that removes the listener. */
-  listen(listener: SessionListener): () => void {
+  listen(listener: SessionHandlers): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)
   }
@@ -170,7 +170,7 @@ export class Session {
         await this.#caller.attempt(request, nowTimeoutMs, signal)
         return true
       } catch (error) {
-        if (signal.aborted || hasCode(error, 'session-ended')) break
+        if (signal.aborted || failedWith(error, 'session-ended')) break
         if (!(error instanceof SidecarError && isTransient(error))) throw error
         await pause(backoffMs(failures, error.retryAfterMs, Math.random()))
       }
@@ -285,7 +285,7 @@ export class Session {
     if (pings) void this.#ping(stream, id)
     if (this.#current === null && this.#caller.nodes.areSeveral)
       this.#validity.expectBy(Math.max(stream.askedMs + firstPongMs, nowMs() + leastFirstPongMs))
-    this.#current ??= { id, node: stream.node as Node, abort: new AbortController(), hasKeys: false }
+    this.#current ??= { id, node: stream.node as Endpoint, abort: new AbortController(), hasKeys: false }
     this.#opened.resolve()
     this.#opened = deferred()
   }
@@ -301,7 +301,7 @@ export class Session {
           pingEveryMs,
           abort.signal,
         )
-        .catch((error) => hasCode(error, 'session-ended') && abort.abort())
+        .catch((error) => failedWith(error, 'session-ended') && abort.abort())
       await pause(pingEveryMs)
     }
     abort.abort()
@@ -320,7 +320,7 @@ export class Session {
   }
 
   #fail(error: unknown, isFirst: boolean): void {
-    if (hasCode(error, 'session-ended')) {
+    if (failedWith(error, 'session-ended')) {
       this.#end()
       return
     }

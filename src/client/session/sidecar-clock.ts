@@ -6,13 +6,13 @@ import { Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { SessionEvents } from '../../api/sessions/session-stream.ts'
 import type { Send } from '../calls/send.ts'
-import { machineOffsetMs, nowMs } from '../clock.ts'
+import { hostOffsetMs, nowMs } from '../clock.ts'
 
 /** Older sidecars send only `nowMs`. */
 type Greeting = Pick<SessionEvents['session'], 'nowMs'> & Partial<SessionEvents['session']>
 
 /** What the client sees of the connection of a stream. */
-export interface Connection {
+export interface StreamConnection {
   /** Whether the answer has a header that only a proxy adds. */
   readonly namesProxy: boolean
   /** The client's own port. Null on a unix socket, and undefined when it is unknown, as with the option `fetch`. */
@@ -22,7 +22,7 @@ export interface Connection {
 /** A sidecar whose clock is behind only makes locks end earlier. */
 const clockToleranceMs = 500
 
-export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): Connection {
+export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): StreamConnection {
   const namesProxy = headers.get('via') !== null || headers.get('server') !== null
   const socket = (body as Partial<IncomingMessage> | null | undefined)?.socket
   // Some runtimes and mocks only imitate a socket, with ports that mean nothing.
@@ -31,10 +31,10 @@ export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): Conn
 }
 
 /** `askedMs` is when the client asked for the stream. */
-export function isDirect(greeting: Greeting, { namesProxy, port }: Connection, askedMs: number): boolean {
+export function isDirect(greeting: Greeting, { namesProxy, port }: StreamConnection, askedMs: number): boolean {
   const { clientPort, host } = greeting
   if (namesProxy || (port !== undefined && clientPort !== undefined && port !== clientPort)) return false
-  return machineOffsetMs === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
+  return hostOffsetMs === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
 }
 
 /** The own clock minus that of the sidecar, or less. It is needed only without pings, so on one machine. */
@@ -44,8 +44,8 @@ export function offsetMsOf(greeting: Greeting, askedMs: number): number {
 }
 
 function sentByMachineClock(greeting: Greeting, askedMs: number): number | null {
-  if (machineOffsetMs === null) return null
-  const sentMs = greeting.nowMs - machineOffsetMs
+  if (hostOffsetMs === null) return null
+  const sentMs = greeting.nowMs - hostOffsetMs
   return sentMs >= askedMs - clockToleranceMs && sentMs <= nowMs() ? sentMs : null
 }
 

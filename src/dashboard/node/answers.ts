@@ -3,7 +3,7 @@
 import type { StatusResponse } from '../../api/cluster/status.ts'
 import type { JobResponse } from '../../api/jobs/job-response.ts'
 
-export type { ResultsResponse as CommandResults } from '../../api/application/differences.ts'
+export type { CommandResults } from '../../api/application/differences.ts'
 export type { RepairResponse } from '../../api/application/schemas.ts'
 export type { ActionResponse } from '../../api/cluster/audit.ts'
 export type { CallerResponse as Caller } from '../../api/cluster/caller.ts'
@@ -18,7 +18,7 @@ export type { ErrorsResponse } from '../../api/jobs/failures.ts'
 export type { GroupsResponse } from '../../api/jobs/groups.ts'
 export type { HistoryResponse } from '../../api/jobs/history.ts'
 export type { JobCount } from '../../api/jobs/job-count.ts'
-export type { SentMessage } from '../../api/jobs/messages.ts'
+export type { SentMessageResponse } from '../../api/jobs/messages.ts'
 export type { QueueResponse } from '../../api/jobs/queues.ts'
 export type { ScheduleRun } from '../../api/jobs/schedule-runs.ts'
 export type { ScheduleResponse } from '../../api/jobs/schedules.ts'
@@ -27,20 +27,20 @@ export type { KvListResponse } from '../../api/keys/kv.ts'
 export type { LockResponse } from '../../api/sessions/locks.ts'
 export type { TransactionResponse } from '../../api/store/transactions.ts'
 
-export type Status = StatusResponse
-export type Member = Status['members'][number]
-export type Store = NonNullable<Status['store']>
-export type QueueStatus = Store['queues'][number]
-export type Job = JobResponse
-export type JobState = Job['state']
-export type Wait = NonNullable<Job['waits']>[number]
+export type ShownStatus = StatusResponse
+export type ShownMember = ShownStatus['members'][number]
+export type ShownStore = NonNullable<ShownStatus['store']>
+export type ShownQueue = ShownStore['queues'][number]
+export type ShownJob = JobResponse
+export type ShownJobState = ShownJob['state']
+export type ShownWait = NonNullable<ShownJob['waits']>[number]
 
-export interface Page {
+export interface ListPage {
   readonly more: boolean
   readonly next: string | null
 }
 
-export interface JobPage extends Page {
-  readonly jobs: readonly Job[]
+export interface JobPage extends ListPage {
+  readonly jobs: readonly ShownJob[]
   readonly count?: number
 }

@@ -34,7 +34,7 @@ interface ActionProps {
   readonly act: () => Promise<string | Question> | Question
 }
 
-export function Action({ children, kind, act }: ActionProps) {
+export function Button({ children, kind, act }: ActionProps) {
   const [isBusy, setBusy] = useState(false)
   if (!useAccess().mayChange) return null
   async function click(): Promise<void> {

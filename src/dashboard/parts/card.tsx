@@ -137,7 +137,7 @@ export function Sentence({ text }: { readonly text: string }) {
   return <>{text.split('`').map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part))}</>
 }
 
-export function Time({ at, isExact = false }: { readonly at: string; readonly isExact?: boolean }) {
+export function Timestamp({ at, isExact = false }: { readonly at: string; readonly isExact?: boolean }) {
   return (
     <time dateTime={at} title={dateTime(at)}>
       {relative(at)}

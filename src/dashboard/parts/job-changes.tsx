@@ -1,10 +1,10 @@
 // Changes of jobs: of one, of the selected ones, and of all that match a filter.
 
 import type { Query } from '../address.ts'
-import type { Job, JobCount, JobPage, JobState, TransactionResponse } from '../node/answers.ts'
+import type { JobCount, JobPage, ShownJob, ShownJobState, TransactionResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
 import { type WaitEnd, waitEndOf } from '../waits.ts'
-import { count as number, plural } from '../words.ts'
+import { count as number, quantity } from '../words.ts'
 import type { Question } from './action.tsx'
 import { Facts } from './card.tsx'
 
@@ -31,19 +31,19 @@ export const changes = {
     change: (id: string) => ({ cancelJob: id }),
   },
 } as const
-export type Change = keyof typeof changes
+export type JobAction = keyof typeof changes
 
 /** "Run now" for all that match reads this many jobs, to name their waits. */
 const maxChecked = 1000
 
-export function changesFor(state: JobState | undefined): readonly Change[] {
-  return (Object.keys(changes) as Change[]).filter((name) => changes[name].states.some((each) => each === state))
+export function changesFor(state: ShownJobState | undefined): readonly JobAction[] {
+  return (Object.keys(changes) as JobAction[]).filter((name) => changes[name].states.some((each) => each === state))
 }
 
 /** The jobs that a question is about. `seen` may be only some of them. */
 interface Concerned {
   readonly count: number
-  readonly seen: readonly Job[]
+  readonly seen: readonly ShownJob[]
   readonly filter?: Query
   /** How many of all that match wait for a message. */
   readonly messageWaits?: number
@@ -52,12 +52,12 @@ interface Concerned {
 }
 
 function questionOf(
-  change: Change,
+  change: JobAction,
   { count, seen, filter = {}, messageWaits = 0, withFailureJob }: Concerned,
   run: Question['run'],
 ): Question {
   const { label, effect } = changes[change]
-  const jobs = plural(count, 'job')
+  const jobs = quantity(count, 'job')
   const ends = change === 'run' ? waitEndsOf(seen) : []
   const isPartial = change === 'run' && seen.length < count
   const agree = change === 'run' ? `Run ${jobs} now` : `${label} ${jobs}`
@@ -68,7 +68,7 @@ function questionOf(
         <ul class="effects" aria-label="Waits that end">
           {ends.map(({ sentence, timesOut, jobCount }) => (
             <li key={sentence} class={timesOut ? 'critical' : 'warning'}>
-              {count > 1 && <b>{plural(jobCount, 'job')}: </b>}
+              {count > 1 && <b>{quantity(jobCount, 'job')}: </b>}
               {sentence}
             </li>
           ))}
@@ -82,20 +82,21 @@ function questionOf(
       {messageWaits > 0 && (
         <p>
           <label>
-            <input type="checkbox" name="spare" /> Leave out the {plural(messageWaits, 'job')} with a wait for a message
+            <input type="checkbox" name="spare" /> Leave out the {quantity(messageWaits, 'job')} with a wait for a
+            message
           </label>
         </p>
       )}
       {withFailureJob > 0 && (
         <p class="critical">
-          For {plural(withFailureJob, 'job')}, onFailure has added a job, such as a refund. A retry does not undo its
+          For {quantity(withFailureJob, 'job')}, onFailure has added a job, such as a refund. A retry does not undo its
           work.
         </p>
       )}
       {withFailureJob > 0 && withFailureJob < count && (
         <p>
           <label>
-            <input type="checkbox" name="spare" /> Leave out the {plural(withFailureJob, 'job')} with an onFailure job
+            <input type="checkbox" name="spare" /> Leave out the {quantity(withFailureJob, 'job')} with an onFailure job
           </label>
         </p>
       )}
@@ -107,7 +108,7 @@ function questionOf(
 }
 
 /** The waits that "Run now" would end, with those that time out first. */
-function waitEndsOf(jobs: readonly Job[]): readonly (WaitEnd & { readonly jobCount: number })[] {
+function waitEndsOf(jobs: readonly ShownJob[]): readonly (WaitEnd & { readonly jobCount: number })[] {
   const ends = new Map<string, WaitEnd & { readonly jobCount: number }>()
   for (const end of jobs.map(waitEndOf))
     if (end !== null) ends.set(end.sentence, { ...end, jobCount: (ends.get(end.sentence)?.jobCount ?? 0) + 1 })
@@ -115,19 +116,23 @@ function waitEndsOf(jobs: readonly Job[]): readonly (WaitEnd & { readonly jobCou
 }
 
 /** Whether the button of one job asks before it changes the job. */
-export function asksFirst(change: Change, job: Job): boolean {
+export function asksFirst(change: JobAction, job: ShownJob): boolean {
   return change === 'cancel' || job.hasFailureJob === true || (change === 'run' && waitEndOf(job) !== null)
 }
 
-function outcomeOf(change: Change, count: number, skipped: number, why: string): string {
-  const jobs = plural(count, 'job')
+function outcomeOf(change: JobAction, count: number, skipped: number, why: string): string {
+  const jobs = quantity(count, 'job')
   const done = changes[change].done(jobs)
-  return skipped === 0 ? done : `${done} Left ${plural(skipped, 'job')} alone. ${why}`
+  return skipped === 0 ? done : `${done} Left ${quantity(skipped, 'job')} alone. ${why}`
 }
 
 /** A job that has left the state in which the viewer saw it stays as it is. Asks first, unless little is at stake. */
-export async function changeJobs(change: Change, all: readonly Job[], changed = () => {}): Promise<string | Question> {
-  async function run(jobs: readonly Job[]): Promise<string> {
+export async function changeJobs(
+  change: JobAction,
+  all: readonly ShownJob[],
+  changed = () => {},
+): Promise<string | Question> {
+  async function run(jobs: readonly ShownJob[]): Promise<string> {
     const lines = jobs.map(({ queue, id, state, version }) => {
       // A job that is delayed again may be in another wait than the one that the question has named.
       const condition = { job: id, queue, ...(change === 'run' ? { version } : { state }) }
@@ -149,7 +154,7 @@ export async function changeJobs(change: Change, all: readonly Job[], changed = 
 }
 
 /** Counts the jobs first. The change ends at the newest of them, so that it does not reach jobs that come later. */
-export async function changeMatching(change: Change, queue: string, filter: Query): Promise<string | Question> {
+export async function changeMatching(change: JobAction, queue: string, filter: Query): Promise<string | Question> {
   const limit = change === 'run' ? String(maxChecked) : '1'
   const read = (query: Query) =>
     call<JobPage>('GET', pathOf(['jobs', queue], { ...filter, order: 'newest', limit, ...query }))
@@ -184,7 +189,7 @@ export async function changeMatching(change: Change, queue: string, filter: Quer
 }
 
 /** A job may have gone on to its next wait while the question was open. */
-function refuseOtherWaits(before: readonly Job[], now: readonly Job[]): void {
+function refuseOtherWaits(before: readonly ShownJob[], now: readonly ShownJob[]): void {
   const named = new Set(waitEndsOf(before).map(({ sentence }) => sentence))
   if (waitEndsOf(now).some(({ sentence }) => !named.has(sentence)))
     throw new Error('Some jobs have begun another wait meanwhile, so nothing was changed. Go back, and ask again.')

@@ -1,21 +1,21 @@
 // Jobs in a table, with what tells them apart.
 
 import { jobLink } from '../address.ts'
-import type { Job } from '../node/answers.ts'
+import type { ShownJob } from '../node/answers.ts'
 import { lastErrorOf, waitTexts } from '../waits.ts'
-import { Action } from './action.tsx'
-import { Badge, Time } from './card.tsx'
-import { asksFirst, type Change, changeJobs, changes, changesFor } from './job-changes.tsx'
+import { Button } from './action.tsx'
+import { Badge, Timestamp } from './card.tsx'
+import { asksFirst, changeJobs, changes, changesFor, type JobAction } from './job-changes.tsx'
 import { Preview } from './json.tsx'
 import { type Column, Table } from './table.tsx'
 
 interface JobTableProps {
   readonly label: string
-  readonly jobs: readonly Job[]
-  readonly check?: Column<Job> | false
+  readonly jobs: readonly ShownJob[]
+  readonly check?: Column<ShownJob> | false
 }
 
-export function JobTable({ label, jobs, check = false }: JobTableProps) {
+export function JobList({ label, jobs, check = false }: JobTableProps) {
   return (
     <Table
       label={label}
@@ -30,7 +30,7 @@ export function JobTable({ label, jobs, check = false }: JobTableProps) {
         },
         { name: 'State', cell: ({ state }) => <Badge tone={state}>{state}</Badge> },
         { name: 'Attempts', kind: 'number minor', cell: ({ attempts }) => attempts },
-        { name: 'When', kind: 'number', cell: ({ at }) => <Time at={at} /> },
+        { name: 'When', kind: 'number', cell: ({ at }) => <Timestamp at={at} /> },
         {
           name: 'Actions',
           kind: 'actions',
@@ -45,7 +45,7 @@ export function JobTable({ label, jobs, check = false }: JobTableProps) {
   )
 }
 
-function Summary({ job }: { readonly job: Job }) {
+function Summary({ job }: { readonly job: ShownJob }) {
   const { queue, id, name, data, result } = job
   const waits = job.state === 'running' ? [] : waitTexts(job)
   return (
@@ -61,7 +61,7 @@ function Summary({ job }: { readonly job: Job }) {
 }
 
 /** An error is red only while it holds the job back. After a retry, it is history. */
-function LastError({ job }: { readonly job: Job }) {
+function LastError({ job }: { readonly job: ShownJob }) {
   const { state } = job
   const { error, step } = lastErrorOf(job) ?? {}
   if (error === undefined) return null
@@ -71,20 +71,20 @@ function LastError({ job }: { readonly job: Job }) {
   return <span class="preview error">{place === '' ? error : `failed${place}: ${error}`}</span>
 }
 
-export function JobActions({ job, isProminent = false }: { readonly job: Job; readonly isProminent?: boolean }) {
+export function JobActions({ job, isProminent = false }: { readonly job: ShownJob; readonly isProminent?: boolean }) {
   return (
     <>
       {changesFor(job.state).map((change) => (
-        <Action key={change} kind={isProminent ? kindOf(change, job) : undefined} act={() => changeJobs(change, [job])}>
+        <Button key={change} kind={isProminent ? kindOf(change, job) : undefined} act={() => changeJobs(change, [job])}>
           {changes[change].label + (asksFirst(change, job) ? '…' : '')}
-        </Action>
+        </Button>
       ))}
     </>
   )
 }
 
 /** Ending a wait is not the usual thing to do, so its button does not stand out. */
-function kindOf(change: Change, job: Job): 'primary' | 'danger' | undefined {
+function kindOf(change: JobAction, job: ShownJob): 'primary' | 'danger' | undefined {
   if (change === 'cancel') return 'danger'
   return asksFirst(change, job) ? undefined : 'primary'
 }

@@ -1,7 +1,7 @@
 // The JSON of users: on one line in a list, and in full with colours.
 
 import { useState } from 'preact/hooks'
-import { size } from '../words.ts'
+import { byteSize } from '../words.ts'
 
 /** A megabyte of coloured text would freeze the page at each update. */
 const maxColoured = 20_000
@@ -39,7 +39,7 @@ function unnest([name, value]: Field): Field[] {
   return fieldsOf(value).map(([inner, field]) => [`${name}.${inner}`, field])
 }
 
-export function Json({ value }: { readonly value: unknown }) {
+export function JsonText({ value }: { readonly value: unknown }) {
   const [isWhole, setWhole] = useState(false)
   const text = JSON.stringify(value, null, 2)
   const parts = text.slice(0, maxColoured).split(tokens)
@@ -57,7 +57,7 @@ export function Json({ value }: { readonly value: unknown }) {
       {isWhole && text.slice(maxColoured)}
       {!isWhole && text.length > maxColoured && (
         <button type="button" class="plain" onClick={() => setWhole(true)}>
-          … show all {size(text.length)}
+          … show all {byteSize(text.length)}
         </button>
       )}
     </pre>

@@ -3,8 +3,8 @@
 
 import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
 import { linkTo } from '../address.ts'
-import type { Member, Status } from '../node/answers.ts'
-import { age, count, duration, plural, size } from '../words.ts'
+import type { ShownMember, ShownStatus } from '../node/answers.ts'
+import { age, byteSize, count, duration, quantity } from '../words.ts'
 import { Badge, Card } from './card.tsx'
 import { type Column, Count, Table } from './table.tsx'
 
@@ -13,12 +13,12 @@ const maxWithProblem = 5
 const maxZones = 10
 
 type Kind = 'voter' | 'well' | 'joining' | 'ill' | 'lost'
-type Zone = readonly [name: string, members: readonly Member[]]
+type Zone = readonly [name: string, members: readonly ShownMember[]]
 
-export function Members({ status, showsAll }: { readonly status: Status; readonly showsAll: boolean }) {
+export function Members({ status, showsAll }: { readonly status: ShownStatus; readonly showsAll: boolean }) {
   const { members, maxVoters } = status
   const named = membersWithProblem(status)
-  const kindOf = (member: Member): Kind => {
+  const kindOf = (member: ShownMember): Kind => {
     if (member.role === 'voter') return 'voter'
     if (isLost(member)) return 'lost'
     return named.has(member.id) ? 'ill' : member.role === 'joining' ? 'joining' : 'well'
@@ -44,7 +44,7 @@ export function Members({ status, showsAll }: { readonly status: Status; readonl
   return (
     <Card
       title="Members"
-      aside={isMany && `${plural(members.length, 'member')}, of which ${voters.length} vote${limit}`}
+      aside={isMany && `${quantity(members.length, 'member')}, of which ${voters.length} vote${limit}`}
     >
       {isMany && (
         <Table
@@ -94,7 +94,7 @@ export function Members({ status, showsAll }: { readonly status: Status; readonl
   )
 }
 
-function Name({ member, hasProblem }: { readonly member: Member; readonly hasProblem: boolean }) {
+function Name({ member, hasProblem }: { readonly member: ShownMember; readonly hasProblem: boolean }) {
   const tone = !member.reachable ? 'critical' : hasProblem ? 'warning' : 'good'
   return (
     <div class="named">
@@ -108,7 +108,7 @@ function Name({ member, hasProblem }: { readonly member: Member; readonly hasPro
   )
 }
 
-function roleOf(member: Member) {
+function roleOf(member: ShownMember) {
   const { report, since, role, lostSince } = member
   if (member.refusal !== null) return <Badge tone="critical">refused</Badge>
   if (lostSince && isLost(member)) return <Badge tone="warning">lost for {age(lostSince)}</Badge>
@@ -123,22 +123,22 @@ function roleOf(member: Member) {
   return `${member.leader ? 'leader' : 'follower'}${report ? ` for ${duration(report.roleMs)}` : ''}`
 }
 
-function logOf({ lag, lagMs, snapshotPercent }: Member) {
+function logOf({ lag, lagMs, snapshotPercent }: ShownMember) {
   if (snapshotPercent !== null) return <Badge tone="warning">{snapshotPercent} % of a snapshot</Badge>
   if (lag === null) return 'unknown'
   return isNoticeable(lagMs) ? `${count(lag)} entries, ${duration(lagMs)} behind` : 'up to date'
 }
 
-function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<Member['report']>) {
+function diskOf({ disk: { isFull, isStalled, room, syncMs } }: NonNullable<ShownMember['report']>) {
   if (isFull || isStalled) return <Badge tone="critical">{isFull ? 'full' : 'does not answer'}</Badge>
-  return `${room === null ? 'unknown' : `${size(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
+  return `${room === null ? 'unknown' : `${byteSize(room.freeBytes)} free`}${syncMs === null ? '' : `, ${duration(syncMs)} per write`}`
 }
 
 function progressWords(lagMs: number | null) {
   return { ok: 'up to date', 'catches up': 'catching up', behind: `${duration(lagMs ?? 0)} behind` }
 }
 
-export function listenerOf({ id, report }: Member, status: Status) {
+export function listenerOf({ id, report }: ShownMember, status: ShownStatus) {
   if (!report?.listener) return 'none'
   return {
     fails: <Badge tone="warning">gets no commands</Badge>,
@@ -148,7 +148,7 @@ export function listenerOf({ id, report }: Member, status: Status) {
   }[listenerState(id, report.listener, status)]
 }
 
-export function applicationOf(member: Member, status: Status) {
+export function applicationOf(member: ShownMember, status: ShownStatus) {
   const { rejected, unanswered, lagMs = null } = member.report?.application ?? {}
   const finding = status.machine?.findings.find((each) => each.member === member.id)
   return {
@@ -166,8 +166,8 @@ export function applicationOf(member: Member, status: Status) {
 }
 
 /** ZONE may name a host, so the smallest zones share a row. */
-function zonesOf(members: readonly Member[]): readonly Zone[] {
-  const zoneOf = ({ zone }: Member) => zone ?? 'no zone known'
+function zonesOf(members: readonly ShownMember[]): readonly Zone[] {
+  const zoneOf = ({ zone }: ShownMember) => zone ?? 'no zone known'
   const zones = [...new Set(members.map(zoneOf))]
     .sort()
     .map((zone): Zone => [zone, members.filter((member) => zoneOf(member) === zone)])

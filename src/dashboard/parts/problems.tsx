@@ -2,15 +2,15 @@
 
 import { jobsLink, linkTo, queueLink } from '../address.ts'
 import { useAccess } from '../node/access.ts'
-import type { QueueProblem, Status } from '../node/answers.ts'
+import type { QueueProblem, ShownStatus } from '../node/answers.ts'
 import { age, capital } from '../words.ts'
-import { Action } from './action.tsx'
+import { Button } from './action.tsx'
 import { Sentence } from './card.tsx'
 import { Icon } from './icon.tsx'
 import { changeMatching } from './job-changes.tsx'
 import { editSettings, setPaused } from './queue-changes.tsx'
 
-type Problem = QueueProblem & Partial<Pick<Status['problems'][number], 'severity' | 'since'>>
+type Problem = QueueProblem & Partial<Pick<ShownStatus['problems'][number], 'severity' | 'since'>>
 type RemedyProps = NonNullable<Problem['remedies']>[number]
 
 interface ProblemsProps {
@@ -64,14 +64,14 @@ function Remedy({ action, queue, state }: RemedyProps) {
   switch (action) {
     case 'resume-queue':
       return (
-        <Action kind="primary" act={() => setPaused(queue, false)}>
+        <Button kind="primary" act={() => setPaused(queue, false)}>
           Resume {queue}
-        </Action>
+        </Button>
       )
     case 'retry-failed':
-      return <Action act={() => changeMatching('retry', queue, { state: 'failed' })}>Retry all…</Action>
+      return <Button act={() => changeMatching('retry', queue, { state: 'failed' })}>Retry all…</Button>
     case 'change-settings':
-      return <Action act={() => editSettings(queue)}>Settings…</Action>
+      return <Button act={() => editSettings(queue)}>Settings…</Button>
     case 'show-jobs':
       return (
         <a class="button" href={jobsLink(queue, { state })}>

@@ -4,7 +4,7 @@ import { type FailureTarget, targetOfText } from '../../protocol/failure-target.
 import { go } from '../address.ts'
 import type { JobPage, QueueResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
-import { isTarget, names, plural, settingText, sum, unsetText } from '../words.ts'
+import { isTarget, names, quantity, settingText, sum, unsetText } from '../words.ts'
 import type { Question } from './action.tsx'
 
 interface SettingSchema {
@@ -33,7 +33,7 @@ export async function setPaused(queue: string, paused: boolean): Promise<string 
       <p>Jobs that ran after the backup was made will run again, unless you cancel them before you resume.</p>
       {count > 0 && (
         <p>
-          A message is still missing in {plural(count, 'due job')}, such as {names(jobs.map(({ id }) => id))}. Overdue
+          A message is still missing in {quantity(count, 'due job')}, such as {names(jobs.map(({ id }) => id))}. Overdue
           waits time out when you resume, so first send the lost messages, and then cancel the jobs that have ended
           since the backup. <code>raft-sidecar resume</code> lists those waits.
         </p>
@@ -100,10 +100,10 @@ function settingOf(name: string, text: string, schema: SettingSchema): string | 
     : text
 }
 
-export async function deleteQueue(queue: string): Promise<Question> {
+export async function askToDeleteQueue(queue: string): Promise<Question> {
   const path = pathOf(['queues', queue])
   const { waiting, delayed, running, blocked, failed, done, cancelled } = await call<QueueResponse>('GET', path)
-  const jobs = plural(sum([waiting, delayed, running, blocked, failed, done, cancelled]), 'job')
+  const jobs = quantity(sum([waiting, delayed, running, blocked, failed, done, cancelled]), 'job')
   return {
     title: `Delete ${queue} and its ${jobs}?`,
     agree: 'Delete the queue',

@@ -1,9 +1,9 @@
 // The node's judgement of a queue, in a few words.
 
-import type { QueueStatus } from '../node/answers.ts'
+import type { ShownQueue } from '../node/answers.ts'
 import { Badge } from './card.tsx'
 
-export const waitWords: Readonly<Record<NonNullable<QueueStatus['waitReason']>, string>> = {
+export const waitWords: Readonly<Record<NonNullable<ShownQueue['waitReason']>, string>> = {
   paused: 'paused',
   'no-workers': 'no workers',
   'workers-silent': 'no worker answers',
@@ -25,12 +25,12 @@ export const waitWords: Readonly<Record<NonNullable<QueueStatus['waitReason']>, 
   'unhandled-failures': 'the jobs of onFailure or onUnread must be taken first',
 }
 
-export function QueueState({ queue }: { readonly queue: QueueStatus }) {
+export function QueueState({ queue }: { readonly queue: ShownQueue }) {
   const [tone, words] = stateOf(queue)
   return <Badge tone={tone}>{words}</Badge>
 }
 
-function stateOf(queue: QueueStatus): readonly [tone: string, words: string] {
+function stateOf(queue: ShownQueue): readonly [tone: string, words: string] {
   const { isStuck, hasBlockedGroup, isFailing, waitReason, paused, failed, running, blocked, fullAt } = queue
   const wait = waitReason === null ? null : (waitWords[waitReason] ?? waitReason)
   if (isStuck) return ['warning', `stuck: ${wait}`]

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { linkTo, type Query } from '../address.ts'
-import type { Page } from '../node/answers.ts'
+import type { ListPage } from '../node/answers.ts'
 import { count } from '../words.ts'
 
 export interface Column<Row> {
@@ -76,7 +76,7 @@ export function Pages({
   path,
   query,
 }: {
-  readonly page: Page
+  readonly page: ListPage
   readonly path: readonly string[]
   readonly query: Query
 }) {

@@ -5,8 +5,8 @@ import { go, linkTo, type Query } from '../address.ts'
 import type { KvListResponse } from '../node/answers.ts'
 import { localPath } from '../node/call.ts'
 import { useLive } from '../node/live.ts'
-import { Card, Empty, Loaded, Time, Title } from '../parts/card.tsx'
-import { Json, Preview } from '../parts/json.tsx'
+import { Card, Empty, Loaded, Timestamp, Title } from '../parts/card.tsx'
+import { JsonText, Preview } from '../parts/json.tsx'
 import { SearchBox } from '../parts/search-box.tsx'
 import { Pages, Table } from '../parts/table.tsx'
 
@@ -68,13 +68,13 @@ function Entry({ item: { key, value } }: { readonly item: Item }) {
         <summary>
           <Preview value={value} />
         </summary>
-        {isOpen && <Json value={value} />}
+        {isOpen && <JsonText value={value} />}
       </details>
     </>
   )
 }
 
 function expiryOf({ expiresAt, session }: Item) {
-  if (expiresAt !== undefined) return <Time at={expiresAt} />
+  if (expiresAt !== undefined) return <Timestamp at={expiresAt} />
   return session === undefined ? <span class="zero">never</span> : `with session ${session}`
 }

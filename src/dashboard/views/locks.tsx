@@ -1,20 +1,20 @@
 // The locks that are held, with their holders and lines.
 
 import { go, linkTo, type Query } from '../address.ts'
-import type { LockResponse, Page } from '../node/answers.ts'
+import type { ListPage, LockResponse } from '../node/answers.ts'
 import { call, localPath, pathOf } from '../node/call.ts'
 import { useLive } from '../node/live.ts'
-import { Action, type Question } from '../parts/action.tsx'
+import { Button, type Question } from '../parts/action.tsx'
 import { Badge, Card, Empty, Loaded, Title } from '../parts/card.tsx'
 import { SearchBox } from '../parts/search-box.tsx'
 import { Pages, Table } from '../parts/table.tsx'
 import { age, count } from '../words.ts'
 
-type Locks = Page & { readonly locks: readonly LockResponse[] }
+type LocksPage = ListPage & { readonly locks: readonly LockResponse[] }
 
-export function Locks({ query }: { readonly query: Query }) {
+export function LocksPage({ query }: { readonly query: Query }) {
   const { prefix, after } = query
-  const live = useLive<Locks>(localPath(['locks'], { prefix, after, line: 'true', limit: '50' }))
+  const live = useLive<LocksPage>(localPath(['locks'], { prefix, after, line: 'true', limit: '50' }))
   return (
     <>
       <Title name="Locks">
@@ -52,7 +52,7 @@ export function Locks({ query }: { readonly query: Query }) {
                     {
                       name: 'Actions',
                       kind: 'actions',
-                      cell: (lock) => !lock.revoked && <Action act={() => revoke(lock)}>Revoke…</Action>,
+                      cell: (lock) => !lock.revoked && <Button act={() => revoke(lock)}>Revoke…</Button>,
                     },
                   ]}
                 />
@@ -107,7 +107,7 @@ function revoke(lock: LockResponse): Question {
     async run() {
       const {
         locks: [now],
-      } = await call<Locks>('GET', pathOf(['locks'], { prefix: name, limit: '1' }))
+      } = await call<LocksPage>('GET', pathOf(['locks'], { prefix: name, limit: '1' }))
       if (now?.name !== name || now.fencingToken !== fencingToken)
         throw new Error(`${nameOf(lock)} no longer holds this lock.`)
       await call('DELETE', pathOf(['locks', name]))

@@ -3,7 +3,7 @@
 import { joinEqualProblems } from '../../status/equal-problems.ts'
 import { go, jobsLink, linkTo, type Query, queueLink } from '../address.ts'
 import { useAccess } from '../node/access.ts'
-import type { HistoryResponse, JobState, QueueStatus, Status } from '../node/answers.ts'
+import type { HistoryResponse, ShownJobState, ShownQueue, ShownStatus } from '../node/answers.ts'
 import { pathOf } from '../node/call.ts'
 import { useLive } from '../node/live.ts'
 import { Card, Empty, Facts } from '../parts/card.tsx'
@@ -14,7 +14,7 @@ import { Problems } from '../parts/problems.tsx'
 import { QueueState } from '../parts/queue-state.tsx'
 import { SearchBox } from '../parts/search-box.tsx'
 import { type Column, Count, Table } from '../parts/table.tsx'
-import { capital, clock, count, duration, plural, size, sum } from '../words.ts'
+import { byteSize, capital, clock, count, duration, quantity, sum } from '../words.ts'
 import { hasDeliveries } from './application/application.tsx'
 import { RecentCommands } from './application/commands.tsx'
 
@@ -24,7 +24,7 @@ export function statusQueryOf({ queues }: Query): Query {
   return { queueSearch: queues, queueLimit: String(maxQueues) }
 }
 
-export function Overview({ status, query }: { readonly status: Status; readonly query: Query }) {
+export function Overview({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const { problems, store } = status
   const selected = store?.selected
   const { seesJobs } = useAccess()
@@ -67,7 +67,7 @@ export function Overview({ status, query }: { readonly status: Status; readonly 
 }
 
 interface QueuesProps {
-  readonly queues: readonly QueueStatus[]
+  readonly queues: readonly ShownQueue[]
   readonly total: number
   readonly search: string | undefined
 }
@@ -75,7 +75,7 @@ interface QueuesProps {
 function Queues({ queues, total, search }: QueuesProps) {
   const { seesJobs } = useAccess()
   // The node sorts by what happens this second. Rows that swap places under the pointer cause wrong clicks.
-  const needsAttention = ({ isStuck, failed, fullAt }: QueueStatus) =>
+  const needsAttention = ({ isStuck, failed, fullAt }: ShownQueue) =>
     Number(isStuck) * 2 + Number(failed > 0 || Boolean(fullAt))
   const rows = queues.toSorted((a, b) => needsAttention(b) - needsAttention(a) || a.name.localeCompare(b.name))
   const names = rows
@@ -84,14 +84,14 @@ function Queues({ queues, total, search }: QueuesProps) {
     .join()
   const path = seesJobs && names !== '' ? pathOf(['job-history'], { queues: names }) : null
   const history = useLive<HistoryResponse>(path, { everyMs: 10_000, keepsPrevious: true }).value
-  const counted = (state: JobState & keyof QueueStatus): Column<QueueStatus> => ({
+  const counted = (state: ShownJobState & keyof ShownQueue): Column<ShownQueue> => ({
     name: capital(state),
     kind: 'number',
     cell: (queue) => (
       <Count value={queue[state] ?? 0} tone={state} link={seesJobs ? jobsLink(queue.name, { state }) : undefined} />
     ),
   })
-  const chartOf = ({ name }: QueueStatus) => {
+  const chartOf = ({ name }: ShownQueue) => {
     const series = history?.queues.find(({ queue }) => queue === name)
     const first = unknownSteps(series?.done)
     return <SmallChart done={series?.done.slice(first) ?? []} failed={series?.failed.slice(first) ?? []} />
@@ -127,14 +127,14 @@ function Queues({ queues, total, search }: QueuesProps) {
             !seesJobs && {
               name: 'Memory',
               kind: 'number minor',
-              cell: ({ bytes }) => size(sum(Object.values(bytes ?? {}))),
+              cell: ({ bytes }) => byteSize(sum(Object.values(bytes ?? {}))),
             },
           ]}
         />
       )}
       {total > rows.length && rows.length > 0 && (
         <p class="foot">
-          And {plural(total - rows.length, 'more queue')}. Those that need attention are above. Filter to find the
+          And {quantity(total - rows.length, 'more queue')}. Those that need attention are above. Filter to find the
           others.
         </p>
       )}
@@ -148,7 +148,7 @@ function whyNoQueues(total: number, search: string | undefined): string {
   return search ? 'No queue has this text in its name.' : 'A queue appears here with its first job or worker.'
 }
 
-function Name({ queue, isLink }: { readonly queue: QueueStatus; readonly isLink: boolean }) {
+function Name({ queue, isLink }: { readonly queue: ShownQueue; readonly isLink: boolean }) {
   return (
     <div class="named">
       {isLink ? <a href={queueLink(queue.name)}>{queue.name}</a> : <strong>{queue.name}</strong>}

@@ -1,20 +1,20 @@
 // The schedules, with their last and next runs.
 
 import { type Query, queueLink } from '../address.ts'
-import type { Page, ScheduleResponse, ScheduleRun } from '../node/answers.ts'
+import type { ListPage, ScheduleResponse, ScheduleRun } from '../node/answers.ts'
 import { call, localPath, pathOf } from '../node/call.ts'
 import { useLive } from '../node/live.ts'
-import { Action, type Question } from '../parts/action.tsx'
-import { Badge, Card, Empty, Loaded, Time, Title } from '../parts/card.tsx'
+import { Button, type Question } from '../parts/action.tsx'
+import { Badge, Card, Empty, Loaded, Timestamp, Title } from '../parts/card.tsx'
 import { Preview } from '../parts/json.tsx'
 import { Pages, Table } from '../parts/table.tsx'
 import { dateTime, viewerZone } from '../words.ts'
 
-export function Schedules({ query }: { readonly query: Query }) {
+export function SchedulesPage({ query }: { readonly query: Query }) {
   const path = localPath(['schedules'], { words: 'true', limit: '25', after: query.after })
-  const live = useLive<Page & { readonly schedules: readonly ScheduleResponse[] }>(path, { everyMs: 5000 })
+  const live = useLive<ListPage & { readonly schedules: readonly ScheduleResponse[] }>(path, { everyMs: 5000 })
   const timeOr = (at: string | null, otherwise: string) =>
-    at === null ? <span class="zero">{otherwise}</span> : <Time at={at} isExact />
+    at === null ? <span class="zero">{otherwise}</span> : <Timestamp at={at} isExact />
   return (
     <>
       <Title name="Schedules">
@@ -53,7 +53,7 @@ export function Schedules({ query }: { readonly query: Query }) {
                     {
                       name: 'Actions',
                       kind: 'actions',
-                      cell: (schedule) => <Action act={() => runNow(schedule)}>Run now…</Action>,
+                      cell: (schedule) => <Button act={() => runNow(schedule)}>Run now…</Button>,
                     },
                   ]}
                 />

@@ -1,20 +1,20 @@
 // The jobs of all queues that have a text.
 
 import { jobsLink, type Query } from '../address.ts'
-import type { Job } from '../node/answers.ts'
+import type { ShownJob } from '../node/answers.ts'
 import { localPath } from '../node/call.ts'
 import { useLive } from '../node/live.ts'
 import { Card, Empty, Loaded, Title } from '../parts/card.tsx'
-import { JobTable } from '../parts/job-table.tsx'
+import { JobList } from '../parts/job-table.tsx'
 
 interface Found {
-  readonly queues: readonly { readonly queue: string; readonly jobs: readonly Job[]; readonly more: boolean }[]
+  readonly queues: readonly { readonly queue: string; readonly jobs: readonly ShownJob[]; readonly more: boolean }[]
   readonly more: boolean
 }
 
 const hint = 'The search reads data, results and errors, and knows whole ids, names and groups.'
 
-export function Search({ query: { search } }: { readonly query: Query }) {
+export function SearchPage({ query: { search } }: { readonly query: Query }) {
   const live = useLive<Found>(search === undefined ? null : localPath(['jobs'], { search }), { isSearch: true })
   return (
     <>
@@ -36,7 +36,7 @@ export function Search({ query: { search } }: { readonly query: Query }) {
                     </a>
                   }
                 >
-                  <JobTable label={`Jobs of ${queue}`} jobs={jobs} />
+                  <JobList label={`Jobs of ${queue}`} jobs={jobs} />
                 </Card>
               ))}
               {more && <Empty>Further queues were not searched. Give a longer text, or search in one queue.</Empty>}

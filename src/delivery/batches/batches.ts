@@ -3,7 +3,7 @@
 
 import type { DeliverySource } from '../../node/ports.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
-import type { Failure } from '../hooks.ts'
+import type { HookFailure } from '../hooks.ts'
 import { maxRequestBytes, requestBytesOf } from '../http/apply-request.ts'
 import { slowRetryMs } from '../shared/obstacle.ts'
 import { BatchSize } from './batch-size.ts'
@@ -111,7 +111,7 @@ export class Batches {
   }
 
   /** Counts a failure of the batch, unless its commands cannot be the cause. */
-  fail(batch: Batch, { kind, cause }: Failure): void {
+  fail(batch: Batch, { kind, cause }: HookFailure): void {
     if (cause === 'timeout') this.suspects.hangs(rangeOf(batch))
     else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch))
   }

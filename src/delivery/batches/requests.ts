@@ -1,6 +1,6 @@
 // The request that the application has not answered yet, and the record of one that has ended.
 
-import type { Clock, Delivery, DeliveryAttempt } from '../../node/ports.ts'
+import type { Clock, DeliveryAttempt, HookReceiver } from '../../node/ports.ts'
 import type { ApplicationHooks, Exchange } from '../hooks.ts'
 import { startOf } from '../http/answers.ts'
 import { type Batch, rangeOf } from './batches.ts'
@@ -26,7 +26,7 @@ export class Requests {
     this.#suspects = suspects
   }
 
-  get unanswered(): Delivery['unanswered'] {
+  get unanswered(): HookReceiver['unanswered'] {
     return this.#open && { index: this.#open.batch?.commands[0]?.index ?? null, sinceMs: this.#open.sinceMs }
   }
 

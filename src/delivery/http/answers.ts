@@ -4,8 +4,8 @@
 import { messageOf } from '../../base/errors.ts'
 import { depthProblem, fieldsOf, isIndex, jsonProblem, maxAnswerDepth, parseJson } from '../../json/json.ts'
 import type { Entry } from '../../raft/entry.ts'
-import type { ApplyOutcome, Failure, HookAnswer, RestoreOutcome } from '../hooks.ts'
-import { type Description, judgeMachine } from '../release/machine.ts'
+import type { ApplyOutcome, HookAnswer, HookFailure, RestoreOutcome } from '../hooks.ts'
+import { type Description, judgeCapabilities } from '../release/machine.ts'
 import { firstBackoffMs, slowRetryMs } from '../shared/obstacle.ts'
 import { readableText } from './readable-text.ts'
 import { textsOfResults } from './results-text.ts'
@@ -36,7 +36,7 @@ export interface NamedPosition extends Extract<ApplyOutcome, { type: 'elsewhere'
   readonly timestampMs?: number
 }
 
-export type ListenerOutcome = { readonly type: 'acknowledged' } | NamedPosition | Failure
+export type ListenerOutcome = { readonly type: 'acknowledged' } | NamedPosition | HookFailure
 
 export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
   const { status } = answer
@@ -50,7 +50,7 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
 /** RFC 3339, and the shorter forms that PostgreSQL and Java print. Without a zone, a time would be ambiguous. */
 const timestampForm = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)$/i
 
-function judgeNamedPosition(answer: HookAnswer): NamedPosition | Failure {
+function judgeNamedPosition(answer: HookAnswer): NamedPosition | HookFailure {
   const outcome = judgeElsewhere(answer)
   const text = fieldsIn(answer).positionTimestamp ?? ''
   if (outcome.type === 'failed' || outcome.position === 0 || text === '') return outcome
@@ -63,7 +63,7 @@ function judgeNamedPosition(answer: HookAnswer): NamedPosition | Failure {
 }
 
 /** A 409 that names the position which the request has named, too. Sending the batch again would change nothing. */
-export function refusedInPlace(position: number): Failure {
+export function refusedInPlace(position: number): HookFailure {
   return malformed(
     `The application answered 409 although it is at ${position}, as expected. It may be unable to decode the request`,
   )
@@ -86,7 +86,7 @@ export function judgePositionAnswer(answer: HookAnswer): number | null {
 
 /** Call it for an answer to GET {APP_URL}/position that has a position. */
 export function descriptionIn(answer: HookAnswer): Description {
-  return judgeMachine(fieldsIn(answer).machine)
+  return judgeCapabilities(fieldsIn(answer).machine)
 }
 
 const maxDigestLength = 256
@@ -155,7 +155,7 @@ export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs:
   return misconfigured(`${describe(answer)} to a snapshot, ${remedy(status, 'a snapshot hook')}`)
 }
 
-export type EventOutcome = { readonly type: 'acknowledged' } | { readonly type: 'not-offered' } | Failure
+export type EventOutcome = { readonly type: 'acknowledged' } | { readonly type: 'not-offered' } | HookFailure
 
 /** Judges the answer to POST {APP_URL}/leadership. */
 export function judgeEventAnswer(answer: HookAnswer, unixMs: number): EventOutcome {
@@ -194,7 +194,7 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
 }
 
 /** The body is not JSON, or nests too deep. */
-function unreadable(answer: HookAnswer, body: string): Failure {
+function unreadable(answer: HookAnswer, body: string): HookFailure {
   try {
     JSON.parse(body)
   } catch (error) {
@@ -243,19 +243,24 @@ function isTransient(status: number): boolean {
   return status >= 500 || status === 429 || status === 408 || status === 425
 }
 
-function unavailable(answer: HookAnswer, unixMs: number, asked = ''): Failure {
+function unavailable(answer: HookAnswer, unixMs: number, asked = ''): HookFailure {
   const waitMs = parseRetryAfter(answer.retryAfter, unixMs)
   const retryAfterMs = waitMs === null ? null : Math.max(waitMs, firstBackoffMs)
-  const failure: Failure = { type: 'failed', kind: 'unavailable', reason: `${describe(answer)}${asked}`, retryAfterMs }
+  const failure: HookFailure = {
+    type: 'failed',
+    kind: 'unavailable',
+    reason: `${describe(answer)}${asked}`,
+    retryAfterMs,
+  }
   // The timeout of a proxy may be shorter than that of the node.
   return answer.status === 504 ? { ...failure, cause: 'timeout' } : failure
 }
 
-function malformed(reason: string): Failure {
+function malformed(reason: string): HookFailure {
   return { type: 'failed', kind: 'malformed', reason, retryAfterMs: null }
 }
 
-function misconfigured(reason: string): Failure {
+function misconfigured(reason: string): HookFailure {
   return { type: 'failed', kind: 'misconfigured', reason, retryAfterMs: slowRetryMs }
 }
 
@@ -271,7 +276,7 @@ function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
   return 'which the contract does not define: check APP_URL and the application'
 }
 
-function unfit(answer: HookAnswer, why: string): Failure {
+function unfit(answer: HookAnswer, why: string): HookFailure {
   return malformed(`${describe(answer)}, which does not fit the contract: ${why}`)
 }
 

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
-import type { Exchange, Failure } from '../hooks.ts'
+import type { Exchange, HookFailure } from '../hooks.ts'
 import type { HookAnswer } from './answers.ts'
 import { sharedTraceparent } from './apply-request.ts'
 import type { HookClient } from './hook-client.ts'
@@ -33,7 +33,7 @@ export class BatchPoster {
     commands: readonly Entry[],
     body: Buffer,
     judge: (answer: HookAnswer) => Outcome,
-  ): Promise<(Outcome | Failure) & Exchange> {
+  ): Promise<(Outcome | HookFailure) & Exchange> {
     const { client, path, clock, timeoutMs, censor } = this.#options
     const name = `${commands[0]?.index}-${commands.at(-1)?.index}`
     const sentMs = clock.monotonicMs()

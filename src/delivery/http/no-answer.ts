@@ -1,7 +1,7 @@
 // Why a request to the application got no answer, and whether its commands can be the cause.
 
 import { hasCode, messageOf } from '../../base/errors.ts'
-import type { Failure } from '../hooks.ts'
+import type { HookFailure } from '../hooks.ts'
 
 /** The request failed before it had a connection, so the application has not seen it. */
 export class UnsentError extends Error {}
@@ -31,10 +31,10 @@ export function whyNoAnswer(error: unknown): string {
 }
 
 /** The cause of `error` is the error of the HTTP client. */
-export function unanswered(error: unknown, prefix = ''): Failure {
+export function unanswered(error: unknown, prefix = ''): HookFailure {
   const cause = error instanceof Error ? error.cause : null
   const reason = `${prefix}${messageOf(error)}`
-  const failure: Failure = { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
+  const failure: HookFailure = { type: 'failed', kind: 'unavailable', reason, retryAfterMs: null }
   if (hasCode(cause, 'ECONNREFUSED')) return { ...failure, retryAfterMs: refusedRetryMs, cause: 'refused' }
   if (error instanceof UnsentError) return { ...failure, cause: 'refused' }
   if (isUnaskedContinue(cause)) return { ...failure, kind: 'misconfigured' }

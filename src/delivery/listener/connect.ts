@@ -10,7 +10,7 @@ import { WebhookSigner } from '../http/webhook-signature.ts'
 import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
 import { censorOf } from './url-secrets.ts'
 
-export interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
+interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   /** APP_WEBHOOK_URL */
   readonly url: string
   /** See ApplicationOptions for these. */

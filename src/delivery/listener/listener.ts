@@ -17,7 +17,7 @@ import { type Batch, Batches, rangeOf } from '../batches/batches.ts'
 import { type BatchLimits, readEntries } from '../batches/read-entries.ts'
 import { attemptOf, Requests } from '../batches/requests.ts'
 import { Suspects } from '../batches/suspects.ts'
-import type { ApplicationHooks, Exchange, Failure } from '../hooks.ts'
+import type { ApplicationHooks, Exchange, HookFailure } from '../hooks.ts'
 import { type ListenerOutcome, type NamedPosition, refusedInPlace } from '../http/answers.ts'
 import type { HealthGate } from '../http/health.ts'
 import { atMost } from '../shared/at-most.ts'
@@ -305,7 +305,7 @@ export class ListenerDelivery implements Listener {
     if (!this.#isAstray) this.#obstacle.overcome()
   }
 
-  #fail(batch: Batch, failure: Failure & Exchange): void {
+  #fail(batch: Batch, failure: HookFailure & Exchange): void {
     const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
     if (isAnswerLost) this.#place.doubt(rangeOf(batch).last)
     this.#batches.fail(batch, failure)

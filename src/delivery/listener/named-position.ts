@@ -8,7 +8,7 @@ import { type FailedAttempt, failed } from '../shared/obstacle.ts'
 import { oldestStart, type Start, startAfter } from './log-start.ts'
 import type { Place, SavedPlace } from './place.ts'
 
-export type Verdict =
+type Verdict =
   | { readonly type: 'in-log'; readonly start: Start }
   /** The listener has a command that this node does not count as delivered, and that has left the log. */
   | { readonly type: 'before-log' }

@@ -3,7 +3,7 @@
 
 import { unanswered } from '../http/no-answer.ts'
 import { failed, pollMs } from '../shared/obstacle.ts'
-import type { Parts } from './parts.ts'
+import type { DeliveryParts } from './parts.ts'
 import type { Stage } from './state.ts'
 
 /** A hook that has been missing for this long was removed on purpose. */
@@ -21,7 +21,7 @@ export class Locator {
   #hook: Hook
   #hasFailed = false
   #answeredMs = 0
-  readonly #parts: Parts
+  readonly #parts: DeliveryParts
   /** A majority is being asked whether this position is committed. */
   #checked: number | null = null
   /**
@@ -30,7 +30,7 @@ export class Locator {
    */
   #foreignPosition: number | null = null
 
-  constructor(parts: Parts) {
+  constructor(parts: DeliveryParts) {
     this.#parts = parts
     this.#hook = { type: parts.at.hasReported ? 'works' : 'absent' }
   }

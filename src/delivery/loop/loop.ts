@@ -16,7 +16,7 @@ import { pollMs } from '../shared/obstacle.ts'
 import { DigestMarker } from '../snapshots/digest-marker.ts'
 import { Locator } from './locator.ts'
 import type { LoopOptions } from './options.ts'
-import type { Parts } from './parts.ts'
+import type { DeliveryParts } from './parts.ts'
 import { probeDuringPause } from './pause-probe.ts'
 import { ApplicationPosition } from './position.ts'
 import { Restorer } from './restorer.ts'
@@ -27,7 +27,7 @@ const stopTimeoutMs = 2000
 const missingHook = 'GET /position has answered before, and is not found now. The application may have lost its state'
 
 export class DeliveryLoop {
-  readonly parts: Parts
+  readonly parts: DeliveryParts
   readonly #locator: Locator
   readonly #restorer: Restorer
   readonly #sender: Sender

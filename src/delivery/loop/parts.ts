@@ -8,7 +8,7 @@ import type { LoopOptions } from './options.ts'
 import type { ApplicationPosition } from './position.ts'
 import type { DeliveryState } from './state.ts'
 
-export interface Parts extends LoopOptions {
+export interface DeliveryParts extends LoopOptions {
   readonly source: DeliverySource
   readonly events: DeliveryEvents
   readonly state: DeliveryState

@@ -2,10 +2,10 @@
 // restarted. An application that keeps working gets its whole pause, so its `Retry-After` holds.
 
 import { pollMs } from '../shared/obstacle.ts'
-import type { Parts } from './parts.ts'
+import type { DeliveryParts } from './parts.ts'
 
 /** Resolves when the pause has ended, or when this node stops. `wasDown`: a failed probe has caused the pause. */
-export async function probeDuringPause(parts: Parts, wasDown: boolean): Promise<void> {
+export async function probeDuringPause(parts: DeliveryParts, wasDown: boolean): Promise<void> {
   const { state, gate, clock } = parts
   let isDown = wasDown
   let isUnhealthy = false
@@ -29,7 +29,7 @@ export async function probeDuringPause(parts: Parts, wasDown: boolean): Promise<
   }
 }
 
-async function probe({ hooks, at }: Parts): Promise<'up' | 'down' | 'rewound'> {
+async function probe({ hooks, at }: DeliveryParts): Promise<'up' | 'down' | 'rewound'> {
   try {
     const position = await hooks.position()
     if (position === null) return at.hasReported ? 'down' : 'up'

@@ -9,15 +9,15 @@ import { unanswered } from '../http/no-answer.ts'
 import { outdated } from '../release/machine.ts'
 import { type FailedAttempt, failed } from '../shared/obstacle.ts'
 import type { LaterCommands } from '../snapshots/application-part.ts'
-import type { Parts } from './parts.ts'
+import type { DeliveryParts } from './parts.ts'
 
 export class Replay {
-  readonly #parts: Parts
+  readonly #parts: DeliveryParts
   readonly #size = new BatchSize()
   /** The last batch that has failed. Its commands go alone, so that the status can name the one that fails. */
   #suspects = { first: 0, last: 0 }
 
-  constructor(parts: Parts) {
+  constructor(parts: DeliveryParts) {
     this.#parts = parts
   }
 

@@ -3,9 +3,9 @@
 import { messageOf } from '../../base/errors.ts'
 import type { DeliveredInstance } from '../../node/shared/application-views.ts'
 import type { FailedAttempt } from '../shared/obstacle.ts'
-import { Repair, saveState } from '../snapshots/repair.ts'
+import { Repair, saveReplacedState } from '../snapshots/repair.ts'
 import { restoreNewest } from '../snapshots/restoration.ts'
-import type { Parts } from './parts.ts'
+import type { DeliveryParts } from './parts.ts'
 import { Replay } from './replay.ts'
 
 /** Servers allow a request at least this long. */
@@ -14,7 +14,7 @@ const longUploadMs = 10_000
 const progressEveryMs = 5000
 
 export class Restorer {
-  readonly #parts: Parts
+  readonly #parts: DeliveryParts
   readonly #repair = new Repair()
   readonly #replay: Replay
   /**
@@ -25,7 +25,7 @@ export class Restorer {
   /** The entry of the last repair that has ended a pause. */
   #noticedIndex = 0
 
-  constructor(parts: Parts) {
+  constructor(parts: DeliveryParts) {
     this.#parts = parts
     this.#replay = new Replay(parts)
   }
@@ -124,7 +124,7 @@ export class Restorer {
   /** The log no longer has what the old state needs, so the restore continues even if this fails. */
   async #saveReplaced(index: number): Promise<void> {
     const { hooks, replacedStates, logger } = this.#parts
-    const outcome = await saveState(index, hooks, replacedStates).then(
+    const outcome = await saveReplacedState(index, hooks, replacedStates).then(
       (path) => `Its own state is saved in ${path}`,
       (error: unknown) => `Its own state could not be saved: ${messageOf(error)}`,
     )

@@ -7,12 +7,12 @@ import { refusedInPlace } from '../http/answers.ts'
 import { differs } from '../release/machine.ts'
 import { failed } from '../shared/obstacle.ts'
 import type { Locator } from './locator.ts'
-import type { Parts } from './parts.ts'
+import type { DeliveryParts } from './parts.ts'
 import type { Restorer } from './restorer.ts'
 import type { Stage } from './state.ts'
 
 export class Sender {
-  readonly #parts: Parts
+  readonly #parts: DeliveryParts
   readonly #locator: Locator
   readonly #restorer: Restorer
   /**
@@ -23,7 +23,7 @@ export class Sender {
   /** Number of batches in a row that the application answered with another position. */
   #moves = 0
 
-  constructor(parts: Parts, locator: Locator, restorer: Restorer) {
+  constructor(parts: DeliveryParts, locator: Locator, restorer: Restorer) {
     this.#parts = parts
     this.#locator = locator
     this.#restorer = restorer
@@ -76,7 +76,7 @@ export class Sender {
     }
   }
 
-  /** See MachineRules.compare. */
+  /** See InstanceRules.compare. */
   #compare({ commands }: Batch, results: readonly string[]): number | null {
     const { at, source, release } = this.#parts
     const mayBeRepeat = at.usesCursor && (commands[0]?.index ?? 0) <= (this.#mayRepeatThrough ?? 0)

@@ -1,13 +1,13 @@
 // What the application says about itself in the field `machine` of its position. Pure.
 
-import type { Machine } from '../../node/shared/application-views.ts'
+import type { Capabilities } from '../../node/shared/application-views.ts'
 import type { MachineReport } from '../../protocol/machine-report.ts'
 import { type FailedAttempt, failed, pollMs } from '../shared/obstacle.ts'
 import { readReport, WrongField } from './machine-report.ts'
 
 export interface Description {
   /** Null when the application does not describe itself. Undefined when its description cannot be used. */
-  readonly machine: Machine | null | undefined
+  readonly machine: Capabilities | null | undefined
   /** What is wrong with the description, as a sentence. */
   readonly problem: string | null
   /** Only `defineMachine` sends it. Unlike `machine`, it changes from one answer to the next. */
@@ -19,7 +19,7 @@ export const undescribed: Description = { machine: null, problem: null }
 const maxVersion = 2 ** 31 - 1
 const example = 'Answer {"position":N,"machine":{"version":1,"deterministic":true,"digest":false}}'
 
-export function judgeMachine(value: unknown): Description {
+export function judgeCapabilities(value: unknown): Description {
   if (value === undefined || value === null) return undescribed
   if (typeof value !== 'object' || Array.isArray(value)) return wrong('machine', 'an object')
   // Go and Python write null for a field that is not set.
@@ -44,7 +44,7 @@ export function judgeMachine(value: unknown): Description {
 }
 
 /** The application is asked again every second, because a deployment may replace it at any time. */
-export function outdated(machine: Machine | null, version: number): FailedAttempt {
+export function outdated(machine: Capabilities | null, version: number): FailedAttempt {
   const known = `The application knows only version ${machine?.version ?? 1} of its rules`
   const reason = `${known}, and the cluster uses version ${version}. Deploy a release that knows version ${version}`
   return failed('outdated', reason, pollMs)

@@ -1,27 +1,27 @@
 // Which release of the application serves the hooks. A deployment may replace it at any time. Invariant: a release gets
 // no command of an application version that it does not know.
 
-import type { MachineRules } from '../../node/ports.ts'
-import type { DeliveredInstance, Machine } from '../../node/shared/application-views.ts'
+import type { InstanceRules } from '../../node/ports.ts'
+import type { Capabilities, DeliveredInstance } from '../../node/shared/application-views.ts'
 import type { ApplicationHooks } from '../hooks.ts'
 
 export class Release {
   readonly #hooks: Pick<ApplicationHooks, 'description' | 'isReconnected'>
-  readonly #rules: MachineRules
-  #machine: Machine | null = null
+  readonly #rules: InstanceRules
+  #machine: Capabilities | null = null
   /** `stale`: another release may run now, so the application is asked for its position before anything else. */
   #description: 'unknown' | 'stale' | 'current' = 'unknown'
   #describedMs = 0
   /** A server may close the connection after each answer. It must not be asked again and again because of that. */
   #hasClosedWithAnswer = false
 
-  constructor(hooks: ApplicationHooks, rules: MachineRules) {
+  constructor(hooks: ApplicationHooks, rules: InstanceRules) {
     this.#hooks = hooks
     this.#rules = rules
   }
 
   /** The last valid description of the application. */
-  get machine(): Machine | null {
+  get machine(): Capabilities | null {
     return this.#machine
   }
 

@@ -3,8 +3,8 @@
 
 import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
-import type { MachineRules, TakenDigest } from '../../node/ports.ts'
-import type { InstanceDigest, Machine } from '../../node/shared/application-views.ts'
+import type { InstanceRules, TakenDigest } from '../../node/ports.ts'
+import type { Capabilities, InstanceDigest } from '../../node/shared/application-views.ts'
 import type { ApplicationHooks } from '../hooks.ts'
 
 /** The application may have been restarted just before the request. */
@@ -14,14 +14,14 @@ export class DigestMarker {
   /** The newest answer. */
   digest: InstanceDigest | null = null
   #failed = { index: 0, attempts: 0 }
-  readonly #rules: MachineRules
+  readonly #rules: InstanceRules
 
-  constructor(rules: MachineRules) {
+  constructor(rules: InstanceRules) {
     this.#rules = rules
   }
 
   /** The index at which delivery must pause. Infinity when each wanted digest is answered, or has been passed. */
-  indexFor(machine: Machine | null, appliedIndex: number): number {
+  indexFor(machine: Capabilities | null, appliedIndex: number): number {
     if (!machine?.digest) return Number.POSITIVE_INFINITY
     const { digestIndex, replayedDigest } = this.#rules
     if (replayedDigest?.version === machine.version && replayedDigest.index >= appliedIndex) return replayedDigest.index

@@ -2,7 +2,7 @@
 // of another instance replaces it.
 
 import { messageOf } from '../../base/errors.ts'
-import type { MachineRules } from '../../node/ports.ts'
+import type { InstanceRules } from '../../node/ports.ts'
 import type { RepairProgress } from '../../node/shared/application-views.ts'
 import type { ApplicationHooks } from '../hooks.ts'
 
@@ -16,7 +16,7 @@ export interface ReplacedStates {
 }
 
 /** Saves the state that the entry at this index is about to replace. Resolves with the path of the file. */
-export function saveState(index: number, hooks: ApplicationHooks, states: ReplacedStates): Promise<string> {
+export function saveReplacedState(index: number, hooks: ApplicationHooks, states: ReplacedStates): Promise<string> {
   return states.save(index, async () => {
     const state = await hooks.snapshot()
     if (state === null) throw new Error('the application has no snapshot hooks')
@@ -32,7 +32,7 @@ export class Repair {
   #failedRestores = 0
 
   /** Null when no repair runs, or when it waits for its snapshot. */
-  nextStep({ repair }: MachineRules): { readonly index: number; readonly step: 'save' | 'restore' } | null {
+  nextStep({ repair }: InstanceRules): { readonly index: number; readonly step: 'save' | 'restore' } | null {
     if (repair === null) return null
     const { index, hasSnapshot } = repair
     if (this.progress?.index !== index) return { index, step: 'save' }
@@ -42,7 +42,7 @@ export class Repair {
   async save(index: number, hooks: ApplicationHooks, states: ReplacedStates): Promise<void> {
     this.#failedRestores = 0
     try {
-      const path = await saveState(index, hooks, states)
+      const path = await saveReplacedState(index, hooks, states)
       this.progress = { index, step: 'waiting', detail: path }
     } catch (error) {
       this.progress = { index, step: 'failed', detail: `its state could not be saved: ${messageOf(error)}` }

@@ -3,7 +3,7 @@
 
 import { FatalError, messageOf } from '../../base/errors.ts'
 import type { DeliverySource, StoredSnapshot } from '../../node/ports.ts'
-import type { Machine } from '../../node/shared/application-views.ts'
+import type { Capabilities } from '../../node/shared/application-views.ts'
 import type { ApplicationHooks } from '../hooks.ts'
 import type { ApplicationPosition } from '../loop/position.ts'
 import { outdated } from '../release/machine.ts'
@@ -19,7 +19,7 @@ export interface RestorationOptions {
   /** Position of the application (see loop/position.ts). */
   readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport' | 'usesCursor'>
   /** How the application describes itself, or null. */
-  readonly machine: Machine | null
+  readonly machine: Capabilities | null
   /** The snapshot replaces the state even if the application has the same position. */
   readonly isRepair: boolean
   /** Called before the snapshot through this index is sent to the application. */

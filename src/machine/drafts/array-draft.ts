@@ -2,7 +2,7 @@
 // So a change at either end costs little, however long the array is. A splice in the middle moves the items between it
 // and the nearer end out of the window. Those get no drafts until the command looks at them.
 
-import { flaws, type Step } from '../flaws.ts'
+import { flaws, type PathStep } from '../flaws.ts'
 import { writing } from '../guards.ts'
 import type { Extent } from '../hash/state-hash.ts'
 import { isObject, plainProperty } from '../values.ts'
@@ -55,7 +55,7 @@ export class ArrayDraft extends Draft<unknown[]> implements ProxyHandler<object>
     return index >= this.#from && index < this.#to && this.#edits?.has(index) !== true
   }
 
-  override stepTo(index: number): Step {
+  override stepTo(index: number): PathStep {
     return this.keeps(index) ? index + this.#shift : index
   }
 

@@ -2,7 +2,7 @@
 // silently make an empty Map.
 
 import { machineLimits } from '../../protocol/machine-limits.ts'
-import type { Step } from '../flaws.ts'
+import type { PathStep } from '../flaws.ts'
 import { draftKey } from './copy.ts'
 import { type Checker, methodsOf, objectTarget } from './draft.ts'
 import { KeyedDraft } from './keyed-draft.ts'
@@ -31,7 +31,7 @@ export class CollectionDraft extends KeyedDraft<Collection, unknown> implements 
     this.base.delete(key)
   }
 
-  override stepTo(key: unknown): Step {
+  override stepTo(key: unknown): PathStep {
     return { key }
   }
 

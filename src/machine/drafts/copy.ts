@@ -2,7 +2,7 @@
 
 import { types } from 'node:util'
 import { flawOfProperties } from '../flaws.ts'
-import { copyLeaf, type Fields, isLeafKind, isObject, type Kind, kindOf, setField } from '../values.ts'
+import { copyLeaf, isLeafKind, isObject, type Kind, kindOf, type Props, setField } from '../values.ts'
 
 /** The face of a draft has the draft under this key. `raft-sidecar/testing` is another bundle, with its own drafts. */
 export const draftKey = Symbol.for('raft-sidecar: draft')
@@ -67,7 +67,7 @@ export function fill(into: object, from: object, kind: Kind, convert: (value: un
     items.forEach((item, at) => {
       target[at] = convert(item, at)
     })
-  } else for (const key of Object.keys(from)) setField(into as Fields, key, convert((from as Fields)[key], key))
+  } else for (const key of Object.keys(from)) setField(into as Props, key, convert((from as Props)[key], key))
 }
 
 export function emptyOf(kind: Kind): object {

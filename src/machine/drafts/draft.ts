@@ -3,16 +3,16 @@
 // nothing to undo.
 
 import { inspect } from 'node:util'
-import { pathOf, type Step } from '../flaws.ts'
-import type { Change, Extent } from '../hash/state-hash.ts'
-import { type Owner, throwLateUse } from '../late-use.ts'
+import { type PathStep, pathText } from '../flaws.ts'
+import type { Extent, Mutation } from '../hash/state-hash.ts'
+import { type DraftOwner, throwLateUse } from '../late-use.ts'
 import { isObject, type Kind } from '../values.ts'
 import { copy, draftKey } from './copy.ts'
 
 /** The drafts of one command. */
-export interface Scope {
+export interface DraftScope {
   readonly isOver: boolean
-  readonly owner: Owner | undefined
+  readonly owner: DraftOwner | undefined
   hasDraftOf(base: object): boolean
   /** Always returns the same draft for one object, so that `===` and `indexOf` work. */
   draftOf(base: object, parent: Draft, key: unknown): Draft
@@ -20,7 +20,7 @@ export interface Scope {
 
 /** Where the base was before the command. */
 export interface Origin {
-  readonly scope: Scope
+  readonly scope: DraftScope
   /** Null for the whole state. */
   readonly parent: Draft | null
   readonly key: unknown
@@ -29,7 +29,7 @@ export interface Origin {
 /** Checks what a command has written. Each method throws when a snapshot could not hold it. */
 export interface Checker {
   /** Returns what the state will store for this value. */
-  admit(value: unknown, step: Step): unknown
+  admit(value: unknown, step: PathStep): unknown
   admitKey(key: unknown): void
   fail(flaw: string): never
 }
@@ -43,7 +43,7 @@ const printable = {
 export const objectTarget: object = Object.create(printable)
 export const arrayTarget: object = Object.setPrototypeOf([], printable)
 
-export abstract class Draft<Base extends object = object> implements Change {
+export abstract class Draft<Base extends object = object> implements Mutation {
   abstract readonly face: object
   readonly base: Base
   readonly kind: Kind
@@ -68,12 +68,12 @@ export abstract class Draft<Base extends object = object> implements Change {
   abstract commit(): void
 
   /** The step from this container to the value that its base has at this key. */
-  stepTo(key: unknown): Step {
-    return key as Step
+  stepTo(key: unknown): PathStep {
+    return key as PathStep
   }
 
   /** The path at which the command has found it. */
-  get path(): readonly Step[] {
+  get path(): readonly PathStep[] {
     const { parent, key } = this.origin
     return parent === null ? [] : [...parent.path, parent.stepTo(key)]
   }
@@ -85,7 +85,7 @@ export abstract class Draft<Base extends object = object> implements Change {
 
   refuseLateUse(): void {
     if (!this.origin.scope.isOver) return
-    throwLateUse(this.origin.scope.owner, `use ${pathOf(this.path)}`, 'Keep a copy() of it instead')
+    throwLateUse(this.origin.scope.owner, `use ${pathText(this.path)}`, 'Keep a copy() of it instead')
   }
 
   markChanged(): void {
@@ -105,7 +105,7 @@ export abstract class Draft<Base extends object = object> implements Change {
   }
 
   protected refuse(attempt: string, remedy = 'A snapshot could not keep that'): never {
-    throw new TypeError(`Cannot ${attempt} ${pathOf(this.path)}. ${remedy}.`)
+    throw new TypeError(`Cannot ${attempt} ${pathText(this.path)}. ${remedy}.`)
   }
 
   // A draft is the handler of its own Proxy. These traps are the same for all kinds.

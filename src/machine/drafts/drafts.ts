@@ -1,25 +1,25 @@
 // The drafts of one command. Begin reading this folder here, and continue with draft.ts.
 
-import type { Change } from '../hash/state-hash.ts'
-import type { Owner } from '../late-use.ts'
-import { type Fields, isRecordKind, type Kind, kindOf } from '../values.ts'
+import type { Mutation } from '../hash/state-hash.ts'
+import type { DraftOwner } from '../late-use.ts'
+import { isRecordKind, type Kind, kindOf, type Props } from '../values.ts'
 import { ArrayDraft } from './array-draft.ts'
 import { CollectionDraft } from './collection-draft.ts'
 import { draftKey } from './copy.ts'
-import type { Draft, Origin, Scope } from './draft.ts'
+import type { Draft, DraftScope, Origin } from './draft.ts'
 import { LeafDraft } from './leaf-draft.ts'
 import { RecordDraft } from './record-draft.ts'
 import { type Faces, Review } from './review.ts'
 
-export class Drafts implements Scope, Faces {
+export class Drafts implements DraftScope, Faces {
   /** Set it when the command has ended. Any later use of a draft then throws. */
   isOver = false
-  readonly owner: Owner | undefined
+  readonly owner: DraftOwner | undefined
   readonly #byBase = new Map<object, Draft>()
   #leavesByFace: Map<object, LeafDraft> | null = null
   readonly #root: Draft
 
-  constructor(state: object, owner?: Owner) {
+  constructor(state: object, owner?: DraftOwner) {
     this.owner = owner
     this.#root = this.#create(state, { scope: this, parent: null, key: null })
   }
@@ -30,7 +30,7 @@ export class Drafts implements Scope, Faces {
   }
 
   /** Throws StateError when a snapshot could not hold the new state. It changes nothing in the state. */
-  review(): readonly Change[] {
+  review(): readonly Mutation[] {
     this.#leavesByFace?.forEach((leaf) => {
       leaf.findChange()
     })
@@ -56,7 +56,7 @@ export class Drafts implements Scope, Faces {
 
   #create(base: object, origin: Origin): Draft {
     const kind = kindOf(base) as Kind
-    if (isRecordKind(kind)) return new RecordDraft(base as Fields, kind, origin)
+    if (isRecordKind(kind)) return new RecordDraft(base as Props, kind, origin)
     if (kind === 'Map' || kind === 'Set') return new CollectionDraft(base as Set<unknown>, kind, origin)
     if (kind === 'Array') return new ArrayDraft(base as unknown[], kind, origin)
     const leaf = new LeafDraft(base as Date | Uint8Array, kind, origin)

@@ -1,11 +1,11 @@
 // The draft of a plain object. `__proto__` is an ordinary key here, so a user's text can never change a prototype.
 
-import { type Fields, plainProperty, setField } from '../values.ts'
+import { type Props, plainProperty, setField } from '../values.ts'
 import { draftKey } from './copy.ts'
 import { objectTarget } from './draft.ts'
 import { KeyedDraft } from './keyed-draft.ts'
 
-export class RecordDraft extends KeyedDraft<Fields, string | symbol> implements ProxyHandler<object> {
+export class RecordDraft extends KeyedDraft<Props, string | symbol> implements ProxyHandler<object> {
   readonly face: object = new Proxy(objectTarget, this)
 
   protected baseHas(key: string): boolean {

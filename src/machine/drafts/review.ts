@@ -4,7 +4,7 @@
 // The check runs only when the command has returned, because a swap passes through a second reference. It copies each
 // new object, so that a variable outside the state cannot change the state later.
 
-import { flawOfProperties, flaws, maxDepth, StateError, type Step } from '../flaws.ts'
+import { flawOfProperties, flaws, maxDepth, type PathStep, StateError } from '../flaws.ts'
 import { guard } from '../guards.ts'
 import { copyLeaf, describe, isLeafKind, isObject, type Kind, kindOf } from '../values.ts'
 import { emptyOf, fill } from './copy.ts'
@@ -23,10 +23,10 @@ export interface Faces {
 export class Review implements Checker {
   readonly #cannot: string
   readonly #faces: Faces
-  readonly #path: Step[] = []
+  readonly #path: PathStep[] = []
   readonly #changed: Draft[] = []
   /** The drafts that the command has written somewhere, with those places. */
-  #moved: Map<Draft, readonly Step[]> | null = null
+  #moved: Map<Draft, readonly PathStep[]> | null = null
   #made: Set<object> | null = null
 
   constructor(cannot: string, faces: Faces) {
@@ -43,7 +43,7 @@ export class Review implements Checker {
     return this.#changed
   }
 
-  admit(value: unknown, step: Step): unknown {
+  admit(value: unknown, step: PathStep): unknown {
     if (!isObject(value) && typeof value !== 'function' && typeof value !== 'symbol') return value
     this.#path.push(step)
     if (!isObject(value)) this.fail(flaws.unfit(value))
@@ -74,7 +74,7 @@ export class Review implements Checker {
     const stored = emptyOf(kind)
     fill(stored, value, kind, (child, key) => {
       this.admitKey(key)
-      return this.admit(child, kind === 'Map' ? { key } : (key as Step))
+      return this.admit(child, kind === 'Map' ? { key } : (key as PathStep))
     })
     return guard(stored)
   }

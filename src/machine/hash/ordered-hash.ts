@@ -2,7 +2,7 @@
 // kept sum. So it also finds a state that a read has changed.
 
 import { maxDepth } from '../flaws.ts'
-import { type Fields, isLeafKind, isObject, isRecordKind, kindOf } from '../values.ts'
+import { isLeafKind, isObject, isRecordKind, kindOf, type Props } from '../values.ts'
 import { combine, hashOfLeaf, hashOfScalar, kindSeeds } from './mixing.ts'
 
 export function orderedHashOf(value: unknown, depth = 0): number {
@@ -14,7 +14,7 @@ export function orderedHashOf(value: unknown, depth = 0): number {
   if (isLeafKind(kind)) return combine(hash, hashOfLeaf(value as Date | Uint8Array))
   if (isRecordKind(kind)) {
     for (const key of Object.keys(value))
-      hash = combine(combine(hash, hashOfScalar(key)), orderedHashOf((value as Fields)[key], depth + 1))
+      hash = combine(combine(hash, hashOfScalar(key)), orderedHashOf((value as Props)[key], depth + 1))
   } else {
     for (const [key, item] of (value as Map<unknown, unknown>).entries())
       hash = combine(combine(hash, hashOfScalar(key)), orderedHashOf(item, depth + 1))

@@ -5,7 +5,7 @@
 // one addition, and the order of keys does not count. An array gives each item a weight by its index. When all items
 // move by one place, their sum is multiplied once.
 
-import { type Fields, isLeafKind, isObject, isRecordKind, type Kind, kindOf } from '../values.ts'
+import { isLeafKind, isObject, isRecordKind, type Kind, kindOf, type Props } from '../values.ts'
 import { combine, hashOfLeaf, hashOfScalar, kindSeeds, placeFactor, weightAt } from './mixing.ts'
 
 /** The items of an array from `from` to before `to`, which all move by `shift`. */
@@ -27,7 +27,7 @@ export type Extent =
       readonly indexes: readonly number[]
     }
 
-export interface Change {
+export interface Mutation {
   readonly base: object
   readonly kind: Kind
   extent(): Extent
@@ -54,7 +54,7 @@ export class StateHash {
   }
 
   /** Commits the changes, and corrects the kept sums. Each container must come after the changed ones inside it. */
-  commit(changes: readonly Change[]): void {
+  commit(changes: readonly Mutation[]): void {
     this.#effort = 0
     // All old values must be subtracted before the first of them changes.
     const rests = changes.map((change) => this.#restOf(change))
@@ -67,7 +67,7 @@ export class StateHash {
   }
 
   /** The sum of the entries that the change leaves alone. Null when the sum must be computed again. */
-  #restOf(change: Change) {
+  #restOf(change: Mutation) {
     const whole = this.#sums.get(change.base)
     if (whole === undefined) return null
     const extent = change.extent()
@@ -84,7 +84,7 @@ export class StateHash {
     return { extent, sum: moved }
   }
 
-  #sumOfExtent({ base, kind }: Change, extent: Exclude<Extent, { type: 'all' }>, when: 'before' | 'after'): number {
+  #sumOfExtent({ base, kind }: Mutation, extent: Exclude<Extent, { type: 'all' }>, when: 'before' | 'after'): number {
     let sum = 0
     if (extent.type === 'keys') {
       for (const key of extent.keys) sum = (sum + this.#entryAt(base, kind, key)) | 0
@@ -105,7 +105,7 @@ export class StateHash {
   /** 0 when the container lacks the key. */
   #entryAt(container: object, kind: Kind, key: unknown): number {
     if (isRecordKind(kind))
-      return Object.hasOwn(container, key as string) ? this.#entry(key, (container as Fields)[key as string]) : 0
+      return Object.hasOwn(container, key as string) ? this.#entry(key, (container as Props)[key as string]) : 0
     const collection = container as Map<unknown, unknown>
     return collection.has(key) ? this.#entry(key, kind === 'Map' ? collection.get(key) : key) : 0
   }
@@ -134,7 +134,7 @@ export class StateHash {
   #sumOf(container: object, kind: Kind): number {
     let sum = 0
     if (isRecordKind(kind)) {
-      for (const key of Object.keys(container)) sum = (sum + this.#entry(key, (container as Fields)[key])) | 0
+      for (const key of Object.keys(container)) sum = (sum + this.#entry(key, (container as Props)[key])) | 0
     } else if (isLeafKind(kind)) {
       if (kind !== 'Date') this.#effort += (container as Uint8Array).length >>> 4
       sum = hashOfLeaf(container as Date | Uint8Array)

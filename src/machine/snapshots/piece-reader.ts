@@ -1,7 +1,7 @@
 // Reads a large state from bytes, which lie outside the heap. Parsing the whole text at once would need several times
 // the memory of the state. So this reader walks into the large containers itself, and parses runs of small items.
 
-import { type Fields, setField } from '../values.ts'
+import { type Props, setField } from '../values.ts'
 import { revive } from './state-reader.ts'
 
 const [quote, backslash, comma, colon] = [0x22, 0x5c, 0x2c, 0x3a]
@@ -60,8 +60,8 @@ class PieceReader {
     return map
   }
 
-  #record(depth: number): Fields {
-    const record: Fields = {}
+  #record(depth: number): Props {
+    const record: Props = {}
     const set = (key: string, value: unknown) => setField(record, key.startsWith('$') ? key.slice(1) : key, value)
     for (const piece of this.#piecesBefore('}')) {
       if (piece === null) set(this.#before(':', String(this.#value(depth))), this.#value(depth + 1))

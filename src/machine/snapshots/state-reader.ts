@@ -1,7 +1,7 @@
 // Reads the text that state-writer.ts has written.
 
 import { maxDepth } from '../flaws.ts'
-import { type Fields, isObject, shortText } from '../values.ts'
+import { isObject, type Props, shortText } from '../values.ts'
 
 /** Throws if `writeState` has not written this text. */
 export function readState(text: string): object {
@@ -20,7 +20,7 @@ export function revive(value: unknown, depth: number): unknown {
   const keys = Object.keys(value)
   if (!keys.some((key) => key.startsWith('$'))) {
     // An object from JSON.parse takes less memory than one that is built field by field.
-    const fields = value as Fields
+    const fields = value as Props
     for (const key of keys) if (isObject(fields[key])) fields[key] = below(fields[key])
     return fields
   }

@@ -2,7 +2,7 @@
 // begins with $ gets a second one. What is read behaves like what was written, or else writing fails with the path.
 // Equal states give equal texts on every release of Node, so the text also serves for digests.
 
-import { flawOfProperties, flaws, maxDepth, pathOf, StateError, type Step } from '../flaws.ts'
+import { flawOfProperties, flaws, maxDepth, type PathStep, pathText, StateError } from '../flaws.ts'
 import { isObject, kindOf } from '../values.ts'
 import { hole, Tape } from './tape.ts'
 
@@ -25,12 +25,12 @@ export function* writeTape(tape: Tape, cannot: string, seen = new Set<object>())
   } catch (error) {
     if (writer.repeated === null) throw error
     const first = yield* firstPathOf(writer.repeated, tape)
-    throw pathOf(first) === pathOf(writer.path) ? error : new StateError(cannot, first, flaws.sameAs(writer.path))
+    throw pathText(first) === pathText(writer.path) ? error : new StateError(cannot, first, flaws.sameAs(writer.path))
   }
 }
 
 /** It yields empty portions, so that its caller can pause. */
-function* firstPathOf(object: object, tape: Tape): Generator<string, readonly Step[]> {
+function* firstPathOf(object: object, tape: Tape): Generator<string, readonly PathStep[]> {
   const writer = new Writer(tape, '', new Set([object]))
   try {
     for (const _ of writer.writeAll()) yield ''
@@ -41,7 +41,7 @@ function* firstPathOf(object: object, tape: Tape): Generator<string, readonly St
 }
 
 class Writer {
-  readonly path: Step[] = []
+  readonly path: PathStep[] = []
   /** The object at `path`, if the writer has failed because it has met that object before. */
   repeated: object | null = null
   readonly #tape: Tape
@@ -129,7 +129,7 @@ class Writer {
     return text !== null
   }
 
-  *#child(step: Step, value: unknown): Generator<string> {
+  *#child(step: PathStep, value: unknown): Generator<string> {
     if (this.#text.length >= portionLength) {
       yield this.#text
       this.#text = ''

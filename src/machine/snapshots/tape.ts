@@ -6,7 +6,7 @@
 // true.
 
 import { maxDepth } from '../flaws.ts'
-import { copyLeaf, type Fields, isLeafKind, isObject, isRecordKind, kindOf } from '../values.ts'
+import { copyLeaf, isLeafKind, isObject, isRecordKind, kindOf, type Props } from '../values.ts'
 
 /** Stands for a missing item of an array. */
 export const hole = Symbol('hole')
@@ -61,7 +61,7 @@ export class Tape {
     const start = this.#length
     this.#note(keys ?? size)
     if (keys !== null) {
-      for (const key of keys) if (!this.#visit((value as Fields)[key], depth + 1)) return false
+      for (const key of keys) if (!this.#visit((value as Props)[key], depth + 1)) return false
     } else if (kind === 'Map') {
       for (const [key, item] of value as Map<unknown, unknown>)
         if (!this.#visit(key, depth + 1) || !this.#visit(item, depth + 1)) return false

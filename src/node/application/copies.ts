@@ -16,7 +16,7 @@ export interface CopyParts {
   readonly repairs: Repairs
 }
 
-/** See MachineRules.recordCopy. */
+/** See InstanceRules.recordCopy. */
 export async function recordCopy(
   core: Uses,
   { installation, reads, repairs }: CopyParts,

@@ -4,12 +4,12 @@
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import {
+  type AppInstance,
   type Finding,
   findingOfCopy,
-  type Instance,
   instanceOf,
   maxDetailLength,
-  type Repair,
+  type RepairRecord,
 } from '../../store/application.ts'
 import type { Dissent, InstanceReport } from '../shared/application-views.ts'
 import { areRelated, hasInheritedFinding, witnessesAmong } from './witnesses.ts'
@@ -36,7 +36,7 @@ export interface DigestVerdict {
   readonly groups: readonly (readonly NodeId[])[]
 }
 
-export interface Facts {
+interface Facts {
   /** The last entry that any instance may have applied, and the cluster time now. */
   readonly index: number
   readonly clusterTimeMs: number
@@ -48,7 +48,7 @@ export interface Facts {
 }
 
 /** The records of the instances that follow from the facts. The same facts change nothing a second time. */
-export function judgeInstances(before: readonly Instance[], facts: Facts): readonly Instance[] {
+export function judgeInstances(before: readonly AppInstance[], facts: Facts): readonly AppInstance[] {
   const records = new Records(before.filter(({ member }) => facts.knownIds.includes(member)))
   for (const { member, repair } of records.instances)
     if (repair?.state === 'running') followRepair(records, member, repair, facts)
@@ -62,7 +62,11 @@ export function judgeInstances(before: readonly Instance[], facts: Facts): reado
 }
 
 /** The records after an operator has accepted all results of these instances through this index. */
-export function accepted(before: readonly Instance[], ids: readonly NodeId[], index: number): readonly Instance[] {
+export function accepted(
+  before: readonly AppInstance[],
+  ids: readonly NodeId[],
+  index: number,
+): readonly AppInstance[] {
   const records = new Records(before)
   for (const id of ids) records.clear(id, index)
   records.dropOpponents((id) => ids.includes(id))
@@ -70,17 +74,17 @@ export function accepted(before: readonly Instance[], ids: readonly NodeId[], in
 }
 
 class Records {
-  instances: readonly Instance[]
+  instances: readonly AppInstance[]
 
-  constructor(instances: readonly Instance[]) {
+  constructor(instances: readonly AppInstance[]) {
     this.instances = instances
   }
 
-  of(id: NodeId): Instance {
+  of(id: NodeId): AppInstance {
     return instanceOf(this, id)
   }
 
-  change(id: NodeId, change: Partial<Instance>): void {
+  change(id: NodeId, change: Partial<AppInstance>): void {
     const before = this.of(id)
     const others = this.instances.includes(before) ? this.instances : [...this.instances, before]
     this.instances = others.map((each) => (each === before ? { ...before, ...change } : each))
@@ -108,7 +112,7 @@ class Records {
   }
 }
 
-function followRepair(records: Records, member: NodeId, repair: Repair, facts: Facts): void {
+function followRepair(records: Records, member: NodeId, repair: RepairRecord, facts: Facts): void {
   const reported = facts.members.find(({ id }) => id === member)?.report?.repair
   const step = reported?.index === repair.index ? reported.step : null
   const detail = reported?.detail.slice(0, maxDetailLength) ?? null

@@ -3,7 +3,7 @@
 import { since } from '../../base/cluster-version.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import { type Instance, versionAt } from '../../store/application.ts'
+import { type AppInstance, versionAt } from '../../store/application.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type {
   FindingStatus,
@@ -206,7 +206,7 @@ function whyHeld({ knownVersion, rehearsal }: InstanceReport, version: number): 
   return rehearsal?.error === null ? 'rehearsing' : 'rehearsal-failed'
 }
 
-export function repairOf({ member, repair }: Instance): RepairStatus | null {
+export function repairOf({ member, repair }: AppInstance): RepairStatus | null {
   if (repair === null) return null
   const { from, index, state, detail } = repair
   return { member: nodeName(member), from: nodeName(from), index, state, detail }

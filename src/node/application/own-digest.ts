@@ -15,7 +15,7 @@ export class OwnDigest {
     this.#core = core
   }
 
-  /** See MachineRules.replayedDigest. */
+  /** See InstanceRules.replayedDigest. */
   get wanted(): TakenDigest | null {
     return this.#isReplaying ? this.#past : null
   }

@@ -78,7 +78,7 @@ export class OwnResults {
     }
   }
 
-  /** See MachineRules.compare. */
+  /** See InstanceRules.compare. */
   add(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): void {
     this.guard(() => {
       this.#followClearing()

@@ -12,7 +12,7 @@ import type { Dissent } from '../shared/application-views.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { OwnResults } from './own-results.ts'
-import { chunkBytes, forEachHash } from './result-hashes.ts'
+import { forEachHash, hashChunkBytes } from './result-hashes.ts'
 import { hasInheritedFinding } from './witnesses.ts'
 
 type Uses = CoreWith<'appliedIndex' | 'gate' | 'knownIds' | 'peer' | 'raft' | 'store' | 'voters', 'transport'>
@@ -110,7 +110,7 @@ export class ResultComparer implements Duty {
       })
       this.#judge(nowMs)
       // The answer was full, so more hashes are waiting.
-      if (bytes.length >= chunksInAnswer * chunkBytes) this.#ask(from)
+      if (bytes.length >= chunksInAnswer * hashChunkBytes) this.#ask(from)
     })
   }
 

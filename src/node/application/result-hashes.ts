@@ -11,7 +11,7 @@
 const indexesInChunk = 256
 const hashesAt = 8
 const marksAt = hashesAt + 4 * indexesInChunk
-export const chunkBytes = marksAt + indexesInChunk
+export const hashChunkBytes = marksAt + indexesInChunk
 const [unseen, seen, shared] = [0, 1, 255]
 
 /** These stay after the log has dropped their commands, for members that are behind. They take 0.6 MiB. */
@@ -120,7 +120,7 @@ export class ResultHashes {
   }
 
   #add(index: number): Chunk {
-    const chunk = { first: index - (index % indexesInChunk), view: new DataView(new ArrayBuffer(chunkBytes)) }
+    const chunk = { first: index - (index % indexesInChunk), view: new DataView(new ArrayBuffer(hashChunkBytes)) }
     chunk.view.setFloat64(0, chunk.first, true)
     this.#chunks.splice(this.#placeOf(index), 0, chunk)
     return chunk
@@ -149,8 +149,8 @@ export function forEachHash(
   visit: (index: number, hash: number, isShared: boolean) => void,
 ): void {
   let next = 0
-  for (let offset = 0; offset + chunkBytes <= bytes.length; offset += chunkBytes) {
-    const view = new DataView(bytes.buffer, bytes.byteOffset + offset, chunkBytes)
+  for (let offset = 0; offset + hashChunkBytes <= bytes.length; offset += hashChunkBytes) {
+    const view = new DataView(bytes.buffer, bytes.byteOffset + offset, hashChunkBytes)
     const first = view.getFloat64(0, true)
     if (!Number.isSafeInteger(first) || first < next) return
     next = first + indexesInChunk

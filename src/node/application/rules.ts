@@ -2,7 +2,7 @@
 
 import { versionAt } from '../../store/application.ts'
 import type { Readers } from '../applying/readers.ts'
-import type { MachineRules } from '../ports.ts'
+import type { InstanceRules } from '../ports.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type CopyParts, recordCopy } from './copies.ts'
 import type { OwnResults } from './own-results.ts'
@@ -14,7 +14,7 @@ interface Parts extends CopyParts {
   readonly ownResults: OwnResults
 }
 
-export function machineRules(core: Uses, parts: Parts): MachineRules {
+export function instanceRules(core: Uses, parts: Parts): InstanceRules {
   const { readers, ownResults } = parts
   return {
     member: core.options.id,

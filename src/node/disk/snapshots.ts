@@ -4,7 +4,7 @@
 import { FatalError, messageOf, SnapshotError } from '../../base/errors.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { SnapshotToSend } from '../../raft/work.ts'
-import type { Backup, SnapshotView } from '../contract.ts'
+import type { OpenBackup, SnapshotView } from '../contract.ts'
 import { testify } from '../members/forks.ts'
 import type { SnapshotAck } from '../peer-messages.ts'
 import type { SnapshotFile, StoredSnapshot } from '../ports.ts'
@@ -141,7 +141,7 @@ export class Snapshots {
   }
 
   /** Opens the newest snapshot as a backup. Rejects with SnapshotError, as `read` does once the gate has closed. */
-  async openBackup(): Promise<Backup> {
+  async openBackup(): Promise<OpenBackup> {
     // A failed disk also stops the node.
     const report = (error: unknown) => {
       if (error instanceof FatalError) this.#core.fail(error)

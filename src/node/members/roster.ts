@@ -3,7 +3,7 @@
 import { since } from '../../base/cluster-version.ts'
 import { type Member, nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import type { Leader } from '../../raft/role.ts'
+import type { Leading } from '../../raft/role.ts'
 import type { RosterCommand } from '../../store/roster.ts'
 import type { MemberReportMessage } from '../peer-messages.ts'
 import type { CoreWith } from '../shared/core.ts'
@@ -125,7 +125,7 @@ export class Roster implements Duty {
     )
   }
 
-  #observe(member: Member, role: Readonly<Leader>, nowMs: number): Observed {
+  #observe(member: Member, role: Readonly<Leading>, nowMs: number): Observed {
     const { id } = member
     const { options } = this.#core
     const leads = id === options.id
@@ -144,7 +144,7 @@ export class Roster implements Duty {
     }
   }
 
-  #stateOf({ id, role: memberRole, lostAtMs }: Member, role: Readonly<Leader>, nowMs: number): Observed['state'] {
+  #stateOf({ id, role: memberRole, lostAtMs }: Member, role: Readonly<Leading>, nowMs: number): Observed['state'] {
     const { replaceAfterMs, electionTimeoutMinMs, electionTimeoutMaxMs } = this.#core.options.raft
     const knownMs = this.#knownMs.get(id) ?? nowMs
     const progress = role.progress.get(id)

@@ -17,7 +17,7 @@ import type {
   Beginning,
   Caches,
   Clock,
-  Delivery,
+  HookReceiver,
   KnownConfigurations,
   KnownPeerStore,
   Listener,
@@ -45,7 +45,7 @@ interface Ports {
   readonly knownPeers: KnownPeerStore
   readonly transport: Transport
   /** Null: this node has no application. */
-  readonly delivery: Delivery | null
+  readonly delivery: HookReceiver | null
   /** Only a node without an application can have one. */
   readonly listener?: Listener | null
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */

@@ -7,16 +7,16 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Raft } from '../../raft/raft.ts'
 import type { ErasureDelay } from '../../status/erasure.ts'
-import { type Instance, instanceOf, type Repair, withCommand } from '../../store/application.ts'
+import { type AppInstance, instanceOf, type RepairRecord, withCommand } from '../../store/application.ts'
 import { parseStoreCommand } from '../../store/command.ts'
 import type { Store } from '../../store/store.ts'
-import type { Clock, Delivery, DeliverySource, PastStore } from '../ports.ts'
+import type { Clock, DeliverySource, HookReceiver, PastStore } from '../ports.ts'
 
 interface Uses {
   readonly options: {
     readonly id: NodeId
     readonly clock: Clock
-    readonly delivery: Delivery | null
+    readonly delivery: HookReceiver | null
     readonly past?: PastStore | null
     readonly raft: { readonly electionTimeoutMaxMs: number }
   }
@@ -56,7 +56,7 @@ export class Gate {
   }
 
   /** What the log says about this node's instance. */
-  get instance(): Instance {
+  get instance(): AppInstance {
     return instanceOf(this.#core.store.application, this.#core.options.id)
   }
 
@@ -107,7 +107,7 @@ export class Gate {
   }
 
   /** The snapshot that an operator has ordered to repair this instance. Meanwhile this node takes none of its own. */
-  get orderedSnapshot(): Repair | null {
+  get orderedSnapshot(): RepairRecord | null {
     const { repair } = this.instance
     return repair?.state === 'running' ? repair : null
   }

@@ -45,7 +45,7 @@ function isStoreFull(result: object): boolean {
   return 'code' in result && result.code === 'store-full'
 }
 
-export function kindOf({ kind }: NewCommand): CallKind {
+export function callOf({ kind }: NewCommand): CallKind {
   return kind === 'store' ? 'writes' : 'commands'
 }
 
@@ -77,7 +77,7 @@ export class Symptoms {
     call: Promise<Answers>,
   ): Promise<Answers> {
     const count = (command: NewCommand, answer: unknown) => {
-      if (answer instanceof ProposalError) this.failed(kindOf(command), answer, timeoutMs)
+      if (answer instanceof ProposalError) this.failed(callOf(command), answer, timeoutMs)
       else if (command.kind === 'store') this.#written(answer)
       else this.#tallies.commands.succeeded()
     }
@@ -86,7 +86,7 @@ export class Symptoms {
         for (let at = 0; at < commands.length; at++) count(commands[at] as NewCommand, answers[at])
       },
       (error) => {
-        for (const command of commands) this.failed(kindOf(command), error, timeoutMs)
+        for (const command of commands) this.failed(callOf(command), error, timeoutMs)
       },
     )
     return call

@@ -11,10 +11,10 @@ import type { Queue } from '../../store/jobs/queue.ts'
 import { awaitedNamesOf, wakeMsOf } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
-import { waitForWorkers, waitOf } from '../services/jobs/job-waits.ts'
+import { waitCauseOf, waitForWorkers } from '../services/jobs/job-waits.ts'
 import { describeQueues } from '../services/jobs/queue-status.ts'
 import { roomSentence } from '../services/jobs/room-status.ts'
-import { triesOf } from '../services/jobs/step-tries.ts'
+import { stepTriesOf } from '../services/jobs/step-tries.ts'
 import { type Problem, plural, type WaitReason, waitReasons } from '../shared/problem.ts'
 import { queueProblems } from './problems/queues.ts'
 
@@ -97,7 +97,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
     const reason = isPausing(job) ? 'backoff' : isSnoozed ? 'sleeping' : 'not-due'
     return { reason, isStuck: false, why: sentences[reason] }
   }
-  const { reason, isStuck } = waitForWorkers(queue) ?? waitOf(queue, sessions, job, unixMs)
+  const { reason, isStuck } = waitForWorkers(queue) ?? waitCauseOf(queue, sessions, job, unixMs)
   if (reason === 'no-room') return { reason, isStuck, why: roomSentence(queue, job) }
   return { reason: reason ?? 'turn', isStuck, why: sentences[reason ?? 'turn'] }
 }
@@ -119,7 +119,7 @@ function waitSentence(families: Pick<Families, 'openAt'>, job: Job, wait: Wait):
   const messages = awaitedNamesOf(wait).map((message) => JSON.stringify(message))
   if (kind === 'message') return `It waits for the message ${messages.join(' or ')} until ${until}.`
   if (kind === 'sleep') return `Its sleep ${quoted} lasts until ${until}.`
-  const { count, error } = triesOf(job, name)
+  const { count, error } = stepTriesOf(job, name)
   const failed = `Its step ${quoted} has failed${count > 1 ? ` ${count} times` : ''}, and is tried again at ${until}.`
   return error === null ? failed : `${failed} The error is ${JSON.stringify(error.slice(0, maxErrorLength))}.`
 }
@@ -137,7 +137,7 @@ function signalsSentence(meta: Meta | null): string {
 export function blockOfGroup({ sessions }: StoreView, queue: Queue, group: string, unixMs: number): WaitReason | null {
   const job = queue.jobs.groups.firstWaitingOf(group)
   if (job === undefined) return null
-  const { reason, isStuck } = waitOf(queue, sessions, job, unixMs)
+  const { reason, isStuck } = waitCauseOf(queue, sessions, job, unixMs)
   if (reason === 'group-failing') return reason
   return isStuck && (reason === 'group-order' || reason === 'group-concurrency') ? reason : null
 }

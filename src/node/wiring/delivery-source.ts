@@ -1,6 +1,6 @@
 // What delivery and a listener read from the node.
 
-import { machineRules } from '../application/rules.ts'
+import { instanceRules } from '../application/rules.ts'
 import type { DeliverySource, ListenerSource } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import type { Parts } from './parts.ts'
@@ -9,7 +9,7 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
   const { reads, storeApplier, listeners } = parts
   return {
     beginning: core.beginning,
-    rules: machineRules(core, parts),
+    rules: instanceRules(core, parts),
     read: (from, through, maxBytes) => core.readLog(from, through, maxBytes),
     get firstIndex() {
       return core.firstIndex

@@ -33,7 +33,7 @@ import { Roster } from '../members/roster.ts'
 import { Reads } from '../reads/reads.ts'
 import { Jobs } from '../services/jobs/jobs.ts'
 import { ScheduleService } from '../services/schedules/schedules.ts'
-import { Sessions } from '../services/sessions/sessions.ts'
+import { SessionService } from '../services/sessions/sessions.ts'
 import { TimeRecorder } from '../services/time-recorder.ts'
 import { Timekeeper } from '../services/timekeeper.ts'
 import type { Core } from '../shared/core.ts'
@@ -71,7 +71,7 @@ export function createParts(core: Core) {
   const membership = new Membership(core, memberChanges, core.randomId())
   const rivals = new Rivals(core, reports, contacts, membership)
   const routing = new Routing(core, proposals, rivals)
-  const sessions = new Sessions(core, reads, routing, relay)
+  const sessions = new SessionService(core, reads, routing, relay)
   const timekeeper = new Timekeeper(core, routing)
   const jobs = new Jobs(core)
   const schedules = new ScheduleService(core, routing)

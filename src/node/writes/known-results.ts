@@ -7,7 +7,7 @@ import type { Store, StoreResult } from '../../store/store.ts'
 import type { CommandResult } from '../contract.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { ForwardedProposal, ResultsRequest } from '../peer-messages.ts'
-import type { Delivery, KeptResult } from '../ports.ts'
+import type { HookReceiver, KeptResult } from '../ports.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 
@@ -26,7 +26,7 @@ export function knownResult(
   { kind, key }: Pick<ForwardedProposal, 'kind' | 'key'>,
   id: EntryId,
   store: Store,
-  delivery: Pick<Delivery, 'appliedIndex' | 'answerTo'> | null,
+  delivery: Pick<HookReceiver, 'appliedIndex' | 'answerTo'> | null,
 ): KnownResult {
   const reader = kind === 'store' || delivery === null ? store : delivery
   // Return early, because thousands of proposals may wait for one command, and this runs for each of them after every

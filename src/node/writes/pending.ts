@@ -6,7 +6,7 @@ import type { EntryId } from '../../raft/entry.ts'
 import type { AppliedCommand, CommittedCommand, NewCommand, ProposalWait } from '../contract.ts'
 import { type ForwardedProposal, maxForwardedProposals } from '../peer-messages.ts'
 
-export type Stage =
+type Stage =
   | { readonly state: 'queued'; readonly sinceMs: number }
   /**
    * The leader of this term has the proposal, so only an entry of this term can belong to it. `windowBytes`: the part
@@ -22,16 +22,16 @@ export type Stage =
   | { readonly state: 'committed'; readonly command: CommittedCommand; readonly isLookedUp: boolean }
 
 /** A callback, because a promise for each command of a batch is slow. */
-export type Answer = (answer: AppliedCommand | ProposalError) => void
+export type OnAnswer = (answer: AppliedCommand | ProposalError) => void
 
 export interface Pending extends ForwardedProposal {
   readonly origin: number
   readonly wait: ProposalWait
   readonly arrivedMs: number
   readonly deadlineMs: number
-  readonly answer: Answer
+  readonly answer: OnAnswer
   /** Null for a command that was proposed alone. */
-  readonly batch: Batch | null
+  readonly batch: LineOrder | null
   stage: Stage
   /**
    * Why the log may already contain the proposal although it is proposed again. A refusal then does not prove that it
@@ -48,7 +48,7 @@ export interface Pending extends ForwardedProposal {
  * A line that fails ends the batch. Suppose that line 2 is refused, and line 3 were committed. The client repeats the
  * request with the same keys, and line 2 would take effect after line 3.
  */
-export class Batch {
+export class LineOrder {
   /** Lines that are neither committed nor answered, in order. */
   readonly open = new Set<Pending>()
   #failure: { readonly sequence: number; readonly error: ProposalError } | null = null
@@ -119,8 +119,8 @@ export class PendingProposals {
     wait: ProposalWait,
     nowMs: number,
     timeoutMs: number,
-    answer: Answer,
-    batch: Batch | null,
+    answer: OnAnswer,
+    batch: LineOrder | null,
   ): Pending {
     const pending: Pending = {
       origin: this.#origin,
@@ -204,12 +204,12 @@ export class PendingProposals {
     return taken
   }
 
-  /** The queued proposals that may be sent together (see Batch), oldest first. Ends at the first that does not fit. */
+  /** The queued proposals to send together (see LineOrder), oldest first. Ends at the first that does not fit. */
   #sendable(fits: (pending: Pending) => boolean): readonly Pending[] {
     if (this.#isShuffled) this.#queued = new Set([...this.#queued].sort((a, b) => a.sequence - b.sequence))
     this.#isShuffled = false
     const sendable: Pending[] = []
-    let lastBatch: Batch | null = null
+    let lastBatch: LineOrder | null = null
     for (const pending of this.#queued) {
       const { batch } = pending
       if (batch === null) {

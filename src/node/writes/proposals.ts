@@ -20,7 +20,7 @@ import { type Duty, never } from '../shared/duty.ts'
 import { minStarvedMs } from '../shared/listener-delays.ts'
 import { firstWithKey, knownResult } from './known-results.ts'
 import { Outcomes } from './outcomes.ts'
-import { type Answer, type Batch, type Pending, PendingProposals } from './pending.ts'
+import { type LineOrder, type OnAnswer, type Pending, PendingProposals } from './pending.ts'
 
 type Uses = CoreWith<'gate' | 'listenerDelays' | 'origin' | 'store' | 'wakeBy', 'delivery' | 'listener'>
 
@@ -95,8 +95,8 @@ export class Proposals implements Duty {
     wait: ProposalWait,
     nowMs: number,
     timeoutMs: number,
-    answer: Answer,
-    batch: Batch | null = null,
+    answer: OnAnswer,
+    batch: LineOrder | null = null,
   ): void {
     const first = typeof command.key === 'string' ? this.#core.store.find(command.key) : null
     const refusal = this.#refusalOf(command, first)

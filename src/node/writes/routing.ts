@@ -20,7 +20,7 @@ import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { BatchWait } from './batch-wait.ts'
 import { passGate } from './outcomes.ts'
-import { type Answer, Batch } from './pending.ts'
+import { LineOrder, type OnAnswer } from './pending.ts'
 import type { Proposals } from './proposals.ts'
 import { RepeatedKeys, type Repetition } from './repeated-keys.ts'
 
@@ -67,7 +67,7 @@ export class Routing implements Duty {
 
   /**
    * Resolves with the answer or the error of each command. Rejects with ProposalError unless all of them have room. The
-   * commands that take effect do so in order: see Batch.
+   * commands that take effect do so in order: see LineOrder.
    */
   proposeBatch(
     commands: readonly NewCommand[],
@@ -86,7 +86,7 @@ export class Routing implements Duty {
       const answers = new Array<AppliedCommand | ProposalError>(commands.length)
       let left = commands.length
       if (left === 0) resolve(answers)
-      const batch = commands.length > 1 ? new Batch() : null
+      const batch = commands.length > 1 ? new LineOrder() : null
       /** The gate's ticket for each line whose result has come from this node's instance. */
       const tickets = new Array<number | undefined>(commands.length)
       commands.forEach((command, at) => {
@@ -104,8 +104,8 @@ export class Routing implements Duty {
     wait: ProposalWait,
     nowMs: number,
     timeoutMs: number,
-    batch: Batch | null,
-    answer: Answer,
+    batch: LineOrder | null,
+    answer: OnAnswer,
   ): void {
     const refusal = this.#refusalOf(command)
     if (refusal !== null) {

@@ -1,18 +1,18 @@
 // The first frame of a connection, from either end.
 
-import { type Answer, decodeAnswer, decodeIntroduction, type Introduction } from '../introductions/introduction.ts'
+import { decodeAnswer, decodeIntroduction, type Introduction, type NodeAnswer } from '../introductions/introduction.ts'
 import { ProtocolError } from '../wire/frames.ts'
 import { controlTypes, type Fields } from '../wire/header.ts'
-import { decodeHello, decodeRefusal, type Hello, type Refusal } from './handshake.ts'
+import { decodeHello, decodeRefusal, type Hello, type PeerRefusal } from './handshake.ts'
 import { commonVersion, decodeVersions, type VersionRange } from './protocol-version.ts'
 
 export type Greeting =
   /** `version` is the protocol version that both nodes speak from now on. */
   | { readonly type: 'hello'; readonly hello: Hello; readonly version: number }
   | { readonly type: 'introduction'; readonly introduction: Introduction }
-  | { readonly type: 'answer'; readonly answer: Answer }
+  | { readonly type: 'answer'; readonly answer: NodeAnswer }
   | { readonly type: 'otherVersion'; readonly versions: VersionRange }
-  | { readonly type: 'refused'; readonly refusal: Refusal }
+  | { readonly type: 'refused'; readonly refusal: PeerRefusal }
 
 /** Throws a ProtocolError when the frame is not a greeting. */
 export function decodeGreeting(fields: Fields, body: Uint8Array): Greeting {

@@ -7,7 +7,7 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Fork } from '../../raft/fork.ts'
 import type { Testified } from '../../raft/messages.ts'
-import { type Channel, channels } from '../links/channel.ts'
+import { channels, type LinkChannel } from '../links/channel.ts'
 import { type Frame, frame, ProtocolError } from '../wire/frames.ts'
 import { controlTypes, type Fields, packHeader } from '../wire/header.ts'
 import { testimonyFields, withDecodedTestimony } from '../wire/testimony-codec.ts'
@@ -39,7 +39,7 @@ const keptFormerRuns = 63
 const maxUrlLength = 2048
 export const maxSentenceLength = 1024
 
-export interface Identity {
+export interface PeerIdentity {
   readonly id: NodeId
   readonly cluster: string
   /** URL of the application beside this node, for clients of other nodes. */
@@ -50,11 +50,11 @@ export interface Identity {
   readonly foundingDigest: string
 }
 
-export interface Hello extends Identity, Testified {
+export interface Hello extends PeerIdentity, Testified {
   /** Id of the node that the sender wants to reach. */
   readonly to: NodeId
   /** Purpose of the connection. The answer repeats it. */
-  readonly channel: Channel
+  readonly channel: LinkChannel
   readonly standing: Standing
   /** host:port where the sender can be dialled. */
   readonly peerAddress: string
@@ -62,7 +62,7 @@ export interface Hello extends Identity, Testified {
   readonly ownIndex: number
 }
 
-export type RefusalCode =
+type RefusalCode =
   | 'refused'
   | 'certificate'
   | 'protocol-version'
@@ -77,7 +77,7 @@ export type RefusalCode =
   | 'amnesia'
   | 'history-forked'
 
-export interface Refusal {
+export interface PeerRefusal {
   /** A peer with a later version may send a code that is not in the list. */
   readonly code: RefusalCode | (string & {})
   readonly sentence: string
@@ -104,7 +104,7 @@ export function encodeHello(hello: Hello): Frame {
   )
 }
 
-export function encodeRefusal({ code, sentence, standing, committedIndex, fork }: Refusal): Frame {
+export function encodeRefusal({ code, sentence, standing, committedIndex, fork }: PeerRefusal): Frame {
   const accuser = standing === undefined ? [] : standingFields(standing)
   const index = committedIndex === undefined ? [] : [committedIndex]
   const forkIndex = fork === undefined ? [] : [fork.index]
@@ -118,7 +118,7 @@ function standingFields({ incarnation, run, currentTerm, lastIndex }: Standing) 
   return [incarnation, run.number, run.id, former, currentTerm, lastIndex] as const
 }
 
-export function decodeRefusal(fields: Fields): Refusal {
+export function decodeRefusal(fields: Fields): PeerRefusal {
   const refusal = { code: fields.text('code', maxNameLength), sentence: fields.text('sentence', maxSentenceLength) }
   if (refusal.code === forked) return { ...refusal, fork: { index: fields.integerOrNull('index of the fork') } }
   if (refusal.code === lostData) return { ...refusal, standing: decodeStanding(fields) }
@@ -171,7 +171,7 @@ function isRandomId(text: string): boolean {
   return text.length > 0 && text.length <= maxRandomIdLength
 }
 
-function decodeChannel(fields: Fields): Channel {
+function decodeChannel(fields: Fields): LinkChannel {
   const name = fields.text('channel', maxNameLength)
   const channel = channels.find((each) => each === name)
   if (channel === undefined) throw new ProtocolError('a greeting is for an unknown channel')
@@ -179,32 +179,32 @@ function decodeChannel(fields: Fields): Channel {
 }
 
 /** The only refusal that a caller gets before it has proved to be a member. The real reason would help an attacker. */
-export const undisclosed: Refusal = { code: 'refused', sentence: 'the log of the refusing node has the reason' }
+export const undisclosed: PeerRefusal = { code: 'refused', sentence: 'the log of the refusing node has the reason' }
 
 export const waiting = 'waiting'
 
-export function refuseWaiting(id: NodeId): Refusal {
+export function refuseWaiting(id: NodeId): PeerRefusal {
   return {
     code: waiting,
     sentence: `${id} has an empty data directory, and has not found its cluster yet. It can replace a lost member after a minute`,
   }
 }
 
-export function refuseName(id: NodeId): Refusal {
+export function refuseName(id: NodeId): PeerRefusal {
   return {
     code: 'certificate',
     sentence: `its certificate is not for ${id}: issue one whose DNS name is the NODE_ID`,
   }
 }
 
-export function refuseNamesake(id: NodeId): Refusal {
+export function refuseNamesake(id: NodeId): PeerRefusal {
   return {
     code: nameShared,
     sentence: `two machines share the name ${nodeName(id)}, and the cluster keeps the first: stop the node that is refused, and keep both data directories`,
   }
 }
 
-export function refuseLostData(sentence: string, accuser: Standing): Refusal {
+export function refuseLostData(sentence: string, accuser: Standing): PeerRefusal {
   return { code: lostData, sentence, standing: accuser }
 }
 
@@ -212,7 +212,11 @@ export function refuseLostData(sentence: string, accuser: Standing): Refusal {
  * Completes the verdict of `judgeCaller` or `judgeAnswer`. The sides of a fork may disagree about the members. So a
  * fork goes before a refusal of a non-member, which would stop a node that may hold the last copy of some writes.
  */
-export function judgeHistory(refusal: Refusal | null, { id, to }: Hello, findFork: () => Fork | null): Refusal | null {
+export function judgeHistory(
+  refusal: PeerRefusal | null,
+  { id, to }: Hello,
+  findFork: () => Fork | null,
+): PeerRefusal | null {
   const isOfCluster = refusal === null || refusal.code === notAMember || refusal.code === departedCode
   const fork = isOfCluster ? findFork() : null
   if (fork === null) return refusal
@@ -221,7 +225,7 @@ export function judgeHistory(refusal: Refusal | null, { id, to }: Hello, findFor
   return { code: forked, sentence, fork }
 }
 
-export function refuseVersion(versions: VersionRange): Refusal {
+export function refuseVersion(versions: VersionRange): PeerRefusal {
   const both = `it speaks ${describeVersions(versions)}, this node speaks ${describeVersions(spokenVersions)}`
   return { code: 'protocol-version', sentence: `${both}: run the same release on every node, or successive ones` }
 }
@@ -231,11 +235,11 @@ export function refuseVersion(versions: VersionRange): Refusal {
  * entry that this node knows. It is accepted when it knows a newer configuration.
  */
 export function judgeCaller(
-  own: Identity,
+  own: PeerIdentity,
   hello: Hello,
   isMember: (id: NodeId) => boolean,
   { committedIndex, departed = [] }: KnownConfigurations,
-): Refusal | null {
+): PeerRefusal | null {
   const { id, to } = hello
   const refusal = judgeCluster(own, hello)
   if (refusal !== null) return refusal
@@ -269,7 +273,12 @@ function distinctName(id: NodeId, other: NodeId): string {
 }
 
 /** Why a node that answered must be refused, or null. Throws a ProtocolError when it answered for another channel. */
-export function judgeAnswer(own: Identity, hello: Hello, dialled: NodeId, channel: Channel): Refusal | null {
+export function judgeAnswer(
+  own: PeerIdentity,
+  hello: Hello,
+  dialled: NodeId,
+  channel: LinkChannel,
+): PeerRefusal | null {
   const refusal = judgeCluster(own, hello)
   if (refusal !== null) return refusal
   if (hello.id !== dialled || hello.to !== own.id)
@@ -283,9 +292,9 @@ export function judgeAnswer(own: Identity, hello: Hello, dialled: NodeId, channe
 }
 
 export function judgeCluster(
-  own: Pick<Identity, 'cluster'>,
+  own: Pick<PeerIdentity, 'cluster'>,
   { cluster }: { readonly cluster: string },
-): Refusal | null {
+): PeerRefusal | null {
   if (cluster === own.cluster) return null
   return {
     code: 'cluster',
@@ -293,7 +302,7 @@ export function judgeCluster(
   }
 }
 
-function judgeFounding(own: Identity, { foundingDigest }: Hello): Refusal | null {
+function judgeFounding(own: PeerIdentity, { foundingDigest }: Hello): PeerRefusal | null {
   if (foundingDigest === own.foundingDigest) return null
   return {
     code: 'founding',

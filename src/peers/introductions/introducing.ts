@@ -3,12 +3,12 @@
 import { messageOf } from '../../base/errors.ts'
 import { type Address, formatAddress } from '../../config/address.ts'
 import type { Greeting } from '../handshake/greeting.ts'
-import { type Hello, judgeCluster, type Refusal, refuseName, refuseVersion } from '../handshake/handshake.ts'
+import { type Hello, judgeCluster, type PeerRefusal, refuseName, refuseVersion } from '../handshake/handshake.ts'
 import { isNamed, type Opener } from '../handshake/security.ts'
 import { Link } from '../links/link.ts'
-import { ownAddress, type Settings } from '../settings.ts'
+import { ownAddress, type PeerSettings } from '../settings.ts'
 import { frameBytes, ProtocolError } from '../wire/frames.ts'
-import { type Answer, encodeAnswer, encodeIntroduction, type Introduction } from './introduction.ts'
+import { encodeAnswer, encodeIntroduction, type Introduction, type NodeAnswer } from './introduction.ts'
 
 /** The kernel repeats a lost SYN only after a second. A new attempt starts sooner. */
 const connectTimeoutMs = 500
@@ -17,10 +17,10 @@ export const answerTimeoutMs = 15_000
 
 /** Takes the greeting of a caller. Returns that of a member, and answers or refuses every other one. */
 export function receiveGreeting(
-  settings: Settings,
+  settings: PeerSettings,
   link: Link,
   greeting: Greeting,
-  refuse: (caller: string | null, refusal: Refusal) => void,
+  refuse: (caller: string | null, refusal: PeerRefusal) => void,
 ): Hello | null {
   switch (greeting.type) {
     case 'hello':
@@ -42,7 +42,7 @@ export function receiveGreeting(
 }
 
 /** Sends the answer over the link, and closes it. */
-async function answerIntroduction(settings: Settings, link: Link, introduction: Introduction): Promise<void> {
+async function answerIntroduction(settings: PeerSettings, link: Link, introduction: Introduction): Promise<void> {
   link.expectWithin(answerTimeoutMs, 'this node could not answer')
   try {
     link.answer(encodeAnswer(await settings.answer(introduction)))
@@ -56,11 +56,11 @@ async function answerIntroduction(settings: Settings, link: Link, introduction: 
  * this node listens.
  */
 export async function introduce(
-  settings: Settings,
+  settings: PeerSettings,
   address: Address,
   introduction: Omit<Introduction, 'peerAddress'>,
   ownPort: number,
-): Promise<Answer> {
+): Promise<NodeAnswer> {
   const opener = settings.security.opener(null)
   for (;;) {
     try {
@@ -72,12 +72,12 @@ export async function introduce(
 }
 
 function askOnce(
-  settings: Settings,
+  settings: PeerSettings,
   opener: Opener,
   address: Address,
   introduction: Omit<Introduction, 'peerAddress'>,
   ownPort: number,
-): Promise<Answer> {
+): Promise<NodeAnswer> {
   const { lookup } = settings
   return new Promise((resolve, reject) => {
     const say = () => {
@@ -108,7 +108,7 @@ function askOnce(
  * Why a node that answered must be refused, or null. Throws an Error with the reason when the other node has refused
  * this one.
  */
-function judgeAnswer({ socket }: Link, greeting: Greeting): Refusal | null {
+function judgeAnswer({ socket }: Link, greeting: Greeting): PeerRefusal | null {
   switch (greeting.type) {
     case 'answer': {
       const { answer } = greeting

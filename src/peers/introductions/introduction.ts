@@ -67,7 +67,7 @@ export interface MemberNode {
   readonly runId?: string
 }
 
-export type Answer = WaitingNode | MemberNode
+export type NodeAnswer = WaitingNode | MemberNode
 
 export function encodeIntroduction(introduction: Introduction): Frame {
   const { cluster, name, incarnation, peerAddress, wantsToJoin } = introduction
@@ -85,7 +85,7 @@ export function decodeIntroduction(fields: Fields): Introduction {
   }
 }
 
-export function encodeAnswer(answer: Answer): Frame {
+export function encodeAnswer(answer: NodeAnswer): Frame {
   const begin = [controlTypes.answer, ...versionFields, answer.type] as const
   if (answer.type === 'waiting') {
     const { name, incarnation, membersDigest, unixMs, freeBytes, beginsLater } = answer
@@ -107,7 +107,7 @@ export function encodeAnswer(answer: Answer): Frame {
   return frame(packHeader(runId === undefined ? fields : [...fields, runId]))
 }
 
-export function decodeAnswer(fields: Fields): Answer {
+export function decodeAnswer(fields: Fields): NodeAnswer {
   const type = fields.text('type', maxNameLength)
   if (type === 'waiting') {
     return {

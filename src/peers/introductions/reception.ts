@@ -4,17 +4,17 @@
 import type { Socket } from 'node:net'
 import type { Address } from '../../config/address.ts'
 import type { Greeting } from '../handshake/greeting.ts'
-import { judgeCluster, type Refusal, refuseWaiting, undisclosed } from '../handshake/handshake.ts'
+import { judgeCluster, type PeerRefusal, refuseWaiting, undisclosed } from '../handshake/handshake.ts'
 import { type Credentials, isProven } from '../handshake/security.ts'
 import { Link } from '../links/link.ts'
-import { Listener } from '../links/listener.ts'
-import { type Settings, settings, type TransportOptions } from '../settings.ts'
+import { PeerServer } from '../links/listener.ts'
+import { type PeerSettings, peerSettings, type TransportOptions } from '../settings.ts'
 import { introduce, receiveGreeting } from './introducing.ts'
-import type { Answer, Introduction } from './introduction.ts'
+import type { Introduction, NodeAnswer } from './introduction.ts'
 
 export class Reception {
-  readonly #settings: Settings
-  readonly #listener: Listener
+  readonly #settings: PeerSettings
+  readonly #listener: PeerServer
   readonly #onMember: (peerAddress: string) => void
 
   /**
@@ -22,9 +22,9 @@ export class Reception {
    * former self.
    */
   constructor(options: TransportOptions, onMember: (peerAddress: string) => void) {
-    this.#settings = settings(options)
+    this.#settings = peerSettings(options)
     this.#onMember = onMember
-    this.#listener = new Listener(this.#settings, (socket) => this.#take(socket))
+    this.#listener = new PeerServer(this.#settings, (socket) => this.#take(socket))
   }
 
   /** Port in use. The system chose it if the options asked for port 0. */
@@ -42,7 +42,7 @@ export class Reception {
     this.#settings.security.use(credentials)
   }
 
-  introduce(address: Address, introduction: Omit<Introduction, 'peerAddress'>): Promise<Answer> {
+  introduce(address: Address, introduction: Omit<Introduction, 'peerAddress'>): Promise<NodeAnswer> {
     return introduce(this.#settings, address, introduction, this.port)
   }
 
@@ -70,7 +70,7 @@ export class Reception {
 
   #greeted(link: Link, greeting: Greeting): void {
     const { identity, security } = this.#settings
-    const refuse = (caller: string | null, refusal: Refusal) => this.#refuse(link, caller ?? 'a node', refusal)
+    const refuse = (caller: string | null, refusal: PeerRefusal) => this.#refuse(link, caller ?? 'a node', refusal)
     const hello = receiveGreeting(this.#settings, link, greeting, refuse)
     if (hello === null) return
     const refusal = judgeCluster(identity, hello)
@@ -82,7 +82,7 @@ export class Reception {
     this.#onMember(hello.peerAddress)
   }
 
-  #refuse(link: Link, caller: string, refusal: Refusal): void {
+  #refuse(link: Link, caller: string, refusal: PeerRefusal): void {
     const remote = link.socket.remoteAddress ?? 'an unknown address'
     const sentence = `Refused a connection from ${caller} at ${remote} (${refusal.code}): ${refusal.sentence}`
     this.#settings.journal.warnHourly(remote, refusal.code, { remote }, sentence)

@@ -12,7 +12,7 @@ import {
   judgeCaller,
   judgeHistory,
   nameShared,
-  type Refusal,
+  type PeerRefusal,
   refuseLostData,
   refuseName,
   refuseNamesake,
@@ -21,18 +21,18 @@ import {
 import { isNamed, isProven } from '../handshake/security.ts'
 import { receiveGreeting } from '../introductions/introducing.ts'
 import type { Introduction } from '../introductions/introduction.ts'
-import type { Settings } from '../settings.ts'
+import type { PeerSettings } from '../settings.ts'
 import { frame, frameBytes } from '../wire/frames.ts'
 import { controlTypes, type Fields, packHeader } from '../wire/header.ts'
-import type { Channel } from './channel.ts'
+import type { LinkChannel } from './channel.ts'
 import { Link, type LinkEnd } from './link.ts'
-import { Listener } from './listener.ts'
+import { PeerServer } from './listener.ts'
 
 export interface AcceptorEvents {
   isMember(id: NodeId): boolean
   configurations(): KnownConfigurations
   /** The greeting that this node sends now. */
-  hello(to: NodeId, channel: Channel, socket: Socket): Hello
+  hello(to: NodeId, channel: LinkChannel, socket: Socket): Hello
   /** Resolves with whether another process has the name of the caller. */
   isNamesake(hello: Hello, remote: string): Promise<boolean>
   findFork(hello: Hello): Fork | null
@@ -70,14 +70,14 @@ interface Call {
 const pong = frameBytes(frame(packHeader([controlTypes.pong])))
 
 export class Acceptor {
-  readonly #settings: Settings
+  readonly #settings: PeerSettings
   readonly #events: AcceptorEvents
-  readonly listener: Listener
+  readonly listener: PeerServer
 
-  constructor(settings: Settings, events: AcceptorEvents) {
+  constructor(settings: PeerSettings, events: AcceptorEvents) {
     this.#settings = settings
     this.#events = events
-    this.listener = new Listener(settings, (socket, greeted) => this.#take(socket, greeted))
+    this.listener = new PeerServer(settings, (socket, greeted) => this.#take(socket, greeted))
   }
 
   #take(socket: Socket, greeted: () => void): void {
@@ -108,7 +108,7 @@ export class Acceptor {
   }
 
   #greeted(call: Call, greeting: Greeting, onCaller: (hello: Hello) => void): void {
-    const refuse = (id: NodeId | null, refusal: Refusal) => this.#refuse(call, id, refusal)
+    const refuse = (id: NodeId | null, refusal: PeerRefusal) => this.#refuse(call, id, refusal)
     const hello = receiveGreeting(this.#settings, call.link, greeting, refuse)
     if (hello !== null) void this.#checkCaller(call, hello, onCaller)
     else if (greeting.type === 'introduction') this.#introduced(greeting.introduction)
@@ -152,11 +152,11 @@ export class Acceptor {
     this.#events.accepted(hello, link)
   }
 
-  #judge(call: Call, hello: Hello): Refusal | null {
+  #judge(call: Call, hello: Hello): PeerRefusal | null {
     return judgeHistory(this.#judgeIdentity(call, hello), hello, () => this.#events.findFork(hello))
   }
 
-  #judgeIdentity({ link }: Call, hello: Hello): Refusal | null {
+  #judgeIdentity({ link }: Call, hello: Hello): PeerRefusal | null {
     if (!isNamed(link.socket, hello.id)) return refuseName(hello.id)
     const { identity } = this.#settings
     return judgeCaller(identity, hello, (id) => this.#events.isMember(id), this.#events.configurations())
@@ -173,7 +173,7 @@ export class Acceptor {
     } else this.#events.frame(hello, fields, body)
   }
 
-  #refuse({ link, remote }: Call, id: NodeId | null, refusal: Refusal): void {
+  #refuse({ link, remote }: Call, id: NodeId | null, refusal: PeerRefusal): void {
     const caller = id ?? remote
     const sentence = `Refused a connection from ${caller} (${refusal.code}): ${refusal.sentence}`
     // A member that leaves or returns is nothing to warn about.

@@ -5,7 +5,7 @@ const slowestMs = 500
 const refusedMs = 2000
 
 /** A random delay of up to 50 ms after the first failure. The bound doubles up to 500 ms. `random` is in [0, 1). */
-export function backoffMs(failures: number, random: () => number): number {
+export function redialMs(failures: number, random: () => number): number {
   return random() * Math.min(slowestMs, firstMs * 2 ** Math.max(0, failures - 1))
 }
 

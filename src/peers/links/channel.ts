@@ -6,7 +6,7 @@ import type { PeerMessage } from '../../node/peer-messages.ts'
 
 export const channels = ['consensus', 'bulk'] as const
 
-export type Channel = (typeof channels)[number]
+export type LinkChannel = (typeof channels)[number]
 
 /**
  * AppendEntries can be large too, but followers need heartbeats and entries in order. Raft limits how many are in
@@ -19,7 +19,7 @@ const bulkTypes: ReadonlySet<PeerMessage['type']> = new Set([
   'HashesResponse',
 ])
 
-export function channelOf(type: PeerMessage['type']): Channel {
+export function channelOf(type: PeerMessage['type']): LinkChannel {
   return bulkTypes.has(type) ? 'bulk' : 'consensus'
 }
 

@@ -2,19 +2,19 @@
 
 import type { NodeId } from '../../raft/entry.ts'
 import { departedCode } from '../handshake/handshake.ts'
-import type { Settings } from '../settings.ts'
-import type { Channel } from './channel.ts'
+import type { PeerSettings } from '../settings.ts'
+import type { LinkChannel } from './channel.ts'
 import type { LinkEnd } from './link.ts'
 
 export class DiallerJournal {
   readonly #id: NodeId
-  readonly #channel: Channel
-  readonly #settings: Settings
+  readonly #channel: LinkChannel
+  readonly #settings: PeerSettings
   /** Begins the names of the bulk connection. */
   readonly #bulk: string
   readonly #subject: string
 
-  constructor(id: NodeId, channel: Channel, settings: Settings) {
+  constructor(id: NodeId, channel: LinkChannel, settings: PeerSettings) {
     this.#id = id
     this.#channel = channel
     this.#settings = settings

@@ -2,7 +2,7 @@
 // after it has changed.
 
 /** The part of pino that this folder uses. */
-export interface Logger {
+export interface PeerLogger {
   info(fields: object, sentence: string): void
   warn(fields: object, sentence: string): void
 }
@@ -16,13 +16,13 @@ const maxAddresses = 256
 const hourMs = 3_600_000
 
 export class Journal {
-  readonly #logger: Logger
+  readonly #logger: PeerLogger
   readonly #states = new Map<string, string>()
   /** Reasons logged in this hour, by address. */
   readonly #hourly = new Map<string, Set<string>>()
   #hourBeganMs = performance.now()
 
-  constructor(logger: Logger) {
+  constructor(logger: PeerLogger) {
     this.#logger = logger
   }
 

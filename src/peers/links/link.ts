@@ -7,9 +7,9 @@ import { messageOf } from '../../base/errors.ts'
 import type { Standing } from '../../node/ports.ts'
 import type { Fork } from '../../raft/fork.ts'
 import { decodeGreeting, type Greeting } from '../handshake/greeting.ts'
-import { encodeRefusal, maxHandshakeBytes, type Refusal } from '../handshake/handshake.ts'
+import { encodeRefusal, maxHandshakeBytes, type PeerRefusal } from '../handshake/handshake.ts'
 import { describeError } from '../handshake/security.ts'
-import type { Settings } from '../settings.ts'
+import type { PeerSettings } from '../settings.ts'
 import { type Frame, FrameParser, frameBytes, ProtocolError } from '../wire/frames.ts'
 import { type Fields, unpackHeader } from '../wire/header.ts'
 
@@ -18,7 +18,7 @@ export interface LinkEnd {
   /** Code of the system error or of the refusal. */
   readonly code: string | null
   readonly sentence: string
-  /** See Refusal. */
+  /** See PeerRefusal. */
   readonly standing?: Standing
   readonly committedIndex?: number
   readonly fork?: Fork
@@ -41,7 +41,7 @@ const closeTimeoutMs = 500
 
 export class Link {
   readonly socket: Socket
-  readonly #settings: Settings
+  readonly #settings: PeerSettings
   readonly #handlers: LinkHandlers
   readonly #maxSilentMs: number
   readonly #parser: FrameParser
@@ -59,7 +59,7 @@ export class Link {
    */
   #silentMs = 0
 
-  constructor(socket: Socket, settings: Settings, maxSilentMs: number, handlers: LinkHandlers) {
+  constructor(socket: Socket, settings: PeerSettings, maxSilentMs: number, handlers: LinkHandlers) {
     this.socket = socket
     this.#settings = settings
     this.#handlers = handlers
@@ -130,7 +130,7 @@ export class Link {
   }
 
   /** Sends the reason to the other end, then closes. */
-  refuse(refusal: Refusal): void {
+  refuse(refusal: PeerRefusal): void {
     const { code, sentence } = refusal
     this.#sayLast(encodeRefusal(refusal), { cause: 'refusedByUs', code, sentence })
   }

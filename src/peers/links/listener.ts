@@ -5,7 +5,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { exitCodes, FatalError } from '../../base/errors.ts'
 import { formatAddress } from '../../config/address.ts'
 import { describeError } from '../handshake/security.ts'
-import type { Settings } from '../settings.ts'
+import type { PeerSettings } from '../settings.ts'
 import { PendingConnections } from './pending-connections.ts'
 
 /** Call `greeted` when the connection has proved to be a member's. It then no longer counts towards the limit. */
@@ -19,15 +19,15 @@ const maxStrangers = 128
 /** Connections with TLS that have not sent a greeting. */
 const maxCallers = 64
 
-export class Listener {
-  readonly #settings: Settings
+export class PeerServer {
+  readonly #settings: PeerSettings
   readonly #onOpen: OnOpen
   readonly #server: Server
   readonly #strangers = new PendingConnections(maxStrangers)
   readonly #callers = new PendingConnections(maxCallers)
 
   /** `onOpen` receives each connection that may send frames. */
-  constructor(settings: Settings, onOpen: OnOpen) {
+  constructor(settings: PeerSettings, onOpen: OnOpen) {
     this.#settings = settings
     this.#onOpen = onOpen
     this.#server = createServer({ noDelay: true }, (socket) => this.#take(socket))

@@ -10,7 +10,7 @@ import { type Ends, messageTypes } from './message-types.ts'
 
 export const maxResultsPerFrame = 200
 
-export const maxResultBytes = 4096
+export const maxWireResultBytes = 4096
 
 export function encodeResultsRequest({ term, indexes }: ResultsRequest): Frame {
   return frame(packHeader([messageTypes.ResultsRequest, term, indexes]))
@@ -26,9 +26,9 @@ export function encodeResultsResponse({ term, results }: ResultsResponse): Frame
   const indexes = results.map(({ index }) => index)
   const sizes = texts.map(({ length }) => length)
   for (const [i, size] of sizes.entries()) {
-    if (size === 0 || size > maxResultBytes)
+    if (size === 0 || size > maxWireResultBytes)
       throw new Error(
-        `Cannot send the result of command ${indexes[i]}: it has ${size} bytes, not 1 to ${maxResultBytes}`,
+        `Cannot send the result of command ${indexes[i]}: it has ${size} bytes, not 1 to ${maxWireResultBytes}`,
       )
   }
   return frame(packHeader([messageTypes.ResultsResponse, term, indexes, sizes]), texts)
@@ -36,7 +36,7 @@ export function encodeResultsResponse({ term, results }: ResultsResponse): Frame
 
 export function decodeResultsResponse(fields: Fields, term: number, body: Uint8Array, ends: Ends): ResultsResponse {
   const indexes = decodeIndexes(fields)
-  const sizes = fields.integers('sizes', maxResultsPerFrame, maxResultBytes)
+  const sizes = fields.integers('sizes', maxResultsPerFrame, maxWireResultBytes)
   if (sizes.length !== indexes.length) throw new ProtocolError('ResultsResponse has lists of different lengths')
   let end = 0
   const results = indexes.map((index, i): KeptResult => {

@@ -51,11 +51,11 @@ export async function judgeDirectory(
     return null
   }
   reading.metafile = await readMetafile(disk, directory)
-  return judge(disk, directory, reading.metafile, reading)
+  return judgeContents(disk, directory, reading.metafile, reading)
 }
 
 /** Judges everything except the metafile, which the rest must match. */
-export async function judge(
+export async function judgeContents(
   disk: ReadOnlyDisk,
   directory: string,
   { identity, hardState, commitIndex, commitTerm, lastAtStop }: MetafileContent,

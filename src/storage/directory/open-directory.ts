@@ -30,7 +30,7 @@ import { SnapshotEncoder, snapshotId, snapshotName } from '../snapshots/snapshot
 import { isIncomingName, writeSnapshot } from '../snapshots/snapshot-store.ts'
 import {
   type JudgedDirectory,
-  judge,
+  judgeContents,
   refuseHalfRestored,
   refuseShortLog,
   refuseWithoutMetafile,
@@ -91,9 +91,9 @@ export async function openDirectory(options: DirectoryOptions): Promise<OpenedDi
   for (const name of newcomerFiles) if (names.includes(name)) await disk.remove(`${directory}/${name}`)
   const { content } = metafile
   checkIdentity(options, content.identity)
-  const judged = await judge(disk, directory, content)
+  const judged = await judgeContents(disk, directory, content)
   refuseShortLog(directory, judged)
-  const recovered = recover(content, judged)
+  const recovered = recoveredOf(content, judged)
   const { promisedMs } = content
   // The metafile comes first. After the cut, nothing else would show that the log was torn.
   const start = { bootId: options.bootId ?? null, isTorn: judged.scanned.torn !== null }
@@ -237,7 +237,7 @@ function checkIdentity({ directory, identity: wanted }: DirectoryOptions, stored
   }
 }
 
-export function recover(
+export function recoveredOf(
   { hardState, identity }: MetafileContent,
   { snapshots, isLogSuperseded, scanned }: JudgedDirectory,
 ): Recovered {

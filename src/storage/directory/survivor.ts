@@ -13,7 +13,7 @@ import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../sna
 import { OpenSnapshot } from '../snapshots/stored-snapshot.ts'
 import { entriesOf } from './inspect-directory.ts'
 import { type JudgedDirectory, judgeDirectory, type Reading } from './judge-directory.ts'
-import { recover } from './open-directory.ts'
+import { recoveredOf } from './open-directory.ts'
 
 export interface Survivor {
   readonly identity: Identity
@@ -42,7 +42,7 @@ export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promi
     const { newest } = judged.snapshots
     return {
       identity: metafile.identity,
-      recovered: recover(metafile, judged),
+      recovered: recoveredOf(metafile, judged),
       missing: judged.missing,
       snapshot: newest && (await open(disk, directory, newest)),
       hasApplicationState: newest !== null && hasApplicationState(newest),

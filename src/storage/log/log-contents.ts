@@ -17,7 +17,7 @@ import {
   recordTimesAt,
 } from './record.ts'
 import type { BatchHeader, Position } from './segment.ts'
-import { beginningOf } from './segment.ts'
+import { restartPointOf } from './segment.ts'
 
 const noTimes: EntryTimes = { timestampMs: 0, clusterTimeMs: 0 }
 
@@ -75,7 +75,7 @@ export class LogContents {
 
   /** Throws when the records cannot be part of the log. `position` is where the content begins. */
   add(header: BatchHeader, content: Buffer, position: Position): void {
-    const beginning = beginningOf(header, content)
+    const beginning = restartPointOf(header, content)
     if (beginning !== null) {
       this.#beginAfter(beginning, position.segment)
       this.#isBaseStated = true

@@ -155,7 +155,7 @@ export function encodeBeginning(content: Uint8Array, termBefore: number): void {
 }
 
 /** The entry after which the log begins again with this batch. Null for any other batch. */
-export function beginningOf(header: BatchHeader, content: Uint8Array): EntryId | null {
+export function restartPointOf(header: BatchHeader, content: Uint8Array): EntryId | null {
   if (header.records > 0 || header.firstIndex === 0 || content.length !== beginningBytes) return null
   return { index: header.firstIndex - 1, term: readU48(content, 0) }
 }

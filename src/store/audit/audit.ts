@@ -9,7 +9,7 @@ import type { Now } from '../entry-context.ts'
 import { object, oneOf, orNull, type ValueOf } from '../shape.ts'
 import { actionFields, type Signature } from './signature.ts'
 
-export const maxLines = 1000
+export const maxAuditLines = 1000
 /** Longer than a request waits for one step. */
 export const maxSilenceMs = 90_000
 /** Timers and applications repeat these actions. Beyond `maxRoutineLines`, their lines give way first. */
@@ -77,13 +77,13 @@ export class Audit {
   /** Returns false when the line of a snapshot does not fit after the earlier ones. */
   load(line: AuditLine, now: Now): boolean {
     const isInOrder = (this.#lines.at(-1)?.index ?? 0) <= line.index && line.index <= now.index
-    if (!isInOrder || line.clusterTimeMs > now.clusterTimeMs || this.#lines.length === maxLines) return false
+    if (!isInOrder || line.clusterTimeMs > now.clusterTimeMs || this.#lines.length === maxAuditLines) return false
     this.#keep([...this.#lines, auditRow(line)])
     return true
   }
 
   #keep(lines: AuditLine[]): void {
-    if (lines.length > maxLines) {
+    if (lines.length > maxAuditLines) {
       const routine = lines.filter(({ action }) => routineActions.includes(action))
       lines.splice(routine.length > maxRoutineLines ? lines.indexOf(routine[0] as AuditLine) : 0, 1)
     }

@@ -7,9 +7,9 @@ import type { Queues } from '../jobs/queues.ts'
 import {
   defaultSettings,
   knownSettings,
+  type QueueSetting,
   queueSettings,
   type Rate,
-  type SettingName,
   type SomeQueueSettings,
   settingRows,
 } from '../jobs/settings.ts'
@@ -72,7 +72,7 @@ function watch({ version, queues, schedules }: Watched, command: StoreCommand): 
   }
 }
 
-function shown(value: SomeQueueSettings[SettingName], name: SettingName) {
+function shown(value: SomeQueueSettings[QueueSetting], name: QueueSetting) {
   if (typeof value !== 'object' || value === null) return value
   return queueSettings[name].kind === 'target'
     ? targetText(value as FailureTarget)

@@ -5,10 +5,10 @@ import { since } from '../../base/cluster-version.ts'
 import type { Sessions } from '../sessions.ts'
 import type { Turn } from './groups.ts'
 import { hasStarted, isSuspect, type Job, workflowVersionOf } from './job.ts'
-import { isBefore, type JobTable } from './job-table.ts'
+import { type JobTable, startsBefore } from './job-table.ts'
 import type { OpenQueue } from './open-queue.ts'
 import { byPriority } from './places.ts'
-import type { Workers } from './workers.ts'
+import type { WorkerPool } from './workers.ts'
 
 export interface Assignment {
   readonly job: Job
@@ -22,7 +22,7 @@ export function isAtConcurrency({ jobs, settings: { concurrency } }: OpenQueue):
 /** Null when no job may start, or no worker has a slot for one. The limits of the queue are not checked here. */
 export function nextAssignment(
   jobs: JobTable,
-  workers: Workers,
+  workers: WorkerPool,
   sessions: Sessions,
   version: number,
 ): Assignment | null {
@@ -41,7 +41,7 @@ function isTurnOfHeld(held: Job, other: Job, { wasTurnOfHeld }: JobTable): boole
   return !wasTurnOfHeld && held.atMs < other.atMs && held.priority >= other.priority
 }
 
-function nextUnheld(jobs: JobTable, workers: Workers, sessions: Sessions, version: number): Assignment | null {
+function nextUnheld(jobs: JobTable, workers: WorkerPool, sessions: Sessions, version: number): Assignment | null {
   const ordinary = jobs.next(false)
   const suspect = jobs.next(true)
   if (suspect !== undefined && (ordinary === undefined || comesFirst(suspect, ordinary, version))) {
@@ -59,11 +59,11 @@ function nextUnheld(jobs: JobTable, workers: Workers, sessions: Sessions, versio
  */
 function comesFirst(suspect: Turn, ordinary: Turn, version: number): boolean {
   const shareTurn = version >= since.sharedTurn && suspect.job.group === null && ordinary.job.group === null
-  return shareTurn ? byPriority(suspect.job, ordinary.job) < 0 : isBefore(suspect, ordinary)
+  return shareTurn ? byPriority(suspect.job, ordinary.job) < 0 : startsBefore(suspect, ordinary)
 }
 
 /** For a job that the caller has chosen. Null when no worker may get it. */
-export function assignmentOf(job: Job, isSuspect: boolean, workers: Workers, sessions: Sessions): Assignment | null {
+export function assignmentOf(job: Job, isSuspect: boolean, workers: WorkerPool, sessions: Sessions): Assignment | null {
   const session = workerFor(job, isSuspect, workers, sessions)
   return session === undefined ? null : { job, session }
 }
@@ -72,7 +72,7 @@ export function assignmentOf(job: Job, isSuspect: boolean, workers: Workers, ses
  * The freest worker among those that are least likely to hold the job, and then have failed it least often. A suspect
  * gets no session that runs another suspect, because one of them may crash the process.
  */
-function workerFor(job: Job, isSuspect: boolean, workers: Workers, sessions: Sessions): string | undefined {
+function workerFor(job: Job, isSuspect: boolean, workers: WorkerPool, sessions: Sessions): string | undefined {
   let best: string | undefined
   let fewest = Number.POSITIVE_INFINITY
   let leastDoubt = Number.POSITIVE_INFINITY
@@ -96,7 +96,7 @@ const fullCircle = 2 ** 50
  * 0 if nothing suggests that the worker would hold the job. A held job visits the workers that have held jobs in a
  * circle, by their numbers, because one of them may have the right code for this job. Too old workers come last.
  */
-function doubtOf(job: Job, { session, number }: { session: string; number: number }, workers: Workers): number {
+function doubtOf(job: Job, { session, number }: { session: string; number: number }, workers: WorkerPool): number {
   const { held } = job.runs
   const isTooOld = workers.lacks(session, workflowVersionOf(job) ?? 0)
   if (held === undefined) return Number(isTooOld)

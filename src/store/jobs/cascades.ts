@@ -2,7 +2,7 @@
 // tried again. A family may have 100,000 children, so each call of `advanceFamily` changes one job.
 
 import type { Budget } from '../entry-context.ts'
-import type { Family, Link } from './families.ts'
+import type { Family, FamilyLink } from './families.ts'
 import { forgetFailure } from './fixed-outcomes.ts'
 import { hasEnded, type Parent } from './job.ts'
 import { phaseOf } from './life.ts'
@@ -51,7 +51,7 @@ function endRetry(queues: Queues, family: Family): void {
     queues.change(family.queue).life.resume(parent)
 }
 
-function release(queues: Queues, link: Link, cancels: boolean): void {
+function release(queues: Queues, link: FamilyLink, cancels: boolean): void {
   const child = queues.childOf(link, true)
   queues.families.unlink(link)
   if (child === undefined) return

@@ -34,8 +34,8 @@ export const SavedLink = object({
   ended: optional(oneOf('done', 'failed', 'cancelled')),
   error: optional(errorText),
 })
-export type Link = ValueOf<typeof SavedLink> & { readonly result?: string | undefined }
-type LinkPlace = Pick<Link, 'family' | 'step' | 'position'>
+export type FamilyLink = ValueOf<typeof SavedLink> & { readonly result?: string | undefined }
+type LinkPlace = Pick<FamilyLink, 'family' | 'step' | 'position'>
 
 interface Entry {
   readonly number: number
@@ -61,7 +61,7 @@ export class Families {
   readonly #families = new Ordered<Family>(byNumber)
   /** Families with a task, or whose blocked parent can continue. */
   readonly #due = new Ordered<Entry>(byNumber)
-  readonly #links = new Ordered<Link, LinkPlace>(byPlace)
+  readonly #links = new Ordered<FamilyLink, LinkPlace>(byPlace)
   readonly #openByStep = new Ordered<OpenChildren, Omit<OpenChildren, 'count'>>(byStep)
   /** Children that wait for their own children. */
   readonly #blockedChildren = new Ordered<Job, ChildPlace>(byParent)
@@ -116,26 +116,26 @@ export class Families {
     this.#families.remove(entry.family)
   }
 
-  linkAt(place: LinkPlace): Link | undefined {
+  linkAt(place: LinkPlace): FamilyLink | undefined {
     const link = this.#links.firstFrom(place)
     return link !== undefined && byPlace(link, place) === 0 ? link : undefined
   }
 
   /** The links of one family from this place on, by step and position. They must not change meanwhile. */
-  *linksFrom(place: LinkPlace): Generator<Link, void, undefined> {
+  *linksFrom(place: LinkPlace): Generator<FamilyLink, void, undefined> {
     for (const link of this.#links.from(place)) {
       if (link.family !== place.family) return
       yield link
     }
   }
 
-  link(link: Link): void {
+  link(link: FamilyLink): void {
     this.#links.add(link)
     this.#countLink(link.step, 1)
     this.#total.countFixed(bytesOf(link), 1)
   }
 
-  unlink(link: Link): void {
+  unlink(link: FamilyLink): void {
     this.#links.remove(link)
     this.#countLink(link.step, -1)
     this.#total.countFixed(bytesOf(link), -1)
@@ -169,7 +169,7 @@ export class Families {
     return child?.details.parent?.family === family ? child : undefined
   }
 
-  copy(): { readonly families: Iterable<Family>; readonly links: Iterable<Link> } {
+  copy(): { readonly families: Iterable<Family>; readonly links: Iterable<FamilyLink> } {
     return { families: this.#families.copy(), links: this.#links.copy() }
   }
 
@@ -209,7 +209,7 @@ function awaitedBy({ state, details: { isAway, awaiting, waits } }: Job): Entry[
   return waits.open.flatMap(({ kind, name }) => (kind === 'children' ? [name] : []))
 }
 
-function bytesOf({ ended, error, result }: Link): number {
+function bytesOf({ ended, error, result }: FamilyLink): number {
   return ended === undefined ? 0 : fixedOutcomeBytes + memoryOf(result ?? error ?? '')
 }
 

@@ -7,9 +7,9 @@
 
 import { prefixes } from '../../protocol/workflow.ts'
 import type { JobState } from '../commands/job-changes.ts'
-import type { Families, Link } from './families.ts'
+import type { Families, FamilyLink } from './families.ts'
 import { type Job, resultOf } from './job.ts'
-import { errorOf } from './job-error.ts'
+import { jobErrorOf } from './job-error.ts'
 
 export interface ChildOutcome {
   readonly state: JobState | 'deleted'
@@ -22,13 +22,13 @@ export function isFixed({ details }: Job, step: string): boolean {
 }
 
 /** `child` is undefined when it was deleted. */
-export function outcomeOfChild({ ended, error, result }: Link, child: Job | undefined): ChildOutcome {
+export function outcomeOfChild({ ended, error, result }: FamilyLink, child: Job | undefined): ChildOutcome {
   if (ended !== undefined) return { state: ended, error, result }
   if (child === undefined) return { state: 'deleted' }
   const { state, runs } = child
   return {
     state,
-    error: state === 'failed' || runs.hasExpired ? (errorOf(child) ?? '') : undefined,
+    error: state === 'failed' || runs.hasExpired ? (jobErrorOf(child) ?? '') : undefined,
     result: resultOf(child),
   }
 }
@@ -41,11 +41,11 @@ export function keepOutcome(families: Families, parent: Job | undefined, child: 
   if (link === undefined || link.ended !== undefined) return
   const { state, error, result } = outcomeOfChild(link, child)
   families.unlink(link)
-  families.link({ ...link, ended: state as Link['ended'], error, result })
+  families.link({ ...link, ended: state as FamilyLink['ended'], error, result })
 }
 
 /** The parent is retried. A child that was done keeps its result, and any other gets another chance. */
-export function forgetFailure(families: Families, link: Link): Link {
+export function forgetFailure(families: Families, link: FamilyLink): FamilyLink {
   if (link.ended === undefined || link.ended === 'done') return link
   const open = { ...link, ended: undefined, error: undefined }
   families.unlink(link)

@@ -42,7 +42,7 @@ export type MessageOrder = (a: string, b: string) => number
 export function logOrderOf(meta: Meta | null): MessageOrder {
   let places: ReadonlyMap<string, number> | undefined
   function placeOf(name: string): number {
-    places ??= new Map(entriesOf(meta, 'message').map(([each], at) => [each, at]))
+    places ??= new Map(ofKind(meta, 'message').map(([each], at) => [each, at]))
     return places.get(name) ?? 0
   }
   return (a, b) => (sentMsOf(meta, a) ?? 0) - (sentMsOf(meta, b) ?? 0) || placeOf(a) - placeOf(b)
@@ -63,7 +63,7 @@ export function withMoved(meta: Meta | null, messages: readonly KeptMessage[]): 
 }
 
 /** The records of one kind, with their names after the prefix. */
-export function entriesOf(meta: Meta | null, kind: keyof Records): readonly (readonly [name: string, json: string])[] {
+export function ofKind(meta: Meta | null, kind: keyof Records): readonly (readonly [name: string, json: string])[] {
   const prefix = prefixes[kind]
   const found: (readonly [string, string])[] = []
   for (const [name, json] of meta?.entries ?? [])
@@ -81,9 +81,9 @@ function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: 
 function unmarkedOf(meta: Meta | null, areReceived: boolean): readonly KeptMessage[] {
   if (meta === null || meta.messages === 0) return noMessages
   const winners = new Set(
-    entriesOf(meta, 'anyEnd').map(([, json]) => fieldsOf<Records['anyEnd']>(parseJson(json)).message),
+    ofKind(meta, 'anyEnd').map(([, json]) => fieldsOf<Records['anyEnd']>(parseJson(json)).message),
   )
-  return entriesOf(meta, 'message').flatMap(([name, json]) => {
+  return ofKind(meta, 'message').flatMap(([name, json]) => {
     const head = /^\{"sentMs":(\d{1,15}),(?="value":)/.exec(json)
     const isReceived = winners.has(name) || meta.entries.has(prefixes.waitEnd + name)
     return head === null || isReceived !== areReceived

@@ -21,7 +21,7 @@ export function isPast({ outcome }: Pick<Attempt, 'outcome'>): boolean {
 }
 
 /** Why its last failed attempt has failed, or that it has expired. */
-export function errorOf(job: Job): string | null {
+export function jobErrorOf(job: Job): string | null {
   if (job.runs.hasExpired) return 'The job expired before its first start'
   const failed = failedAttemptOf(job)
   if (failed !== undefined) return causeOf(failed)

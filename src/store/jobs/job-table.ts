@@ -117,7 +117,7 @@ export class JobTable {
     if (job === undefined) return grouped
     const place = placeInLine(job)
     const turn = { job, place: this.turnOfUngrouped === 0 ? place : Math.max(place, this.turnOfUngrouped) }
-    return grouped !== undefined && isBefore(grouped, turn) ? grouped : turn
+    return grouped !== undefined && startsBefore(grouped, turn) ? grouped : turn
   }
 
   /** The job that starts next among the held ones, which `next` leaves out. */
@@ -206,7 +206,7 @@ export class JobTable {
   }
 }
 
-export function isBefore(a: Turn, b: Turn): boolean {
+export function startsBefore(a: Turn, b: Turn): boolean {
   return (b.job.priority - a.job.priority || a.place - b.place || a.job.sequence - b.job.sequence) < 0
 }
 

@@ -5,7 +5,7 @@ import { depthProblem, maxJsonDepth } from '../../json/json.ts'
 import { memoryOf } from '../size.ts'
 import { failureTargetOf } from './failure-mark.ts'
 import { type Job, jobOverheadBytes } from './job.ts'
-import { errorOf, failedStepOf } from './job-error.ts'
+import { failedStepOf, jobErrorOf } from './job-error.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 
 /** The length of the error on a full store. */
@@ -21,7 +21,7 @@ export function addFailureJob(store: StoreState, queue: OpenQueue, failed: Job):
 
 function failureJson(store: StoreState, queue: string, failed: Job): string {
   const { id, json, details } = failed
-  const error = errorOf(failed) ?? ''
+  const error = jobErrorOf(failed) ?? ''
   const failure = { queue, id, name: details.name ?? null, error, step: failedStepOf(failed) }
   const head = JSON.stringify(failure)
   if (!store.hasRoom(jobOverheadBytes + memoryOf(head) + memoryOf(json)))

@@ -9,7 +9,7 @@ import type { JobTable } from './job-table.ts'
 import type { KeptIds } from './kept-ids.ts'
 import type { AllQueues, Life } from './life.ts'
 import type { QueueSettings } from './settings.ts'
-import type { Workers } from './workers.ts'
+import type { WorkerPool } from './workers.ts'
 
 /** tables.ts describes these. */
 export interface StoreState {
@@ -41,7 +41,7 @@ export interface OpenQueue {
   readonly totals: Record<'added' | 'done' | 'failed' | 'retried', number>
   readonly jobs: JobTable
   readonly keptIds: KeptIds
-  readonly workers: Workers
+  readonly workers: WorkerPool
   readonly life: Life
   familyOf(job: Pick<Job, 'id' | 'details'>): number
 }

@@ -26,7 +26,7 @@ import { type Eviction, nextWhenShort } from './room-starts.ts'
 import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
 import type { StoppingAttempt } from './stopping.ts'
 import { type NextStart, Takes } from './takes.ts'
-import { doubled, SavedWorker, Workers } from './workers.ts'
+import { doubled, SavedWorker, WorkerPool } from './workers.ts'
 
 export const QueueHead = object({
   name: isPlainName,
@@ -65,7 +65,7 @@ export class Queue implements OpenQueue {
   readonly jobs: JobTable
   readonly attempts: Attempts
   readonly life: Life
-  readonly workers = new Workers()
+  readonly workers = new WorkerPool()
   readonly takes = new Takes(this.workers)
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
   readonly totals = { added: 0, done: 0, failed: 0, retried: 0, expired: 0 }

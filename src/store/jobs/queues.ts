@@ -9,7 +9,7 @@ import type { Budget } from '../entry-context.ts'
 import { compareTexts } from '../ordered.ts'
 import type { Session } from '../sessions.ts'
 import { Size } from '../size.ts'
-import { Families, type Link } from './families.ts'
+import { Families, type FamilyLink } from './families.ts'
 import { keepOutcome } from './fixed-outcomes.ts'
 import type { KeptMessage } from './inbox.ts'
 import { type Details, hasEnded, type Job, outcomeOf } from './job.ts'
@@ -154,7 +154,7 @@ export class Queues implements Shared {
   }
 
   /** Undefined when the child was deleted. `isStoredEnough`: also a job that its queue has yet to remove. */
-  childOf({ queue, id, family }: Link, isStoredEnough = false): Job | undefined {
+  childOf({ queue, id, family }: FamilyLink, isStoredEnough = false): Job | undefined {
     const jobs = this.get(queue)?.jobs
     const job = isStoredEnough ? jobs?.getStored(id) : jobs?.get(id)
     return job?.details.parent?.family === family ? job : undefined

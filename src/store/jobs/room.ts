@@ -41,7 +41,7 @@ export interface QueuedJob {
 }
 
 /** A transaction that may use the reserve. */
-export interface Write {
+export interface ReserveWrite {
   /** The bytes that it adds, if each job that it makes done counts as deleted, apart from its result. */
   readonly growthBytes: number
   /** The bytes that it still takes a few seconds later: results go, but a child stays as long as its parent. */
@@ -155,7 +155,7 @@ export class Room {
   }
 
   /** Decides whether the store takes the write, and notes which attempts wait. */
-  admits(write: Write): boolean {
+  admits(write: ReserveWrite): boolean {
     const { writers, receivers, isKept } = write
     this.settle()
     const waiting = isKept ? writers : []
@@ -196,7 +196,7 @@ export class Room {
   }
 
   /** Whether the write needs nothing of the lead's eighth, or only for a moment. */
-  #passes({ growthBytes, lastingBytes }: Write): boolean {
+  #passes({ growthBytes, lastingBytes }: ReserveWrite): boolean {
     // The lead cannot grow either, so only ends can help.
     if (this.#store.isBeyondReserve) return growthBytes <= 0
     if (lastingBytes <= 0) return this.#fits(growthBytes, 'reserve')

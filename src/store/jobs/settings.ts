@@ -101,27 +101,27 @@ export const queueSettings = {
   },
 } as const satisfies Readonly<Record<string, Setting>>
 
-export type SettingName = keyof typeof queueSettings
+export type QueueSetting = keyof typeof queueSettings
 type ValueOfKind = { count: number; duration: number; size: number; rate: Rate; flag: boolean; target: FailureTarget }
 type ValueOf<Row extends Setting> = ValueOfKind[Row['kind']] | (Row['initial'] extends null ? null : never)
-export type QueueSettings = { readonly [Name in SettingName]: ValueOf<(typeof queueSettings)[Name]> }
+export type QueueSettings = { readonly [Name in QueueSetting]: ValueOf<(typeof queueSettings)[Name]> }
 /** A missing setting stays as it is. */
-export type SomeQueueSettings = { readonly [Name in SettingName]?: QueueSettings[Name] | undefined }
+export type SomeQueueSettings = { readonly [Name in QueueSetting]?: QueueSettings[Name] | undefined }
 
-export const settingRows = Object.entries(queueSettings) as readonly (readonly [SettingName, Setting])[]
+export const settingRows = Object.entries(queueSettings) as readonly (readonly [QueueSetting, Setting])[]
 
 export const defaultSettings = Object.fromEntries(
   settingRows.map(([name, { initial }]) => [name, initial]),
 ) as QueueSettings
 
-export function publicName(name: SettingName): string {
+export function publicName(name: QueueSetting): string {
   return name.replace(/Ms$/, '')
 }
 
 /** The settings that this cluster version knows. */
 export function knownSettings(settings: SomeQueueSettings, version: number): SomeQueueSettings {
   // A copy of the store calls this for 1,000 queues in one turn, and `Object.fromEntries` is too slow for that.
-  const known: Partial<Record<SettingName, unknown>> = {}
+  const known: Partial<Record<QueueSetting, unknown>> = {}
   for (const [name, row] of settingRows)
     if (settings[name] !== undefined && version >= (row.since ?? 0)) known[name] = settings[name]
   return known as SomeQueueSettings

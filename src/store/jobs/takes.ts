@@ -2,7 +2,7 @@
 // its result is complete only then. What remains of it lapses, or waits in its worker. No take outlasts its entry.
 
 import type { TakeJobs } from '../commands/job-changes.ts'
-import type { Workers } from './workers.ts'
+import type { WorkerPool } from './workers.ts'
 
 /** When a job may start. `limited`: the rate or a timed pause of the queue is the cause. */
 export interface NextStart {
@@ -24,11 +24,11 @@ interface Take {
 }
 
 export class Takes {
-  readonly #workers: Workers
+  readonly #workers: WorkerPool
   /** The takes that want more jobs, in the order of the entry. */
   readonly #bySession = new Map<string, Take[]>()
 
-  constructor(workers: Workers) {
+  constructor(workers: WorkerPool) {
     this.#workers = workers
   }
 

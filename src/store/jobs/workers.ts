@@ -42,7 +42,7 @@ type Worker = { -readonly [Name in keyof SavedWorker]-?: NonNullable<SavedWorker
 const minPauseMs = 50
 export const maxPauseMs = 1000
 
-export class Workers {
+export class WorkerPool {
   readonly #bySession = new Map<string, Worker>()
   /** Workers with a free slot. */
   readonly #free = new Ordered<Worker>(

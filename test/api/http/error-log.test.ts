@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FastifyRequest } from 'fastify'
 import { ErrorLog } from '../../../src/api/http/error-log.ts'
-import type { Problem } from '../../../src/api/http/problem.ts'
+import type { ProblemDetails } from '../../../src/api/http/problem.ts'
 import { ReadError } from '../../../src/base/errors.ts'
 import { loggerWithLines } from '../../telemetry/log-lines.ts'
 import { startApi } from '../running-api.ts'
@@ -47,7 +47,7 @@ test('the secret id of a session is not logged', () => {
   for (const [url, logged] of Object.entries(paths)) {
     const { logger, lines } = loggerWithLines()
     const request = { method: 'POST', url } as FastifyRequest
-    new ErrorLog(logger).answered(request, { code: 'no-leader' } as Problem, new Error('There is no leader.'))
+    new ErrorLog(logger).answered(request, { code: 'no-leader' } as ProblemDetails, new Error('There is no leader.'))
     assert.equal(lines[0]?.path, logged)
     assert.doesNotMatch(JSON.stringify(lines), /SECRET/)
   }

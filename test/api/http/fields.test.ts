@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { durationOf, durationText, timeOf } from '../../../src/api/http/fields.ts'
+import { durationOf, showDuration, timeOf } from '../../../src/api/http/fields.ts'
 import { limits } from '../../../src/store/commands/limits.ts'
 
 test('a duration may have several parts, and is never guessed', () => {
@@ -15,7 +15,7 @@ test('a duration may have several parts, and is never guessed', () => {
 
 test('every duration is read as it was written', () => {
   fc.assert(
-    fc.property(fc.integer({ min: 0, max: limits.durationMs }), (ms) => durationOf('ttl', durationText(ms)) === ms),
+    fc.property(fc.integer({ min: 0, max: limits.durationMs }), (ms) => durationOf('ttl', showDuration(ms)) === ms),
   )
 })
 

@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { type Role, roles, type Token } from '../../../src/config/roles.ts'
+import { roles, type Token, type TokenRole } from '../../../src/config/roles.ts'
 import { assertDescribed, readDocument } from '../described.ts'
 import { openEvents } from '../event-source.ts'
 import { startApi } from '../running-api.ts'
@@ -24,7 +24,7 @@ const readsWithPost = /^POST \/v1\/(reads|job-waits|jobs\/\{queue\}\/read$)/
 const open = /^\w+ \/(|openapi\.json|livez|readyz.*|health\/.*)$/
 
 /** The rules of the manual, independent of what the routes declare. */
-function roleByRules(route: string): Role | 'none' {
+function roleByRules(route: string): TokenRole | 'none' {
   if (open.test(route)) return 'none'
   if (forOperators.test(route)) return 'operator'
   return route.startsWith('GET ') || readsWithPost.test(route) ? 'read' : 'application'
@@ -104,7 +104,7 @@ test('STATUS_LISTEN asks for no token, and offers no data', async (t) => {
 
 test('a change of the tokens closes exactly the streams that would now be refused', async (t) => {
   const { api, port, ok } = await startStoreApi(t, {}, { tokens })
-  const watch = (role: Role) => openEvents(t, port, '/v1/kv?prefix=a', as(role))
+  const watch = (role: TokenRole) => openEvents(t, port, '/v1/kv?prefix=a', as(role))
   const [removed, lowered] = [await watch('read'), await watch('application')]
   const session = await openEvents(t, port, '/v1/sessions', as('application'), 'POST')
   api.renewTokens(tokens.slice(1).map((each) => (each.role === 'application' ? { ...each, role: 'read' } : each)))

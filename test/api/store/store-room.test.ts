@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describe } from '../../../src/api/cluster/status.ts'
+import { describeStatus } from '../../../src/api/cluster/status.ts'
 import { statusScreen, whyScreen } from '../../../src/cli/commands/status-screen.ts'
 import { findProblems } from '../../../src/node/status/diagnosis.ts'
 import { settings } from '../../statuses.ts'
@@ -13,7 +13,7 @@ type Started = Awaited<ReturnType<typeof startStoreApi>>
 function statusOf({ kit }: Started) {
   const status = kit.node.status()
   const problems = findProblems(status, settings).map((problem) => ({ ...problem, sinceMs: 0 }))
-  return { problems, response: { cluster: 'c', version: '1', ...describe(status, problems) } }
+  return { problems, response: { cluster: 'c', version: '1', ...describeStatus(status, problems) } }
 }
 
 function keyed(key: string) {

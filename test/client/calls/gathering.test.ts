@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { NumberedKeys } from '../../../src/client/calls/numbered-keys.ts'
+import { KeyIssuer } from '../../../src/client/calls/numbered-keys.ts'
 import { ConditionFailedError } from '../../../src/client/client.ts'
 import type { FakeSidecar, Request } from '../../cli/fake-sidecar.ts'
 import { failure, keysOf, ok, place, problem, scene } from '../client-kit.ts'
@@ -159,7 +159,7 @@ test('reads share one request, and those that did not fit into its answer follow
 })
 
 test('the floor of a key is the oldest request in progress, and a request that hangs is left behind', async () => {
-  const keys = new NumberedKeys()
+  const keys = new KeyIssuer()
   const next = async (commands = 1) => (await keys.use(commands, async (key) => key)).split('.')
   const [client] = await next()
   assert.deepEqual(await next(), [client, '2', '2'])

@@ -7,12 +7,12 @@ import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
 import { deferred } from '../../../src/client/calls/waiting.ts'
 import type { ClientOptions } from '../../../src/client/client.ts'
-import { machineOffsetMs, nowMs } from '../../../src/client/clock.ts'
+import { hostOffsetMs, nowMs } from '../../../src/client/clock.ts'
 import { createJson } from '../../../src/client/exact-json.ts'
 import { ok, problem, scene } from '../client-kit.ts'
 
 const hourMs = 3_600_000
-const monotonicMs = () => nowMs() + (machineOffsetMs ?? 0)
+const monotonicMs = () => nowMs() + (hostOffsetMs ?? 0)
 const held = { lock: 'a', claim: '1', fencingToken: 7 }
 const jobOf = (id: string) => ({ queue: 'q', id, token: 5, attempt: 1, group: null, data: 1 })
 

@@ -4,21 +4,21 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { judgeInstances } from '../../../src/node/application/findings.ts'
 import type { InstanceReport } from '../../../src/node/shared/application-views.ts'
-import { type Instance, instanceOf } from '../../../src/store/application.ts'
+import { type AppInstance, instanceOf } from '../../../src/store/application.ts'
 
 const ids = ['n1', 'n2', 'n3', 'n4', 'n5']
 const blank = { clearedIndex: 0, changedIndex: 0, finding: null, repair: null }
-const source: Instance = {
+const source: AppInstance = {
   ...blank,
   member: 'n1',
   finding: { by: 'results', index: 10, others: ['n5'], isOutvoted: true, isDeterministic: true, isSetAside: true },
 }
 
-function copyOf(from: string, member: string, snapshotIndex: number): Instance {
+function copyOf(from: string, member: string, snapshotIndex: number): AppInstance {
   return { ...blank, member, copy: { index: snapshotIndex + 5, from, snapshotIndex, isSettled: false } }
 }
 
-function judge(before: readonly Instance[], repair: InstanceReport['repair'] = null) {
+function judge(before: readonly AppInstance[], repair: InstanceReport['repair'] = null) {
   const members = ids.map((id) => ({ id, isRunning: true, report: { dissent: null, repair } as InstanceReport }))
   const facts = { index: 100, clusterTimeMs: 0, members, knownIds: ids, voters: ids, verdicts: [] }
   const instances = judgeInstances(before, facts)

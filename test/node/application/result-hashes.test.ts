@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Quotes } from '../../../src/node/application/quotes.ts'
-import { chunkBytes, forEachHash, ResultHashes } from '../../../src/node/application/result-hashes.ts'
+import { forEachHash, hashChunkBytes, ResultHashes } from '../../../src/node/application/result-hashes.ts'
 import { entry } from '../../entries.ts'
 
 /** The log of a real cluster begins far beyond 32 bits. */
@@ -25,7 +25,7 @@ test('answers of any size together give each hash exactly once, in whatever orde
       const found = []
       for (let after = 0; after < base + last; ) {
         const { bytes, through } = hashes.encode(after, base + last, limit)
-        assert.ok(through > after && bytes.length <= limit * chunkBytes)
+        assert.ok(through > after && bytes.length <= limit * hashChunkBytes)
         found.push(...visited(bytes, after, through))
         after = through
       }
@@ -71,7 +71,10 @@ test('bytes from another node never give a hash twice, and never throw', () => {
   const { bytes } = hashes.encode(0, 5, 1)
   assert.deepEqual(visited(Buffer.concat([bytes, bytes, bytes.subarray(1)])), [[5, 9, false]])
   fc.assert(
-    fc.property(fc.uint8Array({ minLength: chunkBytes, maxLength: 2 * chunkBytes }), (any) => void visited(any)),
+    fc.property(
+      fc.uint8Array({ minLength: hashChunkBytes, maxLength: 2 * hashChunkBytes }),
+      (any) => void visited(any),
+    ),
   )
 })
 

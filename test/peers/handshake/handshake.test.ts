@@ -4,7 +4,7 @@ import { pack, unpack } from 'msgpackr'
 import { until } from '../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../src/base/cluster-version.ts'
 import type { Greeting } from '../../../src/peers/handshake/greeting.ts'
-import { encodeHello, encodeRefusal, type Identity } from '../../../src/peers/handshake/handshake.ts'
+import { encodeHello, encodeRefusal, type PeerIdentity } from '../../../src/peers/handshake/handshake.ts'
 import { type Frame, frame, frameBytes } from '../../../src/peers/wire/frames.ts'
 import { packHeader } from '../../../src/peers/wire/header.ts'
 import {
@@ -54,7 +54,7 @@ const wrong: readonly (readonly [code: string, greeting: Frame])[] = [
 
 const unanswerable = 'http'
 
-async function listener(bench: Bench, overrides: Partial<Identity> = {}) {
+async function listener(bench: Bench, overrides: Partial<PeerIdentity> = {}) {
   const a = await bench.node('a', overrides)
   a.transport.setMembers(members({ a: a.address, b: '127.0.0.1:1' }))
   return a

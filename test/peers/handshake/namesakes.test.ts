@@ -6,7 +6,7 @@ import { until } from '../../../scripts/harness/until.ts'
 import type { Run } from '../../../src/node/ports.ts'
 import type { Hello } from '../../../src/peers/handshake/handshake.ts'
 import { Namesakes } from '../../../src/peers/handshake/namesakes.ts'
-import type { Answer } from '../../../src/peers/introductions/introduction.ts'
+import type { NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
 import {
   type Bench,
   connected,
@@ -27,7 +27,7 @@ const patient = { heartbeatIntervalMs: 3_600_000, rpcTimeoutMs: 7_200_000 }
 
 async function member(bench: Bench, id: string, ownRun = run(`run-of-${id}`)): Promise<TestNode> {
   const founding = { digest: '01', configuration: { members: [] }, founders: {}, after: { index: 0, term: 0 } }
-  const answer: Answer = { type: 'member', id, founding, cluster: null, joined: null, refusal: null }
+  const answer: NodeAnswer = { type: 'member', id, founding, cluster: null, joined: null, refusal: null }
   const node = await bench.node(id, { ...patient, answer: async () => answer })
   node.events.shown = standing(id, { run: ownRun })
   return node

@@ -8,11 +8,11 @@ import { decodeGreeting } from '../../../src/peers/handshake/greeting.ts'
 import { versionFields } from '../../../src/peers/handshake/protocol-version.ts'
 import { answerTimeoutMs } from '../../../src/peers/introductions/introducing.ts'
 import {
-  type Answer,
   encodeAnswer,
   encodeIntroduction,
   type Introduction,
   type MemberNode,
+  type NodeAnswer,
   type WaitingNode,
 } from '../../../src/peers/introductions/introduction.ts'
 import { Reception } from '../../../src/peers/introductions/reception.ts'
@@ -74,7 +74,7 @@ describe('an introduction', () => {
   test('is decoded to what was encoded, and so is its answer', () => {
     const asked = decodeGreeting(unpackHeader(encodeIntroduction(introduction).header), emptyBody)
     assert.deepEqual(asked, { type: 'introduction', introduction })
-    const answers: readonly Answer[] = [
+    const answers: readonly NodeAnswer[] = [
       waiting,
       { ...waiting, membersDigest: null },
       member,
@@ -114,7 +114,7 @@ describe('an introduction', () => {
 })
 
 /** A node without a cluster, and what it has noticed. */
-async function reception(security = sharedSecret, answer: () => Promise<Answer> = async () => waiting) {
+async function reception(security = sharedSecret, answer: () => Promise<NodeAnswer> = async () => waiting) {
   const visitors: string[] = []
   const lines: string[] = []
   const log = (_fields: object, sentence: string) => lines.push(sentence)

@@ -6,8 +6,8 @@ import { describe, test } from 'node:test'
 import { Packr } from 'msgpackr'
 import { until } from '../../../scripts/harness/until.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { Channel } from '../../../src/peers/links/channel.ts'
-import { encodeMessage, maxChunkBytes } from '../../../src/peers/wire/codec.ts'
+import type { LinkChannel } from '../../../src/peers/links/channel.ts'
+import { encodeMessage, maxWireChunkBytes } from '../../../src/peers/wire/codec.ts'
 import {
   type Bench,
   chunk,
@@ -23,7 +23,7 @@ import {
 } from '../peer-kit.ts'
 
 const packr = new Packr({ useRecords: false })
-const bytes = Buffer.alloc(maxChunkBytes, 'x')
+const bytes = Buffer.alloc(maxWireChunkBytes, 'x')
 
 async function proxied(bench: Bench) {
   const nodes = await bench.proxied()
@@ -52,7 +52,7 @@ describe('bulk link', () => {
       const { a, b, proxy } = await proxied(bench)
       proxy.link('bulk').hold()
       const before = chunks(b.events.messages).length
-      for (let i = 0; i < 8; i++) a.transport.send(chunk(i * maxChunkBytes, bytes))
+      for (let i = 0; i < 8; i++) a.transport.send(chunk(i * maxWireChunkBytes, bytes))
       a.transport.send(forwarded(1024 * 1024))
       for (let n = 1; n <= 1000; n++) a.transport.send(numbered(n))
       await until('all other messages arrive', () => b.events.messages.filter(isNumbered).length === 1000)
@@ -148,7 +148,7 @@ describe('bulk link', () => {
 })
 
 describe('messages on the wrong link', () => {
-  async function called(bench: Bench, ...channels: readonly Channel[]) {
+  async function called(bench: Bench, ...channels: readonly LinkChannel[]) {
     const a = await bench.node('a')
     a.transport.setMembers(members({ a: a.address, b: '127.0.0.1:1' }))
     const peers: HandPeer[] = []
@@ -163,7 +163,7 @@ describe('messages on the wrong link', () => {
     return { a, peers }
   }
 
-  const wrong: readonly (readonly [name: string, channel: Channel, message: PeerMessage])[] = [
+  const wrong: readonly (readonly [name: string, channel: LinkChannel, message: PeerMessage])[] = [
     ['a chunk on the consensus link', 'consensus', chunk(0, Uint8Array.of(1), 'b', 'a')],
     ['a consensus message on the bulk link', 'bulk', numbered(1, 'b', 'a')],
   ]

@@ -8,7 +8,7 @@ import { freePorts } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { parseAddress } from '../../../src/config/address.ts'
 import { encodeRefusal, waiting } from '../../../src/peers/handshake/handshake.ts'
-import { backoffMs, refusedBackoffMs } from '../../../src/peers/links/backoff.ts'
+import { redialMs, refusedBackoffMs } from '../../../src/peers/links/backoff.ts'
 import { entry } from '../../entries.ts'
 import { appendEntries } from '../../raft/kit/entries.ts'
 import {
@@ -38,17 +38,17 @@ function resolver(current: () => string): { lookup: LookupFunction; asked: strin
 
 describe('backoff', () => {
   test('the longest wait before a dial doubles from 50 ms to 500 ms', () => {
-    const longest = [1, 2, 3, 4, 5, 6, 1000].map((failures) => backoffMs(failures, () => 1))
+    const longest = [1, 2, 3, 4, 5, 6, 1000].map((failures) => redialMs(failures, () => 1))
     assert.deepEqual(longest, [50, 100, 200, 400, 500, 500, 500])
   })
 
   test('the wait before a dial has full jitter, and is 1 s to 2 s after a refusal', () => {
     assert.equal(
-      backoffMs(5, () => 0),
+      redialMs(5, () => 0),
       0,
     )
     assert.equal(
-      backoffMs(5, () => 0.5),
+      redialMs(5, () => 0.5),
       250,
     )
     assert.equal(

@@ -4,11 +4,17 @@ import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { since } from '../../../src/base/cluster-version.ts'
 import type { ForwardedProposal, PeerMessage } from '../../../src/node/peer-messages.ts'
-import { decodeMessage, encodeMessage, forVersion, maxChunkBytes, splitMessage } from '../../../src/peers/wire/codec.ts'
+import {
+  decodeMessage,
+  encodeMessage,
+  forVersion,
+  maxWireChunkBytes,
+  splitMessage,
+} from '../../../src/peers/wire/codec.ts'
 import { maxProposalsPerFrame, maxRepeatsPerFrame } from '../../../src/peers/wire/forwarding-codec.ts'
 import { FrameParser, frame, frameBytes, ProtocolError } from '../../../src/peers/wire/frames.ts'
 import { maxUint48, packHeader, unpackHeader } from '../../../src/peers/wire/header.ts'
-import { maxResultBytes, maxResultsPerFrame } from '../../../src/peers/wire/results-codec.ts'
+import { maxResultsPerFrame, maxWireResultBytes } from '../../../src/peers/wire/results-codec.ts'
 import { decodeRecords } from '../../../src/storage/log/record.ts'
 import { entry } from '../../entries.ts'
 import { appendEntries } from '../../raft/kit/entries.ts'
@@ -64,14 +70,14 @@ describe('codec', () => {
   })
 
   test('the codec sends the bytes of a chunk without copying them', () => {
-    const bytes = Buffer.alloc(maxChunkBytes, 'x')
+    const bytes = Buffer.alloc(maxWireChunkBytes, 'x')
     assert.ok(encodeMessage(chunk(7, bytes)).body[0] === bytes)
   })
 
   test('the codec refuses a chunk that is larger than maxChunkBytes', () => {
     const { header } = encodeMessage(chunk(7, new Uint8Array(1)))
-    decode(header, new Uint8Array(maxChunkBytes))
-    assert.throws(() => decode(header, new Uint8Array(maxChunkBytes + 1)), /SnapshotChunk has 262145 bytes/)
+    decode(header, new Uint8Array(maxWireChunkBytes))
+    assert.throws(() => decode(header, new Uint8Array(maxWireChunkBytes + 1)), /SnapshotChunk has 262145 bytes/)
   })
 
   test('the codec decodes every message when its frame is split at any byte', () => {
@@ -80,7 +86,7 @@ describe('codec', () => {
         const bytes = Buffer.from(frameBytes(encodeMessage(message)))
         for (let at = 0; at <= bytes.length; at++) {
           const seen: PeerMessage[] = []
-          const parser = new FrameParser(2 * maxChunkBytes, (header, body) => {
+          const parser = new FrameParser(2 * maxWireChunkBytes, (header, body) => {
             seen.push(decode(header, Uint8Array.from(body)))
           })
           parser.push(bytes.subarray(0, at))
@@ -268,7 +274,7 @@ describe('codec', () => {
       asked.flatMap((part) => (part.type === 'ResultsRequest' ? part.indexes : [])),
       indexes,
     )
-    for (const maxBodyBytes of [1, 3 * maxResultBytes, 64 * 1024 * 1024]) {
+    for (const maxBodyBytes of [1, 3 * maxWireResultBytes, 64 * 1024 * 1024]) {
       const parts = splitMessage({ type: 'ResultsResponse', ...ends, term: 1, results }, maxBodyBytes).map(roundTrip)
       assert.deepEqual(
         parts.flatMap((part) => (part.type === 'ResultsResponse' ? part.results : [])),
@@ -278,8 +284,8 @@ describe('codec', () => {
   })
 
   test('the codec splits results so that each part fits into the body of a frame', () => {
-    const results = Array.from({ length: 10 }, (_, i) => ({ index: i + 1, resultJson: '1'.repeat(maxResultBytes) }))
-    const parts = splitMessage({ type: 'ResultsResponse', ...ends, term: 1, results }, 3 * maxResultBytes)
+    const results = Array.from({ length: 10 }, (_, i) => ({ index: i + 1, resultJson: '1'.repeat(maxWireResultBytes) }))
+    const parts = splitMessage({ type: 'ResultsResponse', ...ends, term: 1, results }, 3 * maxWireResultBytes)
     assert.deepEqual(
       parts.map((part) => encodeMessage(part).body.length),
       [3, 3, 3, 1],
@@ -298,7 +304,7 @@ describe('codec', () => {
   })
 
   test('the codec does not send a result that the receiver would refuse', () => {
-    for (const resultJson of ['', JSON.stringify('é'.repeat(maxResultBytes / 2))]) {
+    for (const resultJson of ['', JSON.stringify('é'.repeat(maxWireResultBytes / 2))]) {
       const results = [{ index: 7, resultJson }]
       assert.throws(() => encodeMessage({ type: 'ResultsResponse', ...ends, term: 1, results }), /command 7/)
     }
@@ -315,7 +321,7 @@ describe('codec', () => {
     }))
     const repeats = new Array(maxRepeatsPerFrame).fill({ sequence: maxUint48, first: { term: far, index: far } })
     const indexes = new Array<number>(maxResultsPerFrame).fill(far)
-    const results = indexes.map((index) => ({ index, resultJson: JSON.stringify('x'.repeat(maxResultBytes - 2)) }))
+    const results = indexes.map((index) => ({ index, resultJson: JSON.stringify('x'.repeat(maxWireResultBytes - 2)) }))
     const largest: readonly PeerMessage[] = [
       { type: 'ForwardedProposals', ...ends, term: far, origin: maxUint48, proposals },
       { type: 'ForwardRepeated', ...ends, term: far, origin: maxUint48, repeats },

@@ -4,9 +4,9 @@
 import { formatAddress } from '../../../src/config/address.ts'
 import { emptyState } from '../../../src/founding/empty-state.ts'
 import { answerAsMember } from '../../../src/founding/member.ts'
-import { Search } from '../../../src/founding/search.ts'
+import { ClusterSearch } from '../../../src/founding/search.ts'
 import type { Clock } from '../../../src/node/ports.ts'
-import type { Answer, Introduction } from '../../../src/peers/introductions/introduction.ts'
+import type { Introduction, NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
 import type { Configuration } from '../../../src/raft/configuration.ts'
 import { prepareLog, type WantedIdentity } from '../../../src/storage/directory/open-directory.ts'
 import type { Disk } from '../../../src/storage/disk/disk.ts'
@@ -52,7 +52,7 @@ export class FirstStart {
     const newcomer = await NewcomerFile.open(disk, directory, randomId(random))
     /** The cluster that has added this node. */
     let joined: Cluster | null = null
-    const search: Search = new Search({
+    const search: ClusterSearch = new ClusterSearch({
       name,
       incarnation: newcomer.incarnation,
       showTo: (founder) => newcomer.showTo(founder, randomId(random)),
@@ -70,7 +70,7 @@ export class FirstStart {
       after: clock.after,
       random,
     })
-    let answer: (introduction: Introduction) => Promise<Answer> = (introduction) => search.answer(introduction)
+    let answer: (introduction: Introduction) => Promise<NodeAnswer> = (introduction) => search.answer(introduction)
     const { machine, owner, address } = place
     const host: Host = {
       machine,

@@ -8,16 +8,16 @@ import type { Peer, Transport, TransportEvents, Visited } from '../../../src/nod
 import {
   departedCode,
   type Hello,
-  type Identity,
   judgeAnswer,
   judgeCaller,
   judgeHistory,
-  type Refusal,
+  type PeerIdentity,
+  type PeerRefusal,
   refuseLostData,
   refuseWaiting,
 } from '../../../src/peers/handshake/handshake.ts'
 import { LostDataCheck } from '../../../src/peers/handshake/lost-data-check.ts'
-import type { Answer, Introduction } from '../../../src/peers/introductions/introduction.ts'
+import type { Introduction, NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
 import type { Member } from '../../../src/raft/configuration.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
 import type { Random } from '../world/random.ts'
@@ -33,10 +33,10 @@ export interface LinksOptions {
   readonly owner: Owner
   /** Where this node listens, and what it announces. */
   readonly address: string
-  readonly identity: Identity
+  readonly identity: PeerIdentity
   readonly cluster: Cluster | null
   readonly version: number
-  readonly answer: (introduction: Introduction) => Promise<Answer>
+  readonly answer: (introduction: Introduction) => Promise<NodeAnswer>
 }
 
 /** A connection that one node has dialled. Only that node sends messages over it. */
@@ -326,7 +326,7 @@ export class Links implements Transport {
     }
   }
 
-  #judgeHistory(hello: Hello, before: Refusal | null): Refusal | null {
+  #judgeHistory(hello: Hello, before: PeerRefusal | null): PeerRefusal | null {
     const { id, testimony, standing } = hello
     const refusal = judgeHistory(before, hello, () => this.#events?.testified(id, testimony) ?? null)
     if (refusal?.fork && this.#known.get(id)?.hello?.standing.run.id === standing.run.id) this.disconnect(id)
@@ -359,7 +359,7 @@ export class Links implements Transport {
       if (isCurrent() && known.dialled === null) this.#dial(known, 0)
     })
     const hello = this.#hello(known.id)
-    const answered = (answer: Hello | Refusal, link: Link | null) =>
+    const answered = (answer: Hello | PeerRefusal, link: Link | null) =>
       world.after(owner, wires.flightMs(), () => {
         if (!isCurrent() || wires.isCut(machine, host.machine)) link?.close()
         else if ('code' in answer) this.#refused(known, answer)
@@ -378,7 +378,7 @@ export class Links implements Transport {
   async #greeted(
     caller: Links,
     hello: Hello,
-    answered: (answer: Hello | Refusal, link: Link | null) => void,
+    answered: (answer: Hello | PeerRefusal, link: Link | null) => void,
   ): Promise<void> {
     if (this.#events === null) return
     const isMember = (id: NodeId) => this.#members.has(id) || this.#known.has(id)
@@ -445,7 +445,7 @@ export class Links implements Transport {
     this.#events.peerUp(known.id)
   }
 
-  #refused(known: Known, { code, sentence, standing, committedIndex, fork }: Refusal): void {
+  #refused(known: Known, { code, sentence, standing, committedIndex, fork }: PeerRefusal): void {
     const events = this.#started()
     known.refusal = sentence
     this.#options.world.tell(this.machine, `net   ${known.id} refuses it (${code}): ${sentence}`)

@@ -2,7 +2,7 @@
 // histories begins with an address, as on a real network. An address may lead to another machine than its user expects,
 // or to none.
 
-import type { Answer, Introduction } from '../../../src/peers/introductions/introduction.ts'
+import type { Introduction, NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'
 import type { Links } from './links.ts'
@@ -15,7 +15,7 @@ export interface Host {
   /** Null while the node has no cluster. */
   readonly cluster: Cluster | null
   /** Answers a node that asks what this one is. */
-  readonly answer: (introduction: Introduction) => Promise<Answer>
+  readonly answer: (introduction: Introduction) => Promise<NodeAnswer>
   /** Null while the node has no cluster. */
   readonly links: Links | null
   /** A member has tried to connect to a node without a cluster. */
@@ -106,7 +106,7 @@ export class Wires {
     from: { readonly machine: string; readonly owner: Owner },
     address: string,
     introduction: Introduction,
-  ): Promise<{ readonly answer: Answer; readonly host: Host }> {
+  ): Promise<{ readonly answer: NodeAnswer; readonly host: Host }> {
     return new Promise((resolve, reject) => {
       const fail = (why: string) => reject(new Error(`${address}: ${why}`))
       this.#world.after(from.owner, answerTimeoutMs, () => fail('it accepted the connection but did not answer'))

@@ -1,7 +1,7 @@
 // Compares what clients believe in true time with each other and with the committed log. It also checks the rule from
 // which their safety follows, because the margin between 7.5 s and 10 s hides some violations of that rule.
 
-import type { HeldLock } from '../../../src/node/contract.ts'
+import type { GrantedLock } from '../../../src/node/contract.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { Member } from '../member.ts'
 import type { Stage } from './stage.ts'
@@ -11,7 +11,7 @@ export interface Believer {
   /** The client believes in its session until this true time. */
   readonly untilMs: number
   /** The locks under which it may be working now. */
-  readonly locks: readonly HeldLock[]
+  readonly locks: readonly GrantedLock[]
 }
 
 const validMs = 7500

@@ -1,7 +1,7 @@
 // The tasks of a session that want locks. After `lost`, a task may work on for all the time that it was promised
 // before, and may never release the lock.
 
-import type { HeldLock, SessionEvent } from '../../../src/node/contract.ts'
+import type { GrantedLock, SessionEvent } from '../../../src/node/contract.ts'
 import type { Session } from './session.ts'
 import { isRefused, lockNames } from './stage.ts'
 
@@ -25,7 +25,7 @@ export class Holder {
     this.#session = session
   }
 
-  get validLocks(): readonly HeldLock[] {
+  get validLocks(): readonly GrantedLock[] {
     const { stage, untilMs, process } = this.#session
     const held = [...this.#tasks.values()].filter(({ fencingToken }) => fencingToken > 0)
     const valid = held.filter(({ lostUntilMs }) => stage.world.trueMs < (lostUntilMs ?? untilMs))
@@ -97,7 +97,7 @@ export class Holder {
     return this.#session.insist({ op: 'lock', lock, claim, session: this.#session.id, waits }, isWanted)
   }
 
-  #release({ lock, claim }: HeldLock): void {
+  #release({ lock, claim }: GrantedLock): void {
     this.#tasks.delete(claim)
     void this.#session.insist({ op: 'unlock', lock, claim, session: this.#session.id })
   }

@@ -1,7 +1,7 @@
 // The client's side of one session. It believes as much as the contract allows, so that every promise of a node counts.
 // It continues the session when its sidecar restarts or its connection breaks.
 
-import type { HeldLock, SessionEvent, SessionListener } from '../../../src/node/contract.ts'
+import type { GrantedLock, SessionEvent, SessionListener } from '../../../src/node/contract.ts'
 import type { RaftNode } from '../../../src/node/node.ts'
 import type { TableCommand } from '../../../src/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
@@ -52,7 +52,7 @@ export class Session {
     this.#worker = new JobWorker(this)
   }
 
-  get locks(): readonly HeldLock[] {
+  get locks(): readonly GrantedLock[] {
     return this.#holder.validLocks
   }
 

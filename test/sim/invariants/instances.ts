@@ -7,7 +7,7 @@ import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import type { NodeEvent } from '../../../src/node/ports.ts'
 import { quorum, voterIds } from '../../../src/raft/configuration.ts'
 import type { NodeId } from '../../../src/raft/entry.ts'
-import type { Finding, Instance } from '../../../src/store/application.ts'
+import type { AppInstance, Finding } from '../../../src/store/application.ts'
 import type { ModelApplication } from '../model/application.ts'
 import type { Flaw } from './state-text.ts'
 import type { Truth } from './truth.ts'
@@ -35,7 +35,7 @@ export class Instances {
   readonly #answers = new Map<NodeId, Answers>()
   /** The members whose newest copy came from a member with a finding. */
   readonly #disputedCopies = new Set<NodeId>()
-  #records: readonly Instance[] = []
+  #records: readonly AppInstance[] = []
 
   constructor(truth: Truth, model: ModelApplication, isDeterministic: boolean) {
     this.#truth = truth

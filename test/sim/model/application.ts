@@ -1,12 +1,12 @@
 // What the log says about the application: its version at each index, and the records of its instances.
 
-import type { ApplicationCommand, Instance } from '../../../src/store/application.ts'
+import type { AppInstance, ApplicationCommand } from '../../../src/store/application.ts'
 
 const done = { ok: true }
 const outdated = { ok: false, code: 'outdated' }
 
 export class ModelApplication {
-  instances: readonly Instance[] = []
+  instances: readonly AppInstance[] = []
   version = 1
   /** The last entry about the application, also if it has changed nothing. */
   lastIndex = 0
@@ -25,7 +25,7 @@ export class ModelApplication {
     return Math.max(1, ...this.#raises.map(([at, version]) => (at < index ? version : 1)))
   }
 
-  of(id: string): Instance {
+  of(id: string): AppInstance {
     const blank = { member: id, clearedIndex: 0, changedIndex: 0, finding: null, repair: null }
     return this.instances.find(({ member }) => member === id) ?? blank
   }
@@ -70,7 +70,7 @@ export class ModelApplication {
   #copy(
     { member, from, snapshotIndex }: Extract<ApplicationCommand, { op: 'copy-instance' }>,
     index: number,
-  ): Instance {
+  ): AppInstance {
     const before = this.of(member)
     const [own, source] = [before.finding, this.of(from).finding]
     const inherited = source && { ...source, copiedFrom: from }
@@ -80,7 +80,7 @@ export class ModelApplication {
     return { ...before, ...(finding && { finding, changedIndex: index }), copy }
   }
 
-  #replace(instances: readonly Instance[]): void {
+  #replace(instances: readonly AppInstance[]): void {
     this.instances = instances
     this.#revision++
   }

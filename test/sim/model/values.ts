@@ -1,7 +1,7 @@
 // The expected keys of the store. A key whose time is over is absent at once, but takes room until a sweep or a write.
 
 import type { Now } from '../../../src/store/entry-context.ts'
-import type { KeyValue } from '../../../src/store/key-values.ts'
+import type { StoredValue } from '../../../src/store/key-values.ts'
 import type { StoreView } from '../../../src/store/store.ts'
 import type { Findings } from './findings.ts'
 import { type Counting, jsonBytes, nameBytes } from './texts.ts'
@@ -10,7 +10,7 @@ export class ModelValues {
   readonly #findings: Findings
   readonly #now: Now
   readonly #counting: Counting
-  readonly #items = new Map<string, KeyValue>()
+  readonly #items = new Map<string, StoredValue>()
 
   constructor(findings: Findings, now: Now, counting: Counting) {
     this.#counting = counting
@@ -31,7 +31,7 @@ export class ModelValues {
     })
   }
 
-  get(key: string): KeyValue | undefined {
+  get(key: string): StoredValue | undefined {
     const item = this.#items.get(key)
     return (item?.lifetime?.expiresMs ?? Number.POSITIVE_INFINITY) > this.#now.clusterTimeMs ? item : undefined
   }
@@ -55,7 +55,7 @@ export class ModelValues {
 
   /** The key must exist. Its life never gets shorter. */
   extend(key: string, ttlMs: number) {
-    const item = this.get(key) as KeyValue
+    const item = this.get(key) as StoredValue
     const { createdIndex, modifiedIndex, lifetime } = item
     const expiresMs = this.#now.clusterTimeMs + ttlMs
     if (lifetime !== undefined && expiresMs > (lifetime.expiresMs ?? expiresMs)) {

@@ -12,7 +12,7 @@ import type {
   ApplicationHooks,
   ApplicationState,
   ApplyOutcome,
-  Failure,
+  HookFailure,
   RestoreOutcome,
 } from '../../../src/delivery/hooks.ts'
 import { judgeApplyAnswer } from '../../../src/delivery/http/answers.ts'
@@ -460,7 +460,7 @@ export class Application {
   }
 }
 
-const unavailable: Failure = {
+const unavailable: HookFailure = {
   type: 'failed',
   kind: 'unavailable',
   reason: 'the application is down',

@@ -13,7 +13,7 @@ const seed = Number(process.env.SEED ?? 1)
 
 /** These tables level off at a size that this small cluster does not reach in a year. */
 const capped = [
-  /^Audit\.#lines/, // maxLines
+  /^Audit\.#lines/, // maxAuditLines
   /^Changes\.#changes/, // maxChanges
   /^IdempotencyTable\.#queue/, // 1,024 expired keys
   /^KeptResults\.#results/, // minSweptResults

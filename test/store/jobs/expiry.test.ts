@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { since } from '../../../src/base/cluster-version.ts'
 import { limits } from '../../../src/store/commands/limits.ts'
 import { addedMsOf } from '../../../src/store/jobs/job.ts'
-import { errorOf } from '../../../src/store/jobs/job-error.ts'
+import { jobErrorOf } from '../../../src/store/jobs/job-error.ts'
 import { DrivenStore, hourMs, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 
@@ -33,7 +33,7 @@ test('a job expires by its own time, which replaces that of its queue and counts
     kit.pass(1)
     assert.equal(expiredIds(kit).at(-1), id)
   }
-  assert.equal(errorOf(kit.job('plain')), 'The job expired before its first start')
+  assert.equal(jobErrorOf(kit.job('plain')), 'The job expired before its first start')
   assert.equal(kit.store.queues.get('q')?.totals.expired, 4)
 })
 

@@ -2,7 +2,7 @@
 // cluster compares results by their exact text, and stops a `deterministic` instance whose text differs.
 
 import type { Entry } from '../../../raft/entry.ts'
-import type { Check, Peer } from '../check.ts'
+import type { Check, PeerSubject } from '../check.ts'
 import { clippedText, Failure, Skip } from '../finding.ts'
 import type { Subject } from '../subject.ts'
 import { expectSameDigests } from './digests.ts'
@@ -74,7 +74,7 @@ function expectSameText(subject: Subject, index: number, text: string, where: st
 }
 
 /** Brings both instances to the same state: both are new, or the second restores a snapshot of the first. */
-async function begin(subject: Subject, { subject: other, position }: Peer): Promise<void> {
+async function begin(subject: Subject, { subject: other, position }: PeerSubject): Promise<void> {
   if (position === null || position === subject.log.start) return
   const snapshot = await subject.hooks.snapshot()
   const outcome =

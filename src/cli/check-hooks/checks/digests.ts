@@ -3,7 +3,7 @@
 
 import type { Check } from '../check.ts'
 import { clipped, Failure, Skip } from '../finding.ts'
-import type { Digest } from '../hooks.ts'
+import type { DigestAnswer } from '../hooks.ts'
 import { range, type Subject } from '../subject.ts'
 
 const onlyState = 'compute the digest from the state alone, and sort unordered data'
@@ -75,7 +75,7 @@ function expectWorking(subject: Subject): void {
   if (!subject.digestsWell) throw new Skip('the check digest must pass first')
 }
 
-async function stableDigest({ hooks, log }: Subject): Promise<Digest> {
+async function stableDigest({ hooks, log }: Subject): Promise<DigestAnswer> {
   const found = await hooks.digest()
   if (found.position !== log.lastIndex) {
     throw new Failure(
@@ -87,8 +87,8 @@ async function stableDigest({ hooks, log }: Subject): Promise<Digest> {
 }
 
 /** Asks for one digest after the other until `work` has ended. */
-async function digestsDuring({ hooks }: Subject, work: Promise<unknown>): Promise<readonly Digest[]> {
-  const found: Digest[] = []
+async function digestsDuring({ hooks }: Subject, work: Promise<unknown>): Promise<readonly DigestAnswer[]> {
+  const found: DigestAnswer[] = []
   let isOver = false
   const end = () => {
     isOver = true
@@ -103,15 +103,15 @@ async function digestsDuring({ hooks }: Subject, work: Promise<unknown>): Promis
   return found
 }
 
-function expectSame(found: Digest, expected: Digest, when: string): void {
+function expectSame(found: DigestAnswer, expected: DigestAnswer, when: string): void {
   if (isSame(found, expected)) return
   throw new Failure(`${when}, the digest is ${told(found)} instead of ${told(expected)}: ${onlyState}`)
 }
 
-function isSame(one: Digest, other: Digest): boolean {
+function isSame(one: DigestAnswer, other: DigestAnswer): boolean {
   return one.position === other.position && one.digest === other.digest
 }
 
-function told({ position, digest }: Digest): string {
+function told({ position, digest }: DigestAnswer): string {
   return `${clipped(digest)} at position ${position}`
 }

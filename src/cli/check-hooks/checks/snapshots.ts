@@ -5,7 +5,7 @@ import { doubtAboutEnd } from '../../../delivery/http/end-mark.ts'
 import type { Entry } from '../../../raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
-import type { TakenSnapshot } from '../hooks.ts'
+import type { FetchedSnapshot } from '../hooks.ts'
 import { difference, range, type Subject } from '../subject.ts'
 
 /** More than the default limit of nginx and of most frameworks. */
@@ -203,7 +203,7 @@ function expectAt(position: number, expected: number, what: string): void {
   )
 }
 
-async function expectSnapshot(subject: Subject, expected: TakenSnapshot, when: string): Promise<void> {
+async function expectSnapshot(subject: Subject, expected: FetchedSnapshot, when: string): Promise<void> {
   await subject.expectPosition(expected.position, when)
   const found = await subject.snapshot()
   expectAt(found.position, expected.position, `${when}, the snapshot`)

@@ -11,13 +11,13 @@ import { errorTextOf } from '../error-text.ts'
 import { currentTrace } from '../trace.ts'
 import type { Scope } from './errors.ts'
 import { numberOf } from './records.ts'
-import type { Run } from './run.ts'
+import type { HandlerRun } from './run.ts'
 import { isOpen, type Next } from './waits.ts'
 
 export interface ChildrenCall {
   readonly name: string
   readonly jobs: readonly ChildJob[]
-  /** From `hashOf`. */
+  /** From `childrenHashOf`. */
   readonly list: string
   /** Every later run must make this call too. */
   readonly isSure: boolean
@@ -34,14 +34,14 @@ const pageSize = 1000
 const partsAtOnce = 7
 
 /** Options such as a delay may differ between runs, because they do not decide which result belongs to which child. */
-export function hashOf(json: Json, jobs: readonly ChildJob[]): string {
+export function childrenHashOf(json: Json, jobs: readonly ChildJob[]): string {
   const hash = createHash('sha256')
   for (const { queue, name, data } of jobs)
     hash.update(`${JSON.stringify([queue, name])}${jsonOf(json, data ?? null)}\n`)
   return tag + hash.digest('base64url').slice(0, 22)
 }
 
-export function refuseOtherList(run: Run, { name, jobs, list }: ChildrenCall): void {
+export function refuseOtherList(run: HandlerRun, { name, jobs, list }: ChildrenCall): void {
   const announced = run.records.get('childList', name)
   if (announced === undefined) return
   if (Number(announced.count) !== jobs.length) throw otherList(run, name, otherCount(announced.count, jobs))
@@ -49,7 +49,7 @@ export function refuseOtherList(run: Run, { name, jobs, list }: ChildrenCall): v
     throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
 }
 
-export async function children(run: Run, call: ChildrenCall): Promise<Next<unknown[]>> {
+export async function children(run: HandlerRun, call: ChildrenCall): Promise<Next<unknown[]>> {
   const { records, order, owner } = run
   const { name, jobs } = call
   const wait = { kind: 'children', name } as const
@@ -72,7 +72,7 @@ export async function children(run: Run, call: ChildrenCall): Promise<Next<unkno
   return { wait }
 }
 
-async function read({ owner: { job, signal }, parts }: Run, step: string): Promise<readonly ChildInfo[]> {
+async function read({ owner: { job, signal }, parts }: HandlerRun, step: string): Promise<readonly ChildInfo[]> {
   const found: ChildInfo[] = []
   const path = `/v1/jobs/${encodeURIComponent(job.queue)}/${encodeURIComponent(job.id)}`
   const options = { step, pageSize, signal, timeoutMs: Number.POSITIVE_INFINITY }
@@ -81,7 +81,7 @@ async function read({ owner: { job, signal }, parts }: Run, step: string): Promi
 }
 
 /** Release 0.5 adds children without announcing them, so some may exist already. */
-async function announce(run: Run, call: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
+async function announce(run: HandlerRun, call: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
   const { name, jobs, list, isSure } = call
   const count = (found.at(-1)?.position ?? -1) + 1
   if (count > jobs.length) throw otherList(run, name, otherCount(count, jobs))
@@ -89,7 +89,7 @@ async function announce(run: Run, call: ChildrenCall, found: readonly ChildInfo[
   await run.records.write({ what: titleOf(name), kind: 'childList', name, text })
 }
 
-async function add({ records }: Run, { name, jobs }: ChildrenCall, adds: ReturnType<typeof missingAdds>) {
+async function add({ records }: HandlerRun, { name, jobs }: ChildrenCall, adds: ReturnType<typeof missingAdds>) {
   const parts = [...partsOf(adds)]
   // Parts that travel together may overtake each other, but the children of a group must keep their order.
   const atOnce = jobs.some(({ group }) => group !== undefined) ? 1 : partsAtOnce
@@ -103,7 +103,7 @@ async function add({ records }: Run, { name, jobs }: ChildrenCall, adds: ReturnT
 }
 
 function outcomeOf(
-  { errors, parts }: Run,
+  { errors, parts }: HandlerRun,
   { name: step, scope }: ChildrenCall,
   ended: readonly ChildInfo[],
 ): Next<unknown[]> {
@@ -118,7 +118,7 @@ function outcomeOf(
 }
 
 /** It does not fail the job, because a worker of another deployment may still make the right list. */
-function otherList({ errors }: Run, step: string, difference: string): TypeError {
+function otherList({ errors }: HandlerRun, step: string, difference: string): TypeError {
   const message = `Cannot wait for ${titleOf(step)}: ${difference}. Make the list from the job's data or from a step`
   return errors.note(new OtherListError(message), { kind: 'unsaved', step })
 }

@@ -9,7 +9,7 @@
 
 import { prefixes } from '../../../protocol/workflow.ts'
 import { causesOf, maxErrorLength } from '../error-text.ts'
-import { type Failure, failureOf } from '../outcomes.ts'
+import { type FailedOutcome, failureOf } from '../outcomes.ts'
 
 /** The code that makes a call: the handler, or the work of a step. It knows the errors since its last call. */
 export class Scope {
@@ -26,7 +26,7 @@ export class Scope {
   }
 }
 
-export type Origin =
+export type ErrorOrigin =
   /** `stack` is that of the error that the work threw. */
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
   /** `inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step. */
@@ -38,7 +38,7 @@ export type Origin =
 const maxUndone = 1000
 
 export class Errors {
-  readonly #origins = new Map<unknown, Origin>()
+  readonly #origins = new Map<unknown, ErrorOrigin>()
   #areAllFinal = true
 
   /** False once the handler has met an error that a later run may not meet. */
@@ -47,19 +47,19 @@ export class Errors {
   }
 
   /** Returns the error. One that passes through several steps belongs to the innermost. */
-  note<Thrown>(error: Thrown, origin: Origin): Thrown {
+  note<Thrown>(error: Thrown, origin: ErrorOrigin): Thrown {
     if (origin.kind !== 'final' && origin.kind !== 'inner') this.#areAllFinal = false
     if (error !== undefined && !this.#origins.has(error)) this.#origins.set(error, origin)
     return error
   }
 
   /** The origins of the error and of its causes. */
-  originsOf(error: unknown): readonly Origin[] {
+  originsOf(error: unknown): readonly ErrorOrigin[] {
     return causesOf(error).flatMap((cause) => this.#origins.get(cause) ?? [])
   }
 
   /** For an error that has ended the handler, whose scope is given. */
-  failureOf(error: unknown, handler: Scope): Failure {
+  failureOf(error: unknown, handler: Scope): FailedOutcome {
     const origins = this.originsOf(error)
     const own = this.#origins.get(error)
     const plain = failureOf(error)

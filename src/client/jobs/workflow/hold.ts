@@ -5,14 +5,14 @@ import type { Suspension } from '../outcomes.ts'
 
 export const holdMs = 30_000
 
-export interface Hold {
+export interface HoldRequest {
   /** Completes the sentence "The job is held, because …". */
   readonly reason: string
   readonly step?: string | undefined
   readonly forNewerWorker?: true
 }
 
-export function suspensionOfHold(hold: Hold): Suspension {
+export function suspensionOfHold(hold: HoldRequest): Suspension {
   const plain = { kind: 'suspended', what: 'the hold', fields: { snooze: `${holdMs / 1000}s` } } as const
   const reason = hold.reason.slice(0, maxHoldReasonLength).replace(/[\p{Cc}\p{Surrogate}]/gu, ' ')
   return { ...plain, fields: { ...plain.fields, held: { ...hold, reason } }, forOlderCluster: () => plain, plain }

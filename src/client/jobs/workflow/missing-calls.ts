@@ -8,16 +8,16 @@
 
 import { type Deferred, deferred } from '../../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter } from '../../clock.ts'
-import type { Hold } from './hold.ts'
+import type { HoldRequest } from './hold.ts'
 import { placeOf } from './patience.ts'
-import type { Run } from './run.ts'
+import type { HandlerRun } from './run.ts'
 import { hasSaved } from './version.ts'
 
 /** A step that takes the name of a wait is another call. */
-export type CallKind = 'step' | 'children' | 'wait'
+export type WorkflowCallKind = 'step' | 'children' | 'wait'
 
 /** Where a run has stopped. */
-export interface Stop {
+export interface StopPoint {
   /** What the handler has done, such as `returned`. */
   readonly action: string
   /** It is added to the reason of the hold. */
@@ -27,16 +27,16 @@ export interface Stop {
 export class MissingCalls {
   /** The new calls that wait, in their order. */
   readonly blocked: string[] = []
-  readonly #run: Run
+  readonly #run: HandlerRun
   /** The names, by `keyOf`. */
   readonly #missing = new Map<string, string>()
   #allMade: Deferred<void> | undefined
   #stall: { readonly key: string; readonly place: string; readonly cancel: Cancel } | undefined
 
-  constructor(run: Run) {
+  constructor(run: HandlerRun) {
     this.#run = run
     const { records, owner } = run
-    const add = (kind: CallKind, name: string) => this.#missing.set(keyOf(kind, name), name)
+    const add = (kind: WorkflowCallKind, name: string) => this.#missing.set(keyOf(kind, name), name)
     for (const { kind, name } of records.sureOnes(['success', 'failure', 'tries', 'childList']))
       add(kind === 'childList' ? 'children' : 'step', name)
     const waits = records.get('pin', '')?.waits
@@ -49,7 +49,7 @@ export class MissingCalls {
     return this.#missing.size
   }
 
-  made(kind: CallKind, name: string): void {
+  made(kind: WorkflowCallKind, name: string): void {
     if (this.count === 0) return
     const key = keyOf(kind, name)
     if (this.#stall?.key === key) this.#run.parts.patience.callHasCome(this.#stall.place)
@@ -65,7 +65,7 @@ export class MissingCalls {
   }
 
   /** No call can continue. Calls `hold` unless one moves in time. */
-  stalled({ action, detail = '' }: Stop, hold: (hold: Hold) => void): void {
+  stalled({ action, detail = '' }: StopPoint, hold: (hold: HoldRequest) => void): void {
     const { patience } = this.#run.parts
     const [key, step] = this.#missing.entries().next().value as [string, string]
     const place = placeOf(action, key)
@@ -93,6 +93,6 @@ export class MissingCalls {
   }
 }
 
-function keyOf(kind: CallKind, name: string): string {
+function keyOf(kind: WorkflowCallKind, name: string): string {
   return `${kind} ${name}`
 }

@@ -7,7 +7,7 @@
 import { prefixes } from '../../../protocol/workflow.ts'
 import { ownError } from '../../error.ts'
 import { runningText } from '../outcomes.ts'
-import type { Run } from './run.ts'
+import type { HandlerRun } from './run.ts'
 
 /** The marks of one run must fit into one change. */
 const maxMarks = 100
@@ -17,10 +17,10 @@ const markTimeoutMs = 5000
 export class Path {
   /** The steps that this run has called, by the names of their records. */
   readonly steps = new Set<string>()
-  readonly #run: Run
+  readonly #run: HandlerRun
   #passed: readonly string[] | undefined
 
-  constructor(run: Run) {
+  constructor(run: HandlerRun) {
     this.#run = run
   }
 

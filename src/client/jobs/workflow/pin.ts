@@ -3,7 +3,7 @@
 
 import { prefixes } from '../../../protocol/workflow.ts'
 import type { Suspension } from '../outcomes.ts'
-import type { Run } from './run.ts'
+import type { HandlerRun } from './run.ts'
 
 /** Each suspension repeats the list, so it must stay short in a long loop. */
 const maxListedWaits = 100
@@ -11,11 +11,11 @@ const maxListedWaits = 100
 export class Pin {
   /** The sleeps and the waits for messages that every later run of the same code calls, the oldest first. */
   readonly sureWaits: string[] = []
-  readonly #run: Run
+  readonly #run: HandlerRun
   #isSaved: boolean
   #saving: Promise<void> | undefined
 
-  constructor(run: Run) {
+  constructor(run: HandlerRun) {
     this.#run = run
     this.#isSaved = run.records.get('pin', '') !== undefined
   }

@@ -2,7 +2,7 @@
 // protocol/workflow.ts describes them.
 
 import { maxStepNameLength, prefixes, type Records as RecordOf } from '../../../protocol/workflow.ts'
-import { hasCode, JobError, ownError, type SidecarError } from '../../error.ts'
+import { failedWith, JobError, ownError, type SidecarError } from '../../error.ts'
 import type { TransactionResponse } from '../../transactions.ts'
 import { isFinal, runningText } from '../outcomes.ts'
 import { Resends } from '../resends.ts'
@@ -19,7 +19,7 @@ export class SaveError extends JobError {
   }
 }
 
-export interface Write {
+export interface RecordWrite {
   /** Names the record in messages. */
   readonly what: string
   readonly kind: Kind
@@ -32,7 +32,7 @@ export interface Write {
   readonly changes?: string
 }
 
-export class Records {
+export class RecordWriter {
   readonly #owner: Owner
   readonly #parts: WorkerParts
 
@@ -81,7 +81,7 @@ export class Records {
   }
 
   /** Throws SaveError if the sidecar will never accept the record. */
-  async write({ what, kind, name, text, deleteMeta = [], changes = '' }: Write): Promise<void> {
+  async write({ what, kind, name, text, deleteMeta = [], changes = '' }: RecordWrite): Promise<void> {
     const { id, queue } = this.#owner.job
     const entry = prefixes[kind] + name
     // A repeat fails this condition if an earlier copy has arrived. Only the count of tries is written again.
@@ -110,8 +110,8 @@ export class Records {
         return await this.#parts.transactions.sendForAttempt(line, { signal })
       } catch (error) {
         signal.throwIfAborted()
-        if (hasCode(error, 'client-closed')) throw error
-        if (isFinal(error) || hasCode(error, 'job-passed-on') || hasCode(error, 'job-finished'))
+        if (failedWith(error, 'client-closed')) throw error
+        if (isFinal(error) || failedWith(error, 'job-passed-on') || failedWith(error, 'job-finished'))
           throw new SaveError(what, (error as SidecarError).message)
         await resends.pauseAfter(error)
       }

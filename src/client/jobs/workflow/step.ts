@@ -3,18 +3,18 @@
 
 import { prefixes, type StepError } from '../../../protocol/workflow.ts'
 import { jsonOf } from '../../calls/request.ts'
-import { hasCode, JobError } from '../../error.ts'
+import { failedWith, JobError } from '../../error.ts'
 import { findLostCollection } from '../../hooks/lost-collection.ts'
 import type { StepContext } from '../context.ts'
 import { errorTextOf, stepErrorOf } from '../error-text.ts'
 import { shortErrorLength } from '../outcomes.ts'
 import type { Scope } from './errors.ts'
 import { numberOf, SaveError } from './records.ts'
-import type { Run } from './run.ts'
-import { backoffMs, type Tries } from './tries.ts'
+import type { HandlerRun } from './run.ts'
+import { stepBackoffMs, type Tries } from './tries.ts'
 import { isOpen, type Next } from './waits.ts'
 import { warnOfLostCollection, warnOfUnsavedError } from './warnings.ts'
-import { Work } from './work.ts'
+import { StepWork } from './work.ts'
 
 export interface StepCall {
   /** The name of its records. */
@@ -33,11 +33,11 @@ interface Tried {
 }
 
 export class Step {
-  readonly #run: Run
+  readonly #run: HandlerRun
   readonly #call: StepCall
   readonly #what: string
 
-  constructor(run: Run, call: StepCall) {
+  constructor(run: HandlerRun, call: StepCall) {
     this.#run = run
     this.#call = call
     this.#what = `the step ${JSON.stringify(call.name)}`
@@ -52,7 +52,7 @@ export class Step {
     if (failure !== undefined) throw this.#final(await order.add(numberOf(failure), Promise.resolve(failure.error)))
     // Another wait has woken the job. The store knows when this one ends, and ignores the duration.
     if (isOpen(owner.job, 'backoff', name)) return { wait: { kind: 'backoff', name, durationMs: 0 } }
-    const admission = this.#call.scope instanceof Work ? undefined : this.#run.admit(name)
+    const admission = this.#call.scope instanceof StepWork ? undefined : this.#run.admit(name)
     if (admission !== undefined) await admission
     return await this.#try()
   }
@@ -63,7 +63,7 @@ export class Step {
     const earlier = records.get('tries', name)
     const startMs = Number(earlier?.ms?.[0] ?? Date.now())
     const tried = (): Tried => ({ ms: [startMs, Date.now()], attempts: Number(earlier?.attempts ?? 0) + 1 })
-    const work = new Work(owner, name)
+    const work = new StepWork(owner, name)
     let result: unknown
     try {
       result = await work.run(act)
@@ -78,11 +78,11 @@ export class Step {
     return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
   }
 
-  async #afterError(error: unknown, work: Work, tried: Tried): Promise<Next<never>> {
+  async #afterError(error: unknown, work: StepWork, tried: Tried): Promise<Next<never>> {
     const { order, owner, errors } = this.#run
     const { name, tries, scope } = this.#call
     // The end of the attempt has stopped the work, so the error says nothing about the step.
-    if (owner.signal.aborted || hasCode(error, 'job-suspended')) throw error
+    if (owner.signal.aborted || failedWith(error, 'job-suspended')) throw error
     const origins = errors.originsOf(error)
     if (error instanceof SaveError || origins.some(({ kind }) => kind === 'mistake')) throw error
     const isFinal =
@@ -99,15 +99,15 @@ export class Step {
     if (tries !== null) {
       const sure = this.#run.parts.version === undefined ? undefined : this.#sure
       await this.#saveError('tries', { ...tried, sure }, error, [])
-      return { wait: { kind: 'backoff', name, durationMs: backoffMs(tries, tried.attempts, error) } }
+      return { wait: { kind: 'backoff', name, durationMs: stepBackoffMs(tries, tried.attempts, error) } }
     }
     await order.addNew(async () => {})
     scope.unsaved ??= name
-    throw errors.note(error, { kind: scope instanceof Work ? 'inner' : 'unsaved', step: name })
+    throw errors.note(error, { kind: scope instanceof StepWork ? 'inner' : 'unsaved', step: name })
   }
 
   /** Resolves with the result as later runs will get it. */
-  async #saveResult(n: number, result: unknown, work: Work, { ms, attempts }: Tried): Promise<unknown> {
+  async #saveResult(n: number, result: unknown, work: StepWork, { ms, attempts }: Tried): Promise<unknown> {
     const { json } = this.#run.parts.caller
     const { name } = this.#call
     const head = JSON.stringify({ n, ms, attempts: attempts > 1 ? attempts : undefined, sure: this.#sure })

@@ -33,7 +33,7 @@ export function triesOf(name: string, options: StepOptions | undefined): Tries |
 }
 
 /** The pause after this many failed tries. A JobError may choose it, as it does for a job. */
-export function backoffMs({ minBackoffMs, maxBackoffMs }: Tries, failed: number, error: unknown): number {
+export function stepBackoffMs({ minBackoffMs, maxBackoffMs }: Tries, failed: number, error: unknown): number {
   const retryIn = error instanceof JobError ? error.retryIn : undefined
   const chosenMs = typeof retryIn === 'string' ? readDurationMs(retryIn) : retryIn
   if (chosenMs !== undefined && Number.isFinite(chosenMs)) return Math.max(chosenMs, 0)

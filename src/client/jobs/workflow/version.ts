@@ -9,7 +9,7 @@ const prefixesOfCalls = Object.values(prefixes).filter(
 )
 
 /** A job that has begun without a pin has version 1. A new job gets the version of its worker. */
-export function versionOf(job: Owner['job'], ofWorker = 1): number {
+export function jobVersionOf(job: Owner['job'], ofWorker = 1): number {
   const pin = job.meta?.[prefixes.pin]
   if (pin !== undefined) return pinnedVersionOf(pin)
   return ofWorker === 1 || hasSavedAny(job) ? 1 : ofWorker

@@ -6,10 +6,10 @@ import { maxAwaitedMessages, maxStepNameLength, prefixes, type WaitKind } from '
 import { refuseUnknown } from '../../calls/refuse-unknown.ts'
 import { durationText, millisecondsOf } from '../../changes.ts'
 import type { WaitOptions } from '../context.ts'
-import type { Failure, Suspension } from '../outcomes.ts'
+import type { FailedOutcome, Suspension } from '../outcomes.ts'
 import type { Owner } from './owner.ts'
 import { isName, numberOf, wantedName } from './records.ts'
-import type { Run } from './run.ts'
+import type { HandlerRun } from './run.ts'
 
 interface AnyWait {
   readonly name: string
@@ -17,13 +17,13 @@ interface AnyWait {
   readonly durationMs: number
 }
 
-export type Wait =
+export type WantedWait =
   | ({ readonly kind: 'message' } & AnyWait)
   | { readonly kind: Exclude<WaitKind, 'children'>; readonly name: string; readonly durationMs: number }
   | { readonly kind: 'children'; readonly name: string }
 
 /** A call gives the handler a value, or the job must wait first. */
-export type Next<Value> = { readonly value: Value } | { readonly wait: Wait }
+export type Next<Value> = { readonly value: Value } | { readonly wait: WantedWait }
 
 const titles = {
   sleep: 'the sleep',
@@ -37,14 +37,14 @@ export function isOpen({ waits }: Owner['job'], kind: WaitKind, name: string): b
   return waits?.some((wait) => wait.name === name && wait.kind === kind) === true
 }
 
-export async function sleep({ records, order }: Run, name: string, durationMs: number): Promise<Next<void>> {
+export async function sleep({ records, order }: HandlerRun, name: string, durationMs: number): Promise<Next<void>> {
   const end = records.get('success', name)
   if (end === undefined) return { wait: { kind: 'sleep', name, durationMs } }
   return { value: await order.add(numberOf(end), Promise.resolve()) }
 }
 
 /** Throws TypeError. */
-export function timeoutMsOf(call: 'waitFor' | 'waitForAny', name: string, options: WaitOptions | undefined): number {
+export function maxWaitMsOf(call: 'waitFor' | 'waitForAny', name: string, options: WaitOptions | undefined): number {
   const timeout = typeof options === 'object' ? options?.timeout : undefined
   // This comes first, because the other refusal of NaN would advise to leave the timeout out.
   const timeoutMs = timeout === undefined ? undefined : millisecondsOf('wait', timeout)
@@ -53,7 +53,11 @@ export function timeoutMsOf(call: 'waitFor' | 'waitForAny', name: string, option
   throw new TypeError(`Cannot wait for ${JSON.stringify(name)} without a timeout: give one, such as { timeout: '3d' }`)
 }
 
-export async function waitFor({ records, order }: Run, name: string, durationMs: number): Promise<Next<unknown>> {
+export async function waitFor(
+  { records, order }: HandlerRun,
+  name: string,
+  durationMs: number,
+): Promise<Next<unknown>> {
   const end = records.get('waitEnd', name)
   if (end === undefined) return { wait: { kind: 'message', name, durationMs } }
   const value = end.received ? (records.get('message', name)?.value ?? null) : undefined
@@ -61,7 +65,7 @@ export async function waitFor({ records, order }: Run, name: string, durationMs:
 }
 
 /** Throws TypeError. */
-export function messagesOf(name: string, messages: readonly string[]): readonly string[] {
+export function awaitedOf(name: string, messages: readonly string[]): readonly string[] {
   const cannot = `Cannot call waitForAny ${JSON.stringify(name)}`
   if (!Array.isArray(messages) || messages.length === 0)
     throw new TypeError(`${cannot} without messages: give a list of their names, such as ['paid', 'cancel']`)
@@ -76,7 +80,7 @@ export function messagesOf(name: string, messages: readonly string[]): readonly 
 }
 
 /** Only the store picks the winner, even if the job has one of the messages already. */
-export async function waitForAny({ records, order }: Run, wait: AnyWait): Promise<Next<unknown>> {
+export async function waitForAny({ records, order }: HandlerRun, wait: AnyWait): Promise<Next<unknown>> {
   const end = records.get('anyEnd', wait.name)
   if (end === undefined) return { wait: { kind: 'message', ...wait } }
   const name = end.message
@@ -84,7 +88,7 @@ export async function waitForAny({ records, order }: Run, wait: AnyWait): Promis
   return { value: await order.add(numberOf(end), Promise.resolve(winner)) }
 }
 
-export function suspensionOf(waits: readonly Wait[], nextOutcome: number): Suspension {
+export function suspensionOf(waits: readonly WantedWait[], nextOutcome: number): Suspension {
   const listed = waits.map((wait) => {
     if (wait.kind === 'children') return wait
     const { durationMs, ...rest } = wait
@@ -100,7 +104,7 @@ export function suspensionOf(waits: readonly Wait[], nextOutcome: number): Suspe
 }
 
 /** Before version 10, a cluster knows one time for a job, so all waits last as long as the longest. */
-function forOlderCluster(what: string, waits: readonly Wait[]): Suspension | Failure {
+function forOlderCluster(what: string, waits: readonly WantedWait[]): Suspension | FailedOutcome {
   if (waits.some(({ kind }) => kind === 'message')) {
     const [action, version] = waits.some((wait) => 'messages' in wait)
       ? ['call waitForAny', 11]

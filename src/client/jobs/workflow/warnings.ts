@@ -4,9 +4,9 @@ import { ownError } from '../../error.ts'
 import type { LostCollection } from '../../hooks/lost-collection.ts'
 import type { Scope } from './errors.ts'
 import type { WorkerParts } from './owner.ts'
-import type { Run } from './run.ts'
+import type { HandlerRun } from './run.ts'
 
-type Reporter = Pick<Run, 'owner' | 'parts'>
+type Reporter = Pick<HandlerRun, 'owner' | 'parts'>
 
 const maxWarnings = 100
 const given = new WeakMap<WorkerParts, Set<string>>()

@@ -3,17 +3,17 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { TransactionChange } from '../../changes.ts'
 import type { StepContext } from '../context.ts'
-import { Changes } from '../outcomes.ts'
+import { FinishChanges } from '../outcomes.ts'
 import { Scope } from './errors.ts'
 import type { Owner } from './owner.ts'
 
 /** It is enabled only while works run, because before Node 24 it slows down every promise of the process. */
-const current = new AsyncLocalStorage<Work>()
+const current = new AsyncLocalStorage<StepWork>()
 let runningWorks = 0
 
-export class Work extends Scope {
+export class StepWork extends Scope {
   readonly name: string
-  readonly changes = new Changes()
+  readonly changes = new FinishChanges()
   readonly #owner: Owner
   #isRunning = true
 
@@ -24,7 +24,7 @@ export class Work extends Scope {
   }
 
   /** The work of this attempt from which the call comes. */
-  static current(owner: Owner): Work | undefined {
+  static current(owner: Owner): StepWork | undefined {
     const work = current.getStore()
     return work !== undefined && work.#owner === owner && work.#isRunning ? work : undefined
   }

@@ -16,24 +16,33 @@ import { ownError, SidecarError } from '../../error.ts'
 import { refuseWrongChildren } from '../children.ts'
 import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context.ts'
 import { errorTextOf } from '../error-text.ts'
-import { type Changes, type Failure, metaLineOf, type Outcome, type Suspension } from '../outcomes.ts'
-import { Progress } from '../progress.ts'
-import { children, hashOf, OtherListError, refuseOtherList } from './child-step.ts'
+import { type FailedOutcome, type FinishChanges, metaLineOf, type RunResult, type Suspension } from '../outcomes.ts'
+import { ProgressWriter } from '../progress.ts'
+import { children, childrenHashOf, OtherListError, refuseOtherList } from './child-step.ts'
 import { Errors, Scope } from './errors.ts'
-import { type Hold, suspensionOfHold } from './hold.ts'
-import { MissingCalls, type Stop } from './missing-calls.ts'
+import { type HoldRequest, suspensionOfHold } from './hold.ts'
+import { MissingCalls, type StopPoint } from './missing-calls.ts'
 import { Order } from './order.ts'
 import type { Owner, WorkerParts } from './owner.ts'
 import { Path } from './path.ts'
 import { Pin } from './pin.ts'
-import { isName, Records, SaveError, wantedName } from './records.ts'
-import type { Run } from './run.ts'
+import { isName, RecordWriter, SaveError, wantedName } from './records.ts'
+import type { HandlerRun } from './run.ts'
 import { Step } from './step.ts'
 import { ignoreRejections } from './stray-rejections.ts'
 import { triesOf } from './tries.ts'
-import { messagesOf, type Next, sleep, suspensionOf, timeoutMsOf, type Wait, waitFor, waitForAny } from './waits.ts'
+import {
+  awaitedOf,
+  maxWaitMsOf,
+  type Next,
+  sleep,
+  suspensionOf,
+  type WantedWait,
+  waitFor,
+  waitForAny,
+} from './waits.ts'
 import { warnOfUnsavedError } from './warnings.ts'
-import { Work } from './work.ts'
+import { StepWork } from './work.ts'
 
 type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
 
@@ -48,7 +57,7 @@ const adviceForPath =
 export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */
   suspension: Suspension | null = null
-  readonly #run: Run
+  readonly #run: HandlerRun
   /** A worker without a version has only the first of these three, and one with a version only the others. */
   readonly #path: Path | undefined
   readonly #missing: MissingCalls | undefined
@@ -56,13 +65,13 @@ export class Workflow {
   readonly #handler = new Scope()
   readonly #names = new Set<string>()
   /** In the order of their calls. */
-  readonly #waits: { readonly wait: Wait; readonly position: number; readonly ended: Deferred<never> }[] = []
+  readonly #waits: { readonly wait: WantedWait; readonly position: number; readonly ended: Deferred<never> }[] = []
   /** Calls that work, write, or wait for their turn. */
   #inProgress = 0
   #isParallel = false
   #hasReturned = false
   /** Set if the handler has ended in a way that would end the job. */
-  #end: Stop | undefined
+  #end: StopPoint | undefined
   /** What the calls get once the job is held. */
   #holdError: SidecarError | undefined
   #reportedMistake: unknown
@@ -70,7 +79,7 @@ export class Workflow {
   #closing: Deferred<void> | undefined
   /** The work of a step has happened, but is not saved. A `catch` must not take that for a failure, and undo it. */
   #saveError: SaveError | undefined
-  #progress: Progress | undefined
+  #progress: ProgressWriter | undefined
   /** Calls of `progress` that wait for their write, until another call begins. */
   readonly #progressCalls = new Set<Deferred<void>>()
   #cancelWarning: Cancel | undefined
@@ -78,7 +87,7 @@ export class Workflow {
   #ignored: Map<object, () => void> | null = new Map()
 
   constructor(owner: Owner, parts: WorkerParts) {
-    const records = new Records(owner, parts)
+    const records = new RecordWriter(owner, parts)
     const order = new Order(records.highestNumber)
     this.#run = { owner, parts, records, order, errors: new Errors(), admit: (name) => this.#admit(name) }
     if (parts.version === undefined) this.#path = new Path(this.#run)
@@ -93,7 +102,7 @@ export class Workflow {
   }
 
   /** The changes of the step whose work calls this. A later attempt skips that work, so the finish would lack them. */
-  get changesOfStep(): Changes | undefined {
+  get changesOfStep(): FinishChanges | undefined {
     return this.#work?.changes
   }
 
@@ -108,7 +117,7 @@ export class Workflow {
       if (typeof act !== 'function') throw new TypeError(`${cannot()}: give its work as a function`)
       const tries = triesOf(name, options)
       // The backoff and the outer step would wait for each other.
-      if (scope instanceof Work && tries !== null && tries.count > 1) {
+      if (scope instanceof StepWork && tries !== null && tries.count > 1) {
         const outer = JSON.stringify(scope.name)
         throw new TypeError(`${cannot()} with several attempts within the step ${outer}: give them to the outer step`)
       }
@@ -133,7 +142,7 @@ export class Workflow {
 
   waitFor(name: string, options: WaitOptions): Promise<unknown> {
     return this.#call('waitFor', name, () => {
-      const durationMs = timeoutMsOf('waitFor', name, options)
+      const durationMs = maxWaitMsOf('waitFor', name, options)
       this.#noteWait(name)
       return waitFor(this.#run, name, durationMs)
     })
@@ -141,7 +150,7 @@ export class Workflow {
 
   waitForAny(name: string, messages: readonly string[], options: WaitOptions): Promise<unknown> {
     return this.#call('waitForAny', name, () => {
-      const wait = { name, messages: messagesOf(name, messages), durationMs: timeoutMsOf('waitForAny', name, options) }
+      const wait = { name, messages: awaitedOf(name, messages), durationMs: maxWaitMsOf('waitForAny', name, options) }
       this.#noteWait(name)
       return waitForAny(this.#run, wait)
     })
@@ -150,7 +159,7 @@ export class Workflow {
   children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
     return this.#call('children', name, (scope) => {
       refuseWrongChildren(name, jobs)
-      const list = hashOf(this.#run.parts.caller.json, jobs)
+      const list = childrenHashOf(this.#run.parts.caller.json, jobs)
       const isSure = this.#missing !== undefined && this.#run.errors.areAllFinal
       const call = { name, jobs: [...jobs], list, isSure, scope }
       refuseOtherList(this.#run, call)
@@ -171,7 +180,7 @@ export class Workflow {
     if (this.#isOver) return
     const { caller, transactions, report } = this.#run.parts
     const { job } = this.#run.owner
-    this.#progress ??= new Progress(
+    this.#progress ??= new ProgressWriter(
       (text) => transactions.sendForAttempt(metaLineOf(job, 'progress', text), { timeoutMs: progressTimeoutMs }),
       (error) => report(explained('Cannot save the progress', error), job),
     )
@@ -186,7 +195,7 @@ export class Workflow {
   }
 
   /** A snooze, or an error that the next attempt may not meet, ends a run before it has reached all its steps. */
-  async reportChangedPath(outcome: Outcome): Promise<void> {
+  async reportChangedPath(outcome: RunResult): Promise<void> {
     const isComplete =
       outcome.kind === 'suspended'
         ? 'waits' in outcome.fields
@@ -202,7 +211,7 @@ export class Workflow {
     return error !== undefined && error === this.#reportedMistake
   }
 
-  failureOf(error: unknown): Failure {
+  failureOf(error: unknown): FailedOutcome {
     return this.#run.errors.failureOf(error, this.#handler)
   }
 
@@ -221,7 +230,7 @@ export class Workflow {
    * `end` is given if the job would end now. A branch that the handler has left behind may then still replay the
    * missing calls. Otherwise the job is held.
    */
-  async close(end?: Stop): Promise<void> {
+  async close(end?: StopPoint): Promise<void> {
     this.handlerReturned()
     if (this.#missing?.count && end !== undefined && !this.#isOver) {
       this.#end = end
@@ -330,8 +339,8 @@ export class Workflow {
     return work === undefined || work.holdError !== undefined
   }
 
-  get #work(): Work | undefined {
-    return Work.current(this.#run.owner)
+  get #work(): StepWork | undefined {
+    return StepWork.current(this.#run.owner)
   }
 
   /** It takes a turn, so that a handler that catches and repeats in a loop does not block the process. */
@@ -342,7 +351,7 @@ export class Workflow {
 
   // The end of the attempt
 
-  #wait(wait: Wait, position: number): Promise<never> {
+  #wait(wait: WantedWait, position: number): Promise<never> {
     if (this.#isOver) return this.#refuse()
     const ended = deferred<never>()
     const before = this.#waits.findLastIndex((other) => other.position < position)
@@ -396,7 +405,7 @@ export class Workflow {
   }
 
   /** The signal aborts only after the steps that run are saved. Otherwise each hold would repeat their work. */
-  #hold(hold: Hold, advice: string): void {
+  #hold(hold: HoldRequest, advice: string): void {
     const { owner, parts } = this.#run
     if (this.suspension !== null || owner.signal.aborted) return
     this.suspension = suspensionOfHold(hold)

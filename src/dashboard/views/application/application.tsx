@@ -3,7 +3,7 @@
 import { joinEqualProblems } from '../../../status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { Member, Status } from '../../node/answers.ts'
+import type { ShownMember, ShownStatus } from '../../node/answers.ts'
 import { Badge, Card, Facts, Title } from '../../parts/card.tsx'
 import { applicationOf } from '../../parts/members.tsx'
 import { isAboutApplication, Problems } from '../../parts/problems.tsx'
@@ -11,27 +11,27 @@ import { Table } from '../../parts/table.tsx'
 import { capital, count, duration, shortCount } from '../../words.ts'
 import { useCommandRate } from './command-rate.ts'
 import { RecentCommands, RejectedCommands } from './commands.tsx'
-import { Deliveries } from './deliveries.tsx'
+import { DeliveryList } from './deliveries.tsx'
 import { Differences } from './differences.tsx'
-import { Listeners } from './listeners.tsx'
+import { ListenerList } from './listeners.tsx'
 
-export function hasApplication(status: Status): boolean {
+export function hasApplication(status: ShownStatus): boolean {
   return hasHooks(status) || hasListeners(status)
 }
 
-export function hasDeliveries({ application, listener }: Status): boolean {
+export function hasDeliveries({ application, listener }: ShownStatus): boolean {
   return application !== null || listener !== undefined
 }
 
-function hasListeners({ listener, members }: Status): boolean {
+function hasListeners({ listener, members }: ShownStatus): boolean {
   return listener !== undefined || members.some(({ report }) => report?.listener)
 }
 
-function hasHooks({ application, members }: Status): boolean {
+function hasHooks({ application, members }: ShownStatus): boolean {
   return application !== null || members.some(({ report }) => report?.application)
 }
 
-export function Application({ status, query }: { readonly status: Status; readonly query: Query }) {
+export function ApplicationPage({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const { seesJobs } = useAccess()
   const delivers = hasDeliveries(status)
   const rate = useCommandRate(delivers)
@@ -53,24 +53,24 @@ export function Application({ status, query }: { readonly status: Status; readon
           ]}
         />
       )}
-      {hasListeners(status) && <Listeners status={status} members={ranked(status)} />}
+      {hasListeners(status) && <ListenerList status={status} members={ranked(status)} />}
       {hasHooks(status) && <Instances status={status} />}
       <Repairs repairs={machine?.repairs ?? []} />
-      {seesJobs && delivers && <Deliveries status={status} query={query} />}
+      {seesJobs && delivers && <DeliveryList status={status} query={query} />}
       {seesJobs && <RecentCommands status={status} query={query} />}
     </>
   )
 }
 
-function ranked(status: Status): readonly Member[] {
+function ranked(status: ShownStatus): readonly ShownMember[] {
   const named = new Set(
     status.problems.filter(isAboutApplication).flatMap(({ member, others = [] }) => [member, ...others]),
   )
-  const rank = ({ id, self, role }: Member) => (role === 'voter' ? 0 : self || named.has(id) ? 1 : 2)
+  const rank = ({ id, self, role }: ShownMember) => (role === 'voter' ? 0 : self || named.has(id) ? 1 : 2)
   return status.members.toSorted((a, b) => rank(a) - rank(b))
 }
 
-function Instances({ status }: { readonly status: Status }) {
+function Instances({ status }: { readonly status: ShownStatus }) {
   const unknown = <span class="zero">–</span>
   return (
     <Card title="Instances">
@@ -118,14 +118,14 @@ function Instances({ status }: { readonly status: Status }) {
 }
 
 /** The position in a report is up to a second old, so only the reported lag says whether an instance is behind. */
-function lagOf({ report, reachable }: Member, { commitIndex }: Status): string | null {
+function lagOf({ report, reachable }: ShownMember, { commitIndex }: ShownStatus): string | null {
   const { appliedIndex = 0, lagMs = null } = report?.application ?? {}
   if (lagMs === null || !reachable) return null
   if (appliedIndex >= commitIndex) return 'none'
   return lagMs < 1000 ? 'under 1 s' : `${duration(lagMs)}, ${count(commitIndex - appliedIndex)} entries`
 }
 
-function comparisonOf({ id, report }: Member, { machine }: Status): string | null {
+function comparisonOf({ id, report }: ShownMember, { machine }: ShownStatus): string | null {
   const instance = report?.instance
   if (instance === undefined || machine === undefined) return null
   if (!machine.isAvailable) return 'not compared before cluster version 10'
@@ -145,7 +145,7 @@ function comparisonOf({ id, report }: Member, { machine }: Status): string | nul
   }[instance.comparison]
 }
 
-function Repairs({ repairs }: { readonly repairs: NonNullable<Status['machine']>['repairs'] }) {
+function Repairs({ repairs }: { readonly repairs: NonNullable<ShownStatus['machine']>['repairs'] }) {
   if (repairs.length === 0) return null
   const tones = { running: 'running', done: 'good', failed: 'critical' }
   return (

@@ -4,11 +4,11 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { CommandPage, CommandResults, SkipResponse, Status } from '../../node/answers.ts'
+import type { CommandPage, CommandResults, ShownStatus, SkipResponse } from '../../node/answers.ts'
 import { call, pathOf } from '../../node/call.ts'
 import { type Live, useLive } from '../../node/live.ts'
-import { Action, type Question } from '../../parts/action.tsx'
-import { Badge, Card, Empty, Loaded, Time } from '../../parts/card.tsx'
+import { Button, type Question } from '../../parts/action.tsx'
+import { Badge, Card, Empty, Loaded, Timestamp } from '../../parts/card.tsx'
 import { Preview } from '../../parts/json.tsx'
 import { Table } from '../../parts/table.tsx'
 import { names } from '../../words.ts'
@@ -17,7 +17,7 @@ import { names } from '../../words.ts'
 const entriesPerPage = 100
 
 interface RecentProps {
-  readonly status: Status
+  readonly status: ShownStatus
   readonly query: Query
   /** Only the newest few, without links to earlier ones. */
   readonly isBrief?: boolean
@@ -79,7 +79,7 @@ export function RecentCommands({ status, query, isBrief = false, aside }: Recent
                     },
                     rows.some(stateOf) && { name: 'State', cell: stateOf },
                     { name: 'Index', kind: 'number', cell: ({ index }) => index },
-                    { name: 'When', kind: 'number', cell: ({ timestamp }) => <Time at={timestamp} /> },
+                    { name: 'When', kind: 'number', cell: ({ timestamp }) => <Timestamp at={timestamp} /> },
                   ]}
                 />
               )}
@@ -122,7 +122,7 @@ export function CommandText({ live }: { readonly live: Live<CommandResults> }) {
 }
 
 /** Instances usually reject the same command. Otherwise the earliest one must be dealt with first. */
-export function RejectedCommands({ status: { members } }: { readonly status: Status }) {
+export function RejectedCommands({ status: { members } }: { readonly status: ShownStatus }) {
   const all = members.flatMap(({ id, report }) =>
     report?.application?.rejected ? [{ id, ...report.application.rejected }] : [],
   )
@@ -137,9 +137,9 @@ export function RejectedCommands({ status: { members } }: { readonly status: Sta
       title={`Command ${index} is rejected by ${names(ids)}`}
       aside={
         isOperator && (
-          <Action kind="danger" act={() => skip(index)}>
+          <Button kind="danger" act={() => skip(index)}>
             Skip…
-          </Action>
+          </Button>
         )
       }
     >

@@ -3,19 +3,19 @@
 import { useState } from 'preact/hooks'
 import { linkTo, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { CommandPage, DeliveriesResponse, RedeliveryResponse, Status } from '../../node/answers.ts'
+import type { CommandPage, DeliveriesResponse, RedeliveryResponse, ShownStatus } from '../../node/answers.ts'
 import { call, pathOf } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Action, type Question } from '../../parts/action.tsx'
-import { Badge, Card, Empty, Loaded, Switch, Time } from '../../parts/card.tsx'
-import { Json } from '../../parts/json.tsx'
-import { count, dateTime, duration, plural } from '../../words.ts'
+import { Button, type Question } from '../../parts/action.tsx'
+import { Badge, Card, Empty, Loaded, Switch, Timestamp } from '../../parts/card.tsx'
+import { JsonText } from '../../parts/json.tsx'
+import { count, dateTime, duration, quantity } from '../../words.ts'
 
 type Delivery = DeliveriesResponse['deliveries'][number]
 
 interface DeliveryProps {
   readonly delivery: Delivery
-  readonly status: Status
+  readonly status: ShownStatus
 }
 
 const maxRecent = 10
@@ -34,7 +34,7 @@ const filters = [
   ['Last 100', 'all'],
 ] as const
 
-export function Deliveries({ status, query }: { readonly status: Status; readonly query: Query }) {
+export function DeliveryList({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const live = useLive<DeliveriesResponse>(pathOf(['deliveries']))
   const filter = query.deliveries
   const choices = filters.map(
@@ -65,7 +65,7 @@ function keyOf({ since, firstIndex, lastIndex, status }: Delivery): string {
 }
 
 /** A busy node replaces the whole list between two updates, so a row stays for as long as it is open. */
-function List({ deliveries, status }: { readonly deliveries: readonly Delivery[]; readonly status: Status }) {
+function List({ deliveries, status }: { readonly deliveries: readonly Delivery[]; readonly status: ShownStatus }) {
   const [opened, setOpened] = useState<readonly Delivery[]>([])
   const isIn = (list: readonly Delivery[], delivery: Delivery) => list.map(keyOf).includes(keyOf(delivery))
   const toggle = (delivery: Delivery, isOpen: boolean) =>
@@ -102,7 +102,7 @@ function Summary({ outcome, status, commands, firstIndex, lastIndex, attempts, d
         {commands === 1 ? `Command ${firstIndex}` : `${count(commands)} commands, ${firstIndex} to ${lastIndex}`}
       </strong>
       <span class="timing">
-        {attempts > 1 && `${count(attempts)} attempts · `}took {duration(durationMs)} · <Time at={at} />
+        {attempts > 1 && `${count(attempts)} attempts · `}took {duration(durationMs)} · <Timestamp at={at} />
       </span>
     </summary>
   )
@@ -128,7 +128,7 @@ function Sent({ delivery: { after, missed, firstIndex, lastIndex }, status }: De
               {commands
                 .filter(({ index }) => index <= lastIndex)
                 .map(({ term: _, ...command }) => (
-                  <Json key={command.index} value={command} />
+                  <JsonText key={command.index} value={command} />
                 ))}
               {through < lastIndex && (
                 <p>
@@ -154,14 +154,14 @@ function Answered({ delivery, status: { id, listener } }: DeliveryProps) {
       <h3>Answer</h3>
       <small>
         {status === null ? 'None' : `HTTP ${status}`}, {dateTime(at)}
-        {attempts > 1 && `. The last of ${plural(attempts, 'attempt')} since ${dateTime(since)}`}
+        {attempts > 1 && `. The last of ${quantity(attempts, 'attempt')} since ${dateTime(since)}`}
       </small>
       {answer !== null && <pre>{answer}</pre>}
       {error !== null && !onlyQuotes && <p class="error">{error}</p>}
       {outcome === 'taken' && <p>The node does not keep the body of a successful answer.</p>}
       {outcome === 'taken' && isOperator && listener !== undefined && (
         <div class="buttons">
-          <Action act={() => redeliver(id, delivery)}>Redeliver from here…</Action>
+          <Button act={() => redeliver(id, delivery)}>Redeliver from here…</Button>
         </div>
       )}
     </div>

@@ -1,9 +1,9 @@
 // Instances that differ from each other or from their past: the command, each side's answer, and the ways to end it.
 
 import { useAccess } from '../../node/access.ts'
-import type { CommandResults, RepairResponse, Status } from '../../node/answers.ts'
+import type { CommandResults, RepairResponse, ShownStatus } from '../../node/answers.ts'
 import { call, pathOf } from '../../node/call.ts'
-import { Action, type Question } from '../../parts/action.tsx'
+import { Button, type Question } from '../../parts/action.tsx'
 import { Badge, Card } from '../../parts/card.tsx'
 import { Table } from '../../parts/table.tsx'
 import { CommandText, useResults } from './commands.tsx'
@@ -24,7 +24,7 @@ type Answers = CommandResults['results']
 /** Later commands usually differ only because of the first ones. */
 const maxShown = 3
 
-function differencesOf({ machine, members }: Status): readonly Difference[] {
+function differencesOf({ machine, members }: ShownStatus): readonly Difference[] {
   return [
     ...(machine?.findings ?? []).map((finding) => ({ ...finding, isUndecided: !finding.isOutvoted })),
     ...members.flatMap(({ id: member, report }) => {
@@ -34,7 +34,7 @@ function differencesOf({ machine, members }: Status): readonly Difference[] {
   ]
 }
 
-export function Differences({ status }: { readonly status: Status }) {
+export function Differences({ status }: { readonly status: ShownStatus }) {
   const all = differencesOf(status)
   const indexes = [...new Set(all.map(({ index }) => index))].sort((a, b) => a - b).slice(0, maxShown)
   return (
@@ -49,7 +49,7 @@ export function Differences({ status }: { readonly status: Status }) {
 interface SidesProps {
   readonly index: number
   readonly differences: readonly Difference[]
-  readonly status: Status
+  readonly status: ShownStatus
 }
 
 function Sides({ index, differences, status }: SidesProps) {
@@ -87,10 +87,10 @@ function Sides({ index, differences, status }: SidesProps) {
               if (isRepaired(id)) return <Badge tone="running">being repaired</Badge>
               return (
                 <div class="buttons">
-                  <Action kind="primary" act={() => repair(difference, status, answers)}>
+                  <Button kind="primary" act={() => repair(difference, status, answers)}>
                     Repair {id}…
-                  </Action>
-                  <Action act={() => accept(difference)}>Accept…</Action>
+                  </Button>
+                  <Button act={() => accept(difference)}>Accept…</Button>
                 </div>
               )
             },
@@ -137,12 +137,12 @@ function standingOf({ by, isUndecided, copiedFrom }: Difference): string {
 
 /** A question may stay open while another operator ends the difference. */
 async function refuseEnded({ member, index }: Difference): Promise<void> {
-  const status = await call<Status>('GET', pathOf(['status'], { queueLimit: '0' }))
+  const status = await call<ShownStatus>('GET', pathOf(['status'], { queueLimit: '0' }))
   if (!differencesOf(status).some((each) => each.member === member && each.index === index))
     throw new Error(`Nothing was changed, because this difference of ${member} has ended or changed.`)
 }
 
-function repair(difference: Difference, { members }: Status, answers: Answers): Question {
+function repair(difference: Difference, { members }: ShownStatus, answers: Answers): Question {
   const { member, isUndecided } = difference
   const sources = members.filter(({ id, report }) => id !== member && report?.application?.blocked === null)
   const labelOf = (id: string) => {

@@ -1,12 +1,18 @@
 // The listener of each member: how far it is, and what it has last answered.
 
-import type { Member, Status } from '../../node/answers.ts'
+import type { ShownMember, ShownStatus } from '../../node/answers.ts'
 import { Badge, Card } from '../../parts/card.tsx'
 import { listenerOf } from '../../parts/members.tsx'
 import { Table } from '../../parts/table.tsx'
 import { duration } from '../../words.ts'
 
-export function Listeners({ status, members }: { readonly status: Status; readonly members: readonly Member[] }) {
+export function ListenerList({
+  status,
+  members,
+}: {
+  readonly status: ShownStatus
+  readonly members: readonly ShownMember[]
+}) {
   const unknown = <span class="zero">–</span>
   return (
     <Card title="Listeners">
@@ -43,7 +49,7 @@ export function Listeners({ status, members }: { readonly status: Status; readon
 }
 
 /** The age in the report of an unreachable member is out of date. */
-function lastAnswerOf({ reachable, report }: Member): string | null {
+function lastAnswerOf({ reachable, report }: ShownMember): string | null {
   const answer = report?.listener?.lastAnswer
   if (!answer || !reachable) return null
   return `HTTP ${answer.status}, ${answer.agoMs < 1000 ? 'now' : `${duration(answer.agoMs)} ago`}`

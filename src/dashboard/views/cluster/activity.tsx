@@ -3,14 +3,14 @@
 import type { ActivityResponse } from '../../node/answers.ts'
 import { pathOf } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Card, Loaded, Time } from '../../parts/card.tsx'
+import { Card, Loaded, Timestamp } from '../../parts/card.tsx'
 import { Chart, type Line } from '../../parts/chart.tsx'
 import { Table } from '../../parts/table.tsx'
 import { duration, shortCount } from '../../words.ts'
 
 const maxEvents = 12
 
-export function Activity() {
+export function ActivityPage() {
   const live = useLive<ActivityResponse>(pathOf(['activity']))
   return (
     <Loaded live={live}>
@@ -55,7 +55,7 @@ export function Activity() {
                 keyOf={({ at, what }) => at + what}
                 columns={[
                   { name: 'Event', kind: 'main', cell: ({ what }) => what },
-                  { name: 'When', kind: 'number', cell: ({ at }) => <Time at={at} /> },
+                  { name: 'When', kind: 'number', cell: ({ at }) => <Timestamp at={at} /> },
                 ]}
               />
             </Card>

@@ -4,13 +4,13 @@ import { linkTo, type Query } from '../../address.ts'
 import type { ActionResponse } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Badge, Card, Empty, Loaded, Time } from '../../parts/card.tsx'
+import { Badge, Card, Empty, Loaded, Timestamp } from '../../parts/card.tsx'
 import { Table } from '../../parts/table.tsx'
 import { capital, count } from '../../words.ts'
 
 const fewActions = 15
 
-export function Audit({ query }: { readonly query: Query }) {
+export function AuditPage({ query }: { readonly query: Query }) {
   const live = useLive<{ readonly actions: readonly ActionResponse[] }>(localPath(['audit']), { everyMs: 10_000 })
   return (
     <Card title="Who did what">
@@ -37,7 +37,7 @@ export function Audit({ query }: { readonly query: Query }) {
                   { name: 'Changed', kind: 'number', cell: (action) => action.count !== null && count(action.count) },
                   { name: 'By', cell: ({ by }) => by },
                   { name: 'Through', cell: ({ through }) => through },
-                  { name: 'When', kind: 'number', cell: ({ at }) => <Time at={at} /> },
+                  { name: 'When', kind: 'number', cell: ({ at }) => <Timestamp at={at} /> },
                 ]}
               />
               {rows.length < actions.length && (

@@ -3,21 +3,21 @@
 import { joinEqualProblems } from '../../../status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { Status, Store } from '../../node/answers.ts'
+import type { ShownStatus, ShownStore } from '../../node/answers.ts'
 import { base } from '../../node/call.ts'
 import { Badge, Card, type Fact, Facts, Title } from '../../parts/card.tsx'
 import { Members } from '../../parts/members.tsx'
 import { Problems } from '../../parts/problems.tsx'
-import { count, dateTime, duration, size } from '../../words.ts'
-import { Activity } from './activity.tsx'
-import { Audit } from './audit.tsx'
+import { byteSize, count, dateTime, duration } from '../../words.ts'
+import { ActivityPage } from './activity.tsx'
+import { AuditPage } from './audit.tsx'
 
 const maxParts = 5
 
 /** These queues hold the largest parts of the store. */
 export const largestQueues: Query = { queueOrder: 'size', queueLimit: String(maxParts) }
 
-export function Cluster({ status, query }: { readonly status: Status; readonly query: Query }) {
+export function Cluster({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const { seesJobs } = useAccess()
   const { store, acceptsWrites } = status
   return (
@@ -38,13 +38,13 @@ export function Cluster({ status, query }: { readonly status: Status; readonly q
           </Card>
         )}
       </div>
-      <Activity />
-      {seesJobs && <Audit query={query} />}
+      <ActivityPage />
+      {seesJobs && <AuditPage query={query} />}
     </>
   )
 }
 
-function nodeFacts(status: Status): readonly Fact[] {
+function nodeFacts(status: ShownStatus): readonly Fact[] {
   const index = (value: number) => <span class="index">{value}</span>
   return [
     ['Name', status.id],
@@ -67,7 +67,7 @@ function nodeFacts(status: Status): readonly Fact[] {
   ]
 }
 
-function storeFacts(store: Store): readonly Fact[] {
+function storeFacts(store: ShownStore): readonly Fact[] {
   const { sizeBytes, maxBytes, locks, schedules, backups, comparison } = store
   const names: Readonly<Record<string, string>> = {
     keptIds: 'kept ids',
@@ -81,8 +81,8 @@ function storeFacts(store: Store): readonly Fact[] {
     .filter(([, taken]) => taken > 0)
     .sort(([, a], [, b]) => b - a)
   return [
-    ['Size', size(sizeBytes) + (maxBytes === null ? '' : ` of ${size(maxBytes)}`)],
-    ...largest.slice(0, maxParts).map(([what, taken]): Fact => [`Size of ${what}`, size(taken)]),
+    ['Size', byteSize(sizeBytes) + (maxBytes === null ? '' : ` of ${byteSize(maxBytes)}`)],
+    ...largest.slice(0, maxParts).map(([what, taken]): Fact => [`Size of ${what}`, byteSize(taken)]),
     ['Keys', count(store.keys)],
     ['Sessions', count(store.sessions)],
     ['Locks', `${count(locks.held)} held, ${count(locks.awaited)} awaited`],
@@ -100,19 +100,19 @@ function storeFacts(store: Store): readonly Fact[] {
   ]
 }
 
-function backupOf(newest: NonNullable<Store['backups']>['newest']): string {
+function backupOf(newest: NonNullable<ShownStore['backups']>['newest']): string {
   if (newest === null) return 'none known'
   const lack = newest.isComplete ? '' : ', without the application'
-  return `${duration(newest.ageMs)} ago, on ${newest.member}, ${size(newest.sizeBytes)}${lack}`
+  return `${duration(newest.ageMs)} ago, on ${newest.member}, ${byteSize(newest.sizeBytes)}${lack}`
 }
 
-function restoreOf(earliest: NonNullable<Store['backups']>['earliestRestore']): string {
+function restoreOf(earliest: NonNullable<ShownStore['backups']>['earliestRestore']): string {
   if (!earliest) return 'only to a backup'
   const wholeSecondMs = Math.ceil(Date.parse(earliest.time) / 1000) * 1000
   return `to any time since ${dateTime(wholeSecondMs)}, with the backups of ${earliest.member}`
 }
 
-function comparisonOf({ difference, equalIndex }: NonNullable<Store['comparison']>) {
+function comparisonOf({ difference, equalIndex }: NonNullable<ShownStore['comparison']>) {
   if (difference !== null) return <Badge tone="critical">differ at {difference.index}</Badge>
   return equalIndex === null ? (
     'not compared yet'

@@ -1,11 +1,11 @@
 // The attempts of a job on a time line, the newest first.
 
-import type { Job } from '../../node/answers.ts'
+import type { ShownJob } from '../../node/answers.ts'
 import { Card } from '../../parts/card.tsx'
 import { age, dateTime, duration } from '../../words.ts'
 import { Stack } from './stack.tsx'
 
-const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [tone: string, words: string]>> = {
+const outcomes: Readonly<Record<ShownJob['history'][number]['outcome'], readonly [tone: string, words: string]>> = {
   done: ['done', 'Done'],
   failed: ['failed', 'Failed'],
   lost: ['failed', 'Lost its worker'],
@@ -18,7 +18,7 @@ const outcomes: Readonly<Record<Job['history'][number]['outcome'], readonly [ton
 /** The store keeps no more. */
 const maxHistory = 10
 
-export function Attempts({ job: { history, state, at, worker, addedAt, timeline } }: { readonly job: Job }) {
+export function AttemptList({ job: { history, state, at, worker, addedAt, timeline } }: { readonly job: ShownJob }) {
   const ended = history.map(({ outcome, error, stack, step, worker, startedAt, endedAt }, number) => {
     const [tone, words] = outcomes[outcome] ?? ['quiet', outcome]
     const place = step === undefined ? '' : ` in “${step}”`

@@ -1,7 +1,7 @@
 // The children of a job: how many have ended, and a list that can be narrowed to one state and one step.
 
 import { jobLink, type Query } from '../../address.ts'
-import type { ChildResponse, Job, Page } from '../../node/answers.ts'
+import type { ChildResponse, ListPage, ShownJob } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
 import { Badge, Card, Empty, Loaded, Switch } from '../../parts/card.tsx'
@@ -11,12 +11,12 @@ import { capital, count, sum } from '../../words.ts'
 
 const states = ['all', 'failed', 'waiting', 'delayed', 'running', 'blocked', 'done', 'cancelled'] as const
 
-export function Children({ job, query }: { readonly job: Job; readonly query: Query }) {
+export function Children({ job, query }: { readonly job: ShownJob; readonly query: Query }) {
   const { queue, id, openChildren = 0, timeline = [] } = job
   const { step, after, children: state = 'all' } = query
   const filter = { step, state: state === 'all' ? undefined : state }
   const path = localPath(['jobs', queue, id, 'children'], { ...filter, limit: '50', after })
-  const live = useLive<Page & { readonly children: readonly ChildResponse[] }>(path)
+  const live = useLive<ListPage & { readonly children: readonly ChildResponse[] }>(path)
   const linkWith = (changed: Query) => jobLink(queue, id, { ...query, after: undefined, ...changed })
   // The totals include children that are announced and not yet added, so the bar does not run backwards meanwhile.
   const total = sum(timeline.map(({ children }) => children?.total))

@@ -2,13 +2,13 @@
 // runs again may charge a card again.
 
 import { prefixes } from '../../../protocol/workflow.ts'
-import type { Job, TimelineItem, TransactionResponse } from '../../node/answers.ts'
+import type { ShownJob, TimelineItem, TransactionResponse } from '../../node/answers.ts'
 import { call, keepsDigits, pathOf } from '../../node/call.ts'
 import type { Question } from '../../parts/action.tsx'
 import { withTypedJson } from './typed-json.ts'
 
 /** A failed job is also tried again. */
-export function editData(job: Job): Question {
+export function editData(job: ShownJob): Question {
   const { queue, id, state, version, data } = job
   const text = JSON.stringify(data, null, 2)
   if (!keepsDigits && /\d{16}|\de\+/.test(text))
@@ -41,7 +41,7 @@ export function editData(job: Job): Question {
   }
 }
 
-function StepChoice({ job }: { readonly job: Job }) {
+function StepChoice({ job }: { readonly job: ShownJob }) {
   const { timeline = [], messages = [], openChildren } = job
   const work = timeline.filter(({ kind }) => kind === 'step' || kind === 'children')
   const waits = timeline.filter(({ kind }) => kind === 'sleep' || kind === 'message')
@@ -79,7 +79,7 @@ function StepChoice({ job }: { readonly job: Job }) {
 }
 
 /** A saved failure stays if the handler has gone on after it, because the later steps rely on that failure. */
-function runsAgain({ state, failedStep, timeline = [], meta }: Job, item: TimelineItem): boolean {
+function runsAgain({ state, failedStep, timeline = [], meta }: ShownJob, item: TimelineItem): boolean {
   if (item.state === 'retrying') return true
   if (item.state !== 'failed' || state !== 'failed' || item.name !== failedStep) return false
   const isSaved = prefixes.failure + item.name in Object(meta)

@@ -2,16 +2,16 @@
 
 import { prefixes } from '../../../protocol/workflow.ts'
 import { jobLink, jobsLink, type Query, queueLink } from '../../address.ts'
-import type { Job } from '../../node/answers.ts'
+import type { ShownJob } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Action } from '../../parts/action.tsx'
-import { Badge, Card, Empty, type Fact, Facts, Loaded, Time, Title } from '../../parts/card.tsx'
+import { Button } from '../../parts/action.tsx'
+import { Badge, Card, Empty, type Fact, Facts, Loaded, Timestamp, Title } from '../../parts/card.tsx'
 import { JobActions } from '../../parts/job-table.tsx'
-import { Json } from '../../parts/json.tsx'
+import { JsonText } from '../../parts/json.tsx'
 import { awaitedMessages } from '../../waits.ts'
 import { capital, settingText, unsetText } from '../../words.ts'
-import { Attempts } from './attempts.tsx'
+import { AttemptList } from './attempts.tsx'
 import { Children } from './children.tsx'
 import { editData } from './edit-data.tsx'
 import { sendMessage } from './send-message.tsx'
@@ -25,7 +25,7 @@ interface JobViewProps {
 }
 
 export function JobView({ queue, id, query }: JobViewProps) {
-  const live = useLive<Job>(localPath(['jobs', queue, id]))
+  const live = useLive<ShownJob>(localPath(['jobs', queue, id]))
   const job = live.error?.status ? undefined : live.value
   const above = [
     ['Overview', '#/'],
@@ -42,17 +42,17 @@ export function JobView({ queue, id, query }: JobViewProps) {
   )
 }
 
-function Changes({ job }: { readonly job: Job }) {
+function Changes({ job }: { readonly job: ShownJob }) {
   const awaitsMessage = awaitedMessages(job).length > 0
   return (
     <>
       <JobActions job={job} isProminent />
       {job.state !== 'running' && (
-        <Action act={() => editData(job)}>{job.state === 'failed' ? 'Edit and retry…' : 'Edit data…'}</Action>
+        <Button act={() => editData(job)}>{job.state === 'failed' ? 'Edit and retry…' : 'Edit data…'}</Button>
       )}
-      <Action kind={awaitsMessage ? 'primary' : undefined} act={() => sendMessage(job)}>
+      <Button kind={awaitsMessage ? 'primary' : undefined} act={() => sendMessage(job)}>
         Send a message…
-      </Action>
+      </Button>
     </>
   )
 }
@@ -62,7 +62,7 @@ function isShownElsewhere(entry: string): boolean {
   return entry === 'progress' || Object.values(prefixes).some((prefix) => entry.startsWith(prefix))
 }
 
-function Record({ job, query }: { readonly job: Job; readonly query: Query }) {
+function Record({ job, query }: { readonly job: ShownJob; readonly query: Query }) {
   const others = Object.entries(job.meta ?? {}).filter(([entry]) => !isShownElsewhere(entry))
   const hasChildren = job.openChildren !== undefined && job.state !== 'done' && job.state !== 'cancelled'
   return (
@@ -77,15 +77,15 @@ function Record({ job, query }: { readonly job: Job; readonly query: Query }) {
             {job.data === undefined ? (
               <Empty>The data of this job is no longer kept.</Empty>
             ) : (
-              <Json value={job.data} />
+              <JsonText value={job.data} />
             )}
           </Card>
           {job.result !== undefined && (
             <Card title="Result">
-              <Json value={job.result} />
+              <JsonText value={job.result} />
             </Card>
           )}
-          <Attempts job={job} />
+          <AttemptList job={job} />
         </div>
         <div>
           <Card title="Details">
@@ -93,7 +93,7 @@ function Record({ job, query }: { readonly job: Job; readonly query: Query }) {
           </Card>
           {others.length > 0 && (
             <Card title="Meta">
-              <Json value={Object.fromEntries(others)} />
+              <JsonText value={Object.fromEntries(others)} />
             </Card>
           )}
         </div>
@@ -112,7 +112,7 @@ const settingNames: Readonly<Record<string, string>> = {
   onFailure: 'Failure is reported to',
 }
 
-function factsOf(job: Job): readonly Fact[] {
+function factsOf(job: ShownJob): readonly Fact[] {
   const { queue, name, group, unique, parent, worker, addedAt, state } = job
   const filtered = (field: string, value: string | null) =>
     value !== null && <a href={jobsLink(queue, { [field]: value })}>{value}</a>
@@ -132,8 +132,8 @@ function factsOf(job: Job): readonly Fact[] {
         </a>
       ),
     ],
-    ['Added', addedAt && <Time at={addedAt} isExact />],
-    [state === 'delayed' ? 'Due' : capital(state), <Time key="at" at={job.at} isExact />],
+    ['Added', addedAt && <Timestamp at={addedAt} isExact />],
+    [state === 'delayed' ? 'Due' : capital(state), <Timestamp key="at" at={job.at} isExact />],
     ['Worker', worker && `${worker.label ?? `session ${worker.session}`} on ${worker.member}`],
     ['Attempts made', job.attempts],
     ['Priority', job.priority],
@@ -151,7 +151,7 @@ function Progress({ value }: { readonly value: unknown }) {
       {typeof done === 'number' && typeof total === 'number' && (
         <progress aria-label="Progress" value={done} max={total} />
       )}
-      <Json value={value} />
+      <JsonText value={value} />
     </Card>
   )
 }

@@ -1,9 +1,9 @@
 // The rows of a job's timeline: the node's items with their times, their saved values, and their states in words.
 
 import { prefixes } from '../../../protocol/workflow.ts'
-import type { Job, TimelineItem } from '../../node/answers.ts'
+import type { ShownJob, TimelineItem } from '../../node/answers.ts'
 import { isOver, receivedBy } from '../../waits.ts'
-import { count, plural, timeLeft } from '../../words.ts'
+import { count, quantity, timeLeft } from '../../words.ts'
 
 /** `unread`: the job has a message, and no wait has received it. */
 type Item = Omit<TimelineItem, 'state'> & {
@@ -27,7 +27,7 @@ export interface Row extends Item {
   readonly value: unknown
 }
 
-export function rowsOf(job: Job, nowMs: number): readonly Row[] {
+export function rowsOf(job: ShownJob, nowMs: number): readonly Row[] {
   const sent = new Map(job.messages?.map(({ name, sentAt }) => [name, sentAt]))
   return itemsOf(job).map((item) => {
     const { kind, name, state, until } = item
@@ -58,12 +58,12 @@ export function rowsOf(job: Job, nowMs: number): readonly Row[] {
   })
 }
 
-function messageOf(job: Job, item: Item): string | undefined {
+function messageOf(job: ShownJob, item: Item): string | undefined {
   return item.kind === 'message' && item.state !== 'abandoned' ? receivedBy(job, item) : undefined
 }
 
 /** An unread message stands at the time when it was sent. So a person sees one that has a misspelt name. */
-function itemsOf(job: Job): readonly Item[] {
+function itemsOf(job: ShownJob): readonly Item[] {
   const { timeline = [], messages = [] } = job
   const awaited = new Set(timeline.map((item) => messageOf(job, item)))
   const unread = messages
@@ -90,7 +90,7 @@ function spanOf({ startedAt, endedAt }: Item, openEndMs: number): Row['span'] {
   return { fromMs, toMs: Math.max(fromMs, endedAt === null ? openEndMs : Date.parse(endedAt)) }
 }
 
-function savedValueOf({ meta }: Job, { kind, name }: Item, message: string | undefined): unknown {
+function savedValueOf({ meta }: ShownJob, { kind, name }: Item, message: string | undefined): unknown {
   const entries = Object(meta)
   if (message !== undefined) return Object(entries[prefixes.message + message]).value
   return kind === 'step' ? Object(entries[prefixes.success + name]).result : undefined
@@ -104,16 +104,16 @@ function stateOf(
   const { total = 0, open = 0 } = children ?? {}
   switch (state) {
     case 'done': {
-      const ended = total > 0 ? `${plural(total, 'child', 'children')} ended` : 'children ended'
+      const ended = total > 0 ? `${quantity(total, 'child', 'children')} ended` : 'children ended'
       return ['done', { step: `done${tries}`, sleep: 'slept', message: `${message} received`, children: ended }[kind]]
     }
     case 'failed':
       return ['failed', kind === 'children' ? 'children failed' : `failed${tries}`]
     case 'retrying':
-      return ['delayed', `${plural(attempts, 'attempt')} failed${isAhead ? `, next in ${timeLeft(until)}` : ''}`]
+      return ['delayed', `${quantity(attempts, 'attempt')} failed${isAhead ? `, next in ${timeLeft(until)}` : ''}`]
     case 'waiting':
       if (kind === 'children')
-        return ['blocked', `${count(total - open)} of ${plural(total, 'child', 'children')} ended`]
+        return ['blocked', `${count(total - open)} of ${quantity(total, 'child', 'children')} ended`]
       if (isAhead)
         return [
           'delayed',

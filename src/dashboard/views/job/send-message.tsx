@@ -1,13 +1,13 @@
 // The question that sends a message to a job.
 
-import type { Job, SentMessage } from '../../node/answers.ts'
+import type { SentMessageResponse, ShownJob } from '../../node/answers.ts'
 import { call, pathOf } from '../../node/call.ts'
 import type { Question } from '../../parts/action.tsx'
 import { awaitedMessages } from '../../waits.ts'
 import { names } from '../../words.ts'
 import { withTypedJson } from './typed-json.ts'
 
-export function sendMessage(job: Job): Question {
+export function sendMessage(job: ShownJob): Question {
   const awaited = awaitedMessages(job)
   return {
     title: `Send a message to ${job.id}`,
@@ -34,7 +34,7 @@ export function sendMessage(job: Job): Question {
       const name = String(fields.get('name'))
       const value = String(fields.get('value')).trim() || 'null'
       const body = `{"then":[${withTypedJson({ sendMessage: job.id, queue: job.queue, name }, 'value', value)}]}`
-      const { results } = await call<{ readonly results: readonly [Pick<SentMessage, 'status'>] }>(
+      const { results } = await call<{ readonly results: readonly [Pick<SentMessageResponse, 'status'>] }>(
         'POST',
         pathOf(['transactions']),
         { body },

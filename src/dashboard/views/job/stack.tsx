@@ -1,6 +1,6 @@
 // The stack of an error: the user's own frames first, and the whole stack on request.
 
-import { plural } from '../../words.ts'
+import { quantity } from '../../words.ts'
 import { ownFrames } from './frames.ts'
 
 export function Stack({ stack }: { readonly stack: string }) {
@@ -10,7 +10,7 @@ export function Stack({ stack }: { readonly stack: string }) {
       <pre>{text}</pre>
       {hidden > 0 && (
         <details>
-          <summary>Whole stack, with {plural(hidden, 'frame')} of libraries</summary>
+          <summary>Whole stack, with {quantity(hidden, 'frame')} of libraries</summary>
           <pre>{stack}</pre>
         </details>
       )}

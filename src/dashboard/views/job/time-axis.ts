@@ -9,7 +9,7 @@ const stepsPerLongStretch = 4
 const minLongMs = 1000
 
 /** `from` and `to` are places: 0 is the beginning of the axis, and 1 is its end. */
-export interface Stretch {
+interface Stretch {
   readonly from: number
   readonly to: number
   readonly lengthMs: number

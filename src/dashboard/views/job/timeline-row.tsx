@@ -2,16 +2,16 @@
 
 import { useState } from 'preact/hooks'
 import { jobLink } from '../../address.ts'
-import type { Job } from '../../node/answers.ts'
+import type { ShownJob } from '../../node/answers.ts'
 import { type Fact, Facts } from '../../parts/card.tsx'
-import { Json } from '../../parts/json.tsx'
+import { JsonText } from '../../parts/json.tsx'
 import { dateTime, duration } from '../../words.ts'
 import type { Row } from './rows.ts'
 import { Stack } from './stack.tsx'
 import type { TimeAxis } from './time-axis.ts'
 
 interface RowProps {
-  readonly job: Job
+  readonly job: ShownJob
   readonly row: Row
   readonly axis: TimeAxis
   readonly startsOpen: boolean
@@ -61,7 +61,7 @@ function Saved({ job, row }: Pick<RowProps, 'job' | 'row'>) {
       {value !== undefined && (
         <div>
           <small>{kind === 'message' ? 'Value of the message' : 'Result'}</small>
-          <Json value={value} />
+          <JsonText value={value} />
         </div>
       )}
       {kind === 'step' && state === 'done' && value === undefined && <small>It has no result.</small>}

@@ -2,7 +2,7 @@
 // axis.
 
 import { go, jobLink, type Query } from '../../address.ts'
-import type { Job } from '../../node/answers.ts'
+import type { ShownJob } from '../../node/answers.ts'
 import { Card, Empty, Switch } from '../../parts/card.tsx'
 import { SearchBox } from '../../parts/search-box.tsx'
 import { age, count, dateTime, duration } from '../../words.ts'
@@ -16,7 +16,7 @@ const maxOpened = 3
 /** A narrower stretch has no room for its length. */
 const minLabelledShare = 0.12
 
-export function Timeline({ job, query }: { readonly job: Job; readonly query: Query }) {
+export function Timeline({ job, query }: { readonly job: ShownJob; readonly query: Query }) {
   const nowMs = Date.now()
   const all = rowsOf(job, nowMs)
   if (all.length === 0) return null

@@ -1,16 +1,16 @@
 // The first line of a job's page: why the job has failed or expired, or why it does not run now.
 
 import { jobLink, jobsLink } from '../../address.ts'
-import type { Job, JobDiagnosis } from '../../node/answers.ts'
+import type { JobDiagnosis, ShownJob } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Action } from '../../parts/action.tsx'
+import { Button } from '../../parts/action.tsx'
 import { Icon } from '../../parts/icon.tsx'
 import { setPaused } from '../../parts/queue-changes.tsx'
-import { lastErrorOf, waitsOf, waitTexts } from '../../waits.ts'
-import { capital, dateTime, plural, relative } from '../../words.ts'
+import { lastErrorOf, namedWaitsOf, waitTexts } from '../../waits.ts'
+import { capital, dateTime, quantity, relative } from '../../words.ts'
 
-export function Why({ job }: { readonly job: Job }) {
+export function Why({ job }: { readonly job: ShownJob }) {
   const { queue, id, state, waitsFor } = job
   const isOver = state === 'done' || state === 'cancelled'
   const wait = useLive<JobDiagnosis>(isOver ? null : localPath(['jobs', queue, id, 'diagnosis'])).value
@@ -37,9 +37,9 @@ export function Why({ job }: { readonly job: Job }) {
             </a>
           )}
           {wait?.reason === 'paused' && (
-            <Action kind="primary" act={() => setPaused(queue, false)}>
+            <Button kind="primary" act={() => setPaused(queue, false)}>
               Resume {queue}
-            </Action>
+            </Button>
           )}
         </div>
       </li>
@@ -49,7 +49,7 @@ export function Why({ job }: { readonly job: Job }) {
 
 type Sentences = readonly [what: string, next: string]
 
-function sentencesOf(job: Job, wait: JobDiagnosis | undefined): Sentences | null {
+function sentencesOf(job: ShownJob, wait: JobDiagnosis | undefined): Sentences | null {
   if (job.state === 'failed') return failureOf(job)
   if (job.expired) return [job.error ?? '', `It was cancelled ${relative(job.at)}, and its data is gone.`]
   if (job.held && job.state !== 'running') {
@@ -60,11 +60,11 @@ function sentencesOf(job: Job, wait: JobDiagnosis | undefined): Sentences | null
   return wait?.why && (job.state !== 'running' || wait.reason === 'no-room') ? delayOf(job, wait) : null
 }
 
-function failureOf({ at, error, attempts, failedStep }: Job): Sentences {
+function failureOf({ at, error, attempts, failedStep }: ShownJob): Sentences {
   if (failedStep === undefined)
     return [
       error ?? '',
-      `It failed ${relative(at)}, after ${plural(attempts, 'attempt')}, and is not tried again automatically.`,
+      `It failed ${relative(at)}, after ${quantity(attempts, 'attempt')}, and is not tried again automatically.`,
     ]
   return [
     `Failed in “${failedStep}”: ${error}`,
@@ -72,10 +72,10 @@ function failureOf({ at, error, attempts, failedStep }: Job): Sentences {
   ]
 }
 
-function delayOf(job: Job, { why, reason }: JobDiagnosis): Sentences {
+function delayOf(job: ShownJob, { why, reason }: JobDiagnosis): Sentences {
   const { state, at, error } = job
   const last = lastErrorOf(job)
-  const waits = waitsOf(job)
+  const waits = namedWaitsOf(job)
   const texts = waitTexts(job).map((text) => `${capital(text)}.`)
   const isSuspended = waits.length > 0 && error === null && state !== 'waiting' && reason !== 'signals'
   const isMessage = isSuspended && waits[0]?.kind === 'message'

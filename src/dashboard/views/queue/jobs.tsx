@@ -3,20 +3,20 @@
 import { useState } from 'preact/hooks'
 import { jobsLink, type Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
-import type { ErrorsResponse, Job, JobPage, JobState } from '../../node/answers.ts'
+import type { ErrorsResponse, JobPage, ShownJob, ShownJobState } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Action } from '../../parts/action.tsx'
-import { Card, Empty, Loaded, Time } from '../../parts/card.tsx'
-import { type Change, changeJobs, changeMatching, changes, changesFor } from '../../parts/job-changes.tsx'
-import { JobTable } from '../../parts/job-table.tsx'
+import { Button } from '../../parts/action.tsx'
+import { Card, Empty, Loaded, Timestamp } from '../../parts/card.tsx'
+import { changeJobs, changeMatching, changes, changesFor, type JobAction } from '../../parts/job-changes.tsx'
+import { JobList } from '../../parts/job-table.tsx'
 import { type Column, Pages, Table } from '../../parts/table.tsx'
-import { count, plural } from '../../words.ts'
+import { count, quantity } from '../../words.ts'
 import { Filters } from './filters.tsx'
 
 const jobsPerPage = '30'
 
-export function Jobs({ queue, query }: { readonly queue: string; readonly query: Query }) {
+export function QueueJobs({ queue, query }: { readonly queue: string; readonly query: Query }) {
   const { state, search, name, group, unique, error, from, to } = query
   const filter = { state, search, name, group, unique, error, from, to }
   return (
@@ -56,17 +56,17 @@ function Errors({ queue, filter }: { readonly queue: string; readonly filter: Qu
                   ),
                 },
                 { name: 'Jobs', kind: 'number', cell: (kind) => <strong>{count(kind.count)}</strong> },
-                { name: 'Newest', kind: 'number', cell: ({ newest }) => <Time at={newest.at} /> },
+                { name: 'Newest', kind: 'number', cell: ({ newest }) => <Timestamp at={newest.at} /> },
                 {
                   name: 'Actions',
                   kind: 'actions',
                   cell: ({ error }) => (
-                    <Action act={() => changeMatching('retry', queue, { ...filter, error })}>Retry these…</Action>
+                    <Button act={() => changeMatching('retry', queue, { ...filter, error })}>Retry these…</Button>
                   ),
                 },
               ]}
             />
-            {others > 0 && <p class="foot">And {plural(others, 'job')} with other errors.</p>}
+            {others > 0 && <p class="foot">And {quantity(others, 'job')} with other errors.</p>}
           </>
         )}
       </Loaded>
@@ -82,11 +82,11 @@ interface ListProps {
 
 function List({ queue, filter, after }: ListProps) {
   const { mayChange } = useAccess()
-  const [selected, setSelected] = useState<readonly Job[]>([])
+  const [selected, setSelected] = useState<readonly ShownJob[]>([])
   const { state, ...narrowing } = filter
   const isSearch = Object.values(narrowing).some(Boolean)
   // Jobs that have not ended are listed in the order in which they come up.
-  const order = changesFor(state as JobState).includes('cancel') ? 'oldest' : 'newest'
+  const order = changesFor(state as ShownJobState).includes('cancel') ? 'oldest' : 'newest'
   const paged = { ...filter, order, after, limit: jobsPerPage, count: isSearch ? undefined : 'true' }
   const live = useLive<JobPage>(localPath(['jobs', queue], paged), { isSearch })
   // The count of a search passes every job, so the page does not wait for it.
@@ -99,7 +99,7 @@ function List({ queue, filter, after }: ListProps) {
   return (
     <Loaded live={live}>
       {(page) => {
-        const isSelected = ({ id }: Job) => selected.some((job) => job.id === id)
+        const isSelected = ({ id }: ShownJob) => selected.some((job) => job.id === id)
         // A selected job stays in sight when newer ones push it off the page.
         const gone = selected.filter(({ id }) => !page.jobs.some((job) => job.id === id))
         const jobs = order === 'oldest' ? [...gone, ...page.jobs] : [...page.jobs, ...gone]
@@ -107,7 +107,7 @@ function List({ queue, filter, after }: ListProps) {
           return <NoJobs queue={queue} filter={filter} isSearch={isSearch} />
         const chosen = jobs.filter(isSelected)
         const isAll = chosen.length > 0 && chosen.length === jobs.length
-        const check: Column<Job> = {
+        const check: Column<ShownJob> = {
           name: 'Select',
           kind: 'check',
           head: (
@@ -127,13 +127,13 @@ function List({ queue, filter, after }: ListProps) {
             />
           ),
         }
-        const ofChosen = (change: Change) => {
+        const ofChosen = (change: JobAction) => {
           const concerned = chosen.filter((job) => changesFor(job.state).includes(change))
           return (
             concerned.length > 0 && (
-              <Action key={change} act={() => changeJobs(change, concerned, () => setSelected([]))}>
+              <Button key={change} act={() => changeJobs(change, concerned, () => setSelected([]))}>
                 {changes[change].label}: {count(concerned.length)} selected
-              </Action>
+              </Button>
             )
           )
         }
@@ -141,18 +141,18 @@ function List({ queue, filter, after }: ListProps) {
           <>
             <div class="toolbar">
               <span>
-                {total === undefined ? 'Counting…' : plural(total, 'job')}, {order} first
+                {total === undefined ? 'Counting…' : quantity(total, 'job')}, {order} first
                 {chosen.length > 0 && ` · ${count(chosen.length)} selected`}
               </span>
               <div class="buttons">
                 {chosen.length > 0 ? (
-                  (Object.keys(changes) as Change[]).map(ofChosen)
+                  (Object.keys(changes) as JobAction[]).map(ofChosen)
                 ) : (
                   <AllThatMatch queue={queue} filter={filter} jobs={jobs} />
                 )}
               </div>
             </div>
-            <JobTable label="Jobs" jobs={jobs} check={mayChange && check} />
+            <JobList label="Jobs" jobs={jobs} check={mayChange && check} />
             <Pages page={page} path={['queues', queue, 'jobs']} query={{ ...filter, after }} />
           </>
         )
@@ -175,16 +175,16 @@ function NoJobs({ queue, filter, isSearch }: Omit<ListProps, 'after'> & { readon
 }
 
 /** A list of all states offers a change for each state that it shows, because each change counts one state. */
-function AllThatMatch({ queue, filter, jobs }: Omit<ListProps, 'after'> & { readonly jobs: readonly Job[] }) {
+function AllThatMatch({ queue, filter, jobs }: Omit<ListProps, 'after'> & { readonly jobs: readonly ShownJob[] }) {
   const isNarrowed = Object.values(filter).some(Boolean)
   const states = isNarrowed ? [...new Set(jobs.map(({ state }) => state))].sort() : []
   return (
     <>
       {states.flatMap((state) =>
         changesFor(state).map((change) => (
-          <Action key={change + state} act={() => changeMatching(change, queue, { ...filter, state })}>
+          <Button key={change + state} act={() => changeMatching(change, queue, { ...filter, state })}>
             {changes[change].label}: all {filter.state === undefined && `${state} `}that match…
-          </Action>
+          </Button>
         )),
       )}
     </>

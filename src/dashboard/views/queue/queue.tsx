@@ -4,13 +4,13 @@ import { jobsLink, type Query, queueLink } from '../../address.ts'
 import type { QueueDiagnosis, QueueResponse } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
 import { useLive } from '../../node/live.ts'
-import { Action } from '../../parts/action.tsx'
+import { Button } from '../../parts/action.tsx'
 import { Loaded, Title } from '../../parts/card.tsx'
 import { Problems } from '../../parts/problems.tsx'
-import { deleteQueue, editSettings, setPaused } from '../../parts/queue-changes.tsx'
+import { askToDeleteQueue, editSettings, setPaused } from '../../parts/queue-changes.tsx'
 import { QueueState } from '../../parts/queue-state.tsx'
 import { capital, shortCount } from '../../words.ts'
-import { Jobs } from './jobs.tsx'
+import { QueueJobs } from './jobs.tsx'
 import { Summary } from './summary.tsx'
 
 const states = ['waiting', 'delayed', 'running', 'blocked', 'failed', 'done', 'cancelled'] as const
@@ -37,12 +37,12 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
         badge={diagnosis?.status && <QueueState queue={diagnosis.status} />}
       >
         {isPaused !== undefined && (
-          <Action act={() => setPaused(name, !isPaused)}>{isPaused ? 'Resume' : 'Pause'}</Action>
+          <Button act={() => setPaused(name, !isPaused)}>{isPaused ? 'Resume' : 'Pause'}</Button>
         )}
-        <Action act={() => editSettings(name)}>Settings…</Action>
-        <Action kind="danger" act={() => deleteQueue(name)}>
+        <Button act={() => editSettings(name)}>Settings…</Button>
+        <Button kind="danger" act={() => askToDeleteQueue(name)}>
           Delete…
-        </Action>
+        </Button>
       </Title>
       <nav class="tabs" aria-label="Jobs by state">
         <a href={queueLink(name)} aria-current={!showsJobs && 'page'}>
@@ -64,7 +64,7 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
       </nav>
       <Problems problems={problems} openQueue={name} />
       {showsJobs ? (
-        <Jobs queue={name} query={query} />
+        <QueueJobs queue={name} query={query} />
       ) : (
         <Loaded live={live}>
           {(queue) => (

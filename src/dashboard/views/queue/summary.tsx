@@ -9,14 +9,14 @@ import { Chart, type Line, unknownSteps } from '../../parts/chart.tsx'
 import { waitWords } from '../../parts/queue-state.tsx'
 import { Count, Table } from '../../parts/table.tsx'
 import {
+  byteSize,
   capital,
   count,
   dateTime,
   duration,
-  plural,
+  quantity,
   settingText,
   shortCount,
-  size,
   sum,
   unsetText,
 } from '../../words.ts'
@@ -123,7 +123,7 @@ function Groups({ queue }: { readonly queue: string }) {
   return (
     <>
       {value !== undefined && value.blockedCount > 0 && (
-        <Card title="Blocked groups" aside={plural(value.blockedCount, 'group')}>
+        <Card title="Blocked groups" aside={quantity(value.blockedCount, 'group')}>
           <Table
             label="Blocked groups"
             rows={value.blocked}
@@ -152,7 +152,7 @@ function Groups({ queue }: { readonly queue: string }) {
           />
         </Card>
       )}
-      <Card title="Busiest groups" aside={value !== undefined && value.count > 0 && plural(value.count, 'group')}>
+      <Card title="Busiest groups" aside={value !== undefined && value.count > 0 && quantity(value.count, 'group')}>
         <Loaded live={live}>
           {({ busiest }) =>
             busiest.length === 0 ? (
@@ -179,9 +179,9 @@ function Groups({ queue }: { readonly queue: string }) {
 
 function Workers({ queue, workers }: Omit<SummaryProps, 'range'>) {
   // Workers that ask for their jobs have no slots.
-  const offer = workers.some(({ takes }) => takes) ? '' : ` with ${plural(queue.slots, 'slot')}`
+  const offer = workers.some(({ takes }) => takes) ? '' : ` with ${quantity(queue.slots, 'slot')}`
   return (
-    <Card title="Workers" aside={queue.workers > 0 && `${plural(queue.workers, 'worker')}${offer}`}>
+    <Card title="Workers" aside={queue.workers > 0 && `${quantity(queue.workers, 'worker')}${offer}`}>
       {workers.length === 0 ? (
         <Empty>No worker takes the jobs of this queue.</Empty>
       ) : (
@@ -229,7 +229,7 @@ const partNames: Readonly<Record<string, string>> = {
 function Memory({ bytes }: { readonly bytes: Readonly<Record<string, number>> }) {
   const parts = Object.entries(bytes).filter(([, taken]) => taken > 0)
   return (
-    <Card title="Memory" aside={size(sum(Object.values(bytes)))}>
+    <Card title="Memory" aside={byteSize(sum(Object.values(bytes)))}>
       {parts.length > 0 && (
         <div class="shares">
           {parts.map(([name, taken]) => (
@@ -241,7 +241,7 @@ function Memory({ bytes }: { readonly bytes: Readonly<Record<string, number>> })
         facts={parts.map(([name, taken]) => [
           partNames[name] ?? capital(name),
           <span key={name} class={`dot ${name}`}>
-            {size(taken)}
+            {byteSize(taken)}
           </span>,
         ])}
       />

@@ -11,7 +11,7 @@ import { roomReason } from './room-status.ts'
 export const stuckAfterMs = 60_000
 const maxJobsRead = 20
 
-export interface Wait {
+export interface WaitCause {
   /** Null when the next entry starts the job. */
   readonly reason: WaitReason | null
   readonly isStuck: boolean
@@ -21,24 +21,24 @@ export interface Wait {
  * The wait of the oldest stuck job, otherwise that of the oldest job. A job that waits as planned, for example for the
  * rate of its group, must not hide that all slots hang. So the job that starts next is always read, too.
  */
-export function waitIn(queue: Queue, sessions: StoreView['sessions'], unixMs: number): Wait {
+export function waitIn(queue: Queue, sessions: StoreView['sessions'], unixMs: number): WaitCause {
   const { jobs } = queue
   const oldest = jobs.byState.waiting.first
   if (queue.isBeingDeleted) return planned('being-deleted')
   if (oldest === undefined) return planned(null)
   const ofAll = waitForWorkers(queue)
   if (ofAll !== null) return ofAll
-  const ofOldest = waitOf(queue, sessions, oldest, unixMs)
+  const ofOldest = waitCauseOf(queue, sessions, oldest, unixMs)
   if (ofOldest.isStuck || unixMs - oldest.atMs < stuckAfterMs) return ofOldest
   for (const job of [...firstJobs(jobs.byState.waiting), jobs.next(false)?.job ?? oldest]) {
-    const wait = waitOf(queue, sessions, job, unixMs)
+    const wait = waitCauseOf(queue, sessions, job, unixMs)
     if (wait.isStuck) return wait
   }
   return ofOldest
 }
 
 /** The wait of every waiting job, if it does not end without a person or a worker that returns. */
-export function waitForWorkers({ workers, settings }: Queue): Wait | null {
+export function waitForWorkers({ workers, settings }: Queue): WaitCause | null {
   if (settings.paused) return { reason: 'paused', isStuck: true }
   if (workers.slots + workers.takers === 0) return { reason: 'no-workers', isStuck: true }
   return workers.next === undefined && !workers.isAnyHeard ? { reason: 'workers-silent', isStuck: true } : null
@@ -60,16 +60,16 @@ export function failedAttempts(job: Job | undefined): number {
 }
 
 /** For a waiting job of a queue that has workers. */
-export function waitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): Wait {
+export function waitCauseOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): WaitCause {
   const usual = usualWaitOf(queue, sessions, job, unixMs)
   const reason = roomReason(queue, job, usual.reason)
   return reason === null ? usual : { reason, isStuck: unixMs - job.atMs >= stuckAfterMs }
 }
 
-function usualWaitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): Wait {
+function usualWaitOf(queue: Queue, sessions: StoreView['sessions'], job: Job, unixMs: number): WaitCause {
   const { jobs, settings } = queue
   const { group, details } = job
-  const since = (reason: WaitReason | null, sinceMs = job.atMs): Wait => ({
+  const since = (reason: WaitReason | null, sinceMs = job.atMs): WaitCause => ({
     reason,
     isStuck: reason !== null && unixMs - Math.max(sinceMs, job.atMs) >= stuckAfterMs,
   })
@@ -128,6 +128,6 @@ function waitsForTurn({ jobs, settings }: Queue, { group, priority }: Job, unixM
   return jobs.groups.size > 1 || started.group !== group || next.group !== group
 }
 
-function planned(reason: WaitReason | null): Wait {
+function planned(reason: WaitReason | null): WaitCause {
   return { reason, isStuck: false }
 }

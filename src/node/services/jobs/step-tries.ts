@@ -6,7 +6,7 @@ import { prefixes, type Records, type StepError } from '../../../protocol/workfl
 import type { Job } from '../../../store/jobs/job.ts'
 import { namesOf } from '../../../store/jobs/meta-entries.ts'
 
-export function triesOf({ details }: Job, step: string): { readonly count: number; readonly error: string | null } {
+export function stepTriesOf({ details }: Job, step: string): { readonly count: number; readonly error: string | null } {
   const json = details.meta?.entries.get(prefixes.tries + step) ?? '{}'
   const { attempts, error } = fieldsOf<Records['tries']>(parseJson(json))
   const { message } = fieldsOf<StepError>(error)
@@ -15,7 +15,7 @@ export function triesOf({ details }: Job, step: string): { readonly count: numbe
 
 /** The failed tries of the job's worst step that is still tried. */
 export function mostTries(job: Job | undefined): number {
-  return job === undefined ? 0 : Math.max(0, ...retriedSteps(job).map((step) => triesOf(job, step).count))
+  return job === undefined ? 0 : Math.max(0, ...retriedSteps(job).map((step) => stepTriesOf(job, step).count))
 }
 
 /** A job may have thousands of steps, so its meta is searched only while its waits cannot name the step. */

@@ -5,7 +5,7 @@ import { Cron, CronDate, CronPattern } from 'croner'
 import { messageOf } from '../../../base/errors.ts'
 import type { Timing } from '../../../store/commands/schedule-commands.ts'
 import type { Schedule } from '../../../store/schedules.ts'
-import { remedyFor } from './cron-dialects.ts'
+import { cronRemedy } from './cron-dialects.ts'
 
 /** `sloppyRanges` reads 0/15. With `no-wildcard`, each time in a list such as 2,14 runs once when the clocks change. */
 const syntax = { sloppyRanges: true, fixedTimeRule: 'no-wildcard' } as const
@@ -40,12 +40,12 @@ export function timingProblem(timing: Timing, unixMs: number): string | null {
   }
   const subject = `The cron expression ${JSON.stringify(cron)}`
   // The library would read this as a date.
-  if (cron.includes(':')) return `${subject} contains a colon: ${remedyFor(cron, '')}`
+  if (cron.includes(':')) return `${subject} contains a colon: ${cronRemedy(cron, '')}`
   try {
     return nextOfCron(cron, timezone, unixMs) === null ? `${subject} matches no future date` : null
   } catch (error) {
     const cause = messageOf(error).replace(/^CronPattern: |\.$/g, '')
-    return `${subject} is not valid (${cause}): ${remedyFor(cron, cause)}`
+    return `${subject} is not valid (${cause}): ${cronRemedy(cron, cause)}`
   }
 }
 

@@ -61,7 +61,7 @@ const remedies: readonly (readonly [form: RegExp, remedy: string])[] = [
 ]
 
 /** What to do about an expression that the calendar cannot read. `cause` is the message of the library. */
-export function remedyFor(cron: string, cause: string): string {
+export function cronRemedy(cron: string, cause: string): string {
   const remedy = remedies.find(([form]) => form.test(cron))?.[1]
   if (remedy !== undefined) return remedy
   if (cause.includes('steps cannot be greater')) return 'give a longer interval in `every`, such as "90m"'

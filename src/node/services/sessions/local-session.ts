@@ -10,7 +10,7 @@ import { addedMsOf, type Job, outcomeOf } from '../../../store/jobs/job.ts'
 import { defaultSettings, type QueueSettings } from '../../../store/jobs/settings.ts'
 import type { Claim } from '../../../store/locks.ts'
 import type { Notice } from '../../../store/sessions.ts'
-import type { HeldLock, JobAttempt, LostReason, SessionListener } from '../../contract.ts'
+import type { GrantedLock, JobAttempt, LostReason, SessionListener } from '../../contract.ts'
 import type { CoreWith } from '../../shared/core.ts'
 import type { Routing } from '../../writes/routing.ts'
 
@@ -32,7 +32,7 @@ interface Stream {
   /** `new`: the client does not know yet what the session holds. `doubted`: no lock is valid now. */
   state: 'new' | 'doubted' | 'valid'
   /** What the client was told. */
-  readonly locks: Map<string, HeldLock>
+  readonly locks: Map<string, GrantedLock>
   /** The token of each job, by queue and id. */
   readonly jobs: Map<string, Map<string, number>>
 }
@@ -48,7 +48,7 @@ export class LocalSession {
   /** Its process has closed the stream, which only its end does. */
   #isDead: true | undefined
   /** Locks that are lost, each with the time at which this node frees it. */
-  readonly #lost = new Map<string, HeldLock & { readonly reason: LostReason; readonly freeMs: number }>()
+  readonly #lost = new Map<string, GrantedLock & { readonly reason: LostReason; readonly freeMs: number }>()
   /** Payloads of the proposals in progress. */
   readonly #proposing = new Set<string>()
 
@@ -257,7 +257,7 @@ export class LocalSession {
    * The client releases the lock when its work has stopped. If it does not, the lock is freed after all that it was
    * promised.
    */
-  #lose(stream: Stream, held: HeldLock, reason: LostReason): void {
+  #lose(stream: Stream, held: GrantedLock, reason: LostReason): void {
     const name = pair(held.lock, held.claim)
     stream.locks.delete(name)
     this.#lost.set(name, { ...held, reason, freeMs: this.#confirmedMs + freeAfterMs })
@@ -347,7 +347,7 @@ function takenOf({ priority, atMs, runs }: Job) {
   return { priority, startedMs: atMs, lost: runs.history.filter(({ outcome }) => outcome === 'lost').length }
 }
 
-function heldLockOf({ lock, id, token }: Claim): HeldLock {
+function heldLockOf({ lock, id, token }: Claim): GrantedLock {
   return { lock, claim: id, fencingToken: token }
 }
 

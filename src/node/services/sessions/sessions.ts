@@ -37,7 +37,7 @@ const checkEveryMs = 100
 /** With more sessions, regular checks cost less than the search for their first deadline after each turn. */
 const maxSearched = 32
 
-export class Sessions implements Duty, Service {
+export class SessionService implements Duty, Service {
   readonly runsOn = 'every node'
   readonly #core: Uses
   readonly #reads: Reads

@@ -6,7 +6,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   // Proposals
   {
     ...bugs('lines of a batch overtake each other', [
-      ['node/writes/routing.ts', 'commands.length > 1 ? new Batch() : null', 'null'],
+      ['node/writes/routing.ts', 'commands.length > 1 ? new LineOrder() : null', 'null'],
       ['node/writes/pending.ts', 'this.#isShuffled = true', ''],
     ]),
     directed: 'test/whole-node/writes/batch-order.test.ts: a new leader gets the lines of a batch in order',
