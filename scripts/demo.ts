@@ -1,7 +1,7 @@
 // `npm run demo`: starts three sidecars and three applications, deploys a second version, and kills the leader halfway.
 // The exit code is 0 only if it proves that nothing was lost, and that all states are equal.
 
-import { messageOf } from '../src/base/errors.ts'
+import { messageOf } from '../src/server/base/errors.ts'
 import { readOptions } from './demo/options.ts'
 import { Screen } from './demo/screen.ts'
 import { Shutdown } from './demo/shutdown.ts'

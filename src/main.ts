@@ -3,9 +3,9 @@
 // only when it is needed, so that a command answers quickly, and an old Node can still say that it is too old.
 
 import { inspect } from 'node:util'
-import { exitCodes, FatalError } from './base/errors.ts'
-import { isOlder, neededNode } from './base/package.ts'
-import { goesToJournal } from './config/service-manager.ts'
+import { isOlder, neededNode } from './common/package.ts'
+import { exitCodes, FatalError } from './server/base/errors.ts'
+import { goesToJournal } from './server/config/service-manager.ts'
 
 async function main(): Promise<void> {
   const { node } = process.versions
@@ -17,14 +17,14 @@ async function main(): Promise<void> {
     )
   }
   if (process.argv[2] === 'run' && process.argv.length === 3) {
-    const { runSidecar } = await import('./sidecar/sidecar.ts')
+    const { runSidecar } = await import('./server/sidecar/sidecar.ts')
     await runSidecar()
     return
   }
   const { runCommandLine } = await import('./cli/program.ts')
   const { terminalEnvironment } = await import('./cli/environment.ts')
   const environment = terminalEnvironment(async (...given) =>
-    (await import('./sidecar/ask-nodes.ts')).askNodes(...given),
+    (await import('./server/sidecar/ask-nodes.ts')).askNodes(...given),
   )
   process.exitCode = await runCommandLine(process.argv, environment)
 }

@@ -41,7 +41,7 @@ describe('the check reports', () => {
     ].map(
       ([from, to]) =>
         [
-          `src/node/${from}/a.ts`,
+          `src/server/node/${from}/a.ts`,
           `import type { X } from '../${to}/b.ts'`,
           `node/${from}/ may not import node/${to}/: declare a small interface, and let node/wiring/ pass the part in`,
         ] as const,
@@ -98,9 +98,9 @@ describe('the check reports', () => {
       'delivery may not import peers/wire/frames.ts',
     ],
     [
-      'src/storage/log/segment.ts',
+      'src/server/storage/log/segment.ts',
       "import { open } from 'node:fs/promises'",
-      'storage/ reaches node:fs/promises through Disk: only src/storage/disk/node-disk.ts and src/storage/directory/directory-lock.ts import it',
+      'storage/ reaches node:fs/promises through Disk: only src/server/storage/disk/node-disk.ts and src/server/storage/directory/directory-lock.ts import it',
     ],
     ['src/api/a.ts', "import type { Clock } from '../node/ports.ts'", 'api may not import node/ports.ts'],
     ['src/api/a.ts', "import { x } from '../node/contract.ts'", 'api may import only types from node/contract.ts'],
@@ -177,8 +177,8 @@ describe('the check accepts', () => {
       'src/storage/a.ts',
       "import type { Storage } from '../node/ports.ts'\nimport type { Entry } from '../raft/entry.ts'",
     ],
-    ['src/storage/disk/node-disk.ts', "import { open } from 'node:fs'"],
-    ['src/delivery/shared/cursor.ts', "import { open } from 'node:fs/promises'"],
+    ['src/server/storage/disk/node-disk.ts', "import { open } from 'node:fs'"],
+    ['src/server/delivery/shared/cursor.ts', "import { open } from 'node:fs/promises'"],
     [
       'src/cli/a.ts',
       "import { createClient } from '../client/client.ts'\nimport type { X } from '../api/http/schemas.ts'",
@@ -193,7 +193,7 @@ describe('the check accepts', () => {
     ['src/main.ts', "import { x } from './storage/log.ts'\nimport { y } from './peers/frames.ts'"],
     ['src/main.ts', "import { x } from './wiring.ts'"],
     ['src/wiring.ts', "import { x } from './other-wiring.ts'\nimport { y } from './node/node.ts'"],
-    ['src/config/config.ts', "import { x } from './config/address.ts'"],
+    ['src/server/config/config.ts', "import { x } from './config/address.ts'"],
     ['test/sim/a.ts', "import { x } from '../../src/storage/disk/disk.ts'\nimport assert from 'node:assert/strict'"],
     ['test/sim/world/trap.ts', "import fs from 'node:fs'"],
     ['test/sim/driver/a.ts', "import { fork } from 'node:child_process'"],
@@ -206,11 +206,11 @@ describe('the check accepts', () => {
 })
 
 describe('a file that adds routes', () => {
-  const routes = 'src/api/keys/kv.ts'
+  const routes = 'src/server/api/keys/kv.ts'
 
   it('is recognised by its source', () => {
     assert.equal(addsRoutes(readFileSync(routes, 'utf8')), true)
-    assert.equal(addsRoutes(readFileSync('src/api/http/route.ts', 'utf8')), false)
+    assert.equal(addsRoutes(readFileSync('src/server/api/http/route.ts', 'utf8')), false)
   })
 
   it('lends nothing to another file of the API', () => {
@@ -220,7 +220,7 @@ describe('a file that adds routes', () => {
   })
 
   it('is imported by the server, and gives its types to the client', () => {
-    assert.deepEqual(checkFile('src/api/server.ts', "import { addKv } from './keys/kv.ts'", [routes]), [])
+    assert.deepEqual(checkFile('src/server/api/server.ts', "import { addKv } from './keys/kv.ts'", [routes]), [])
     assert.deepEqual(checkFile('src/client/a.ts', "import type { X } from '../api/keys/kv.ts'", [routes]), [])
   })
 })
@@ -230,8 +230,8 @@ it('the linter refuses a circle of type imports in src/, and names its files', (
   const cwd = mkdtempSync(join(tmpdir(), 'raft-sidecar-circle-'))
   t.after(() => rmSync(cwd, { recursive: true }))
   copyFileSync(join(project, 'biome.json'), join(cwd, 'biome.json'))
-  mkdirSync(join(cwd, 'src/node'), { recursive: true })
-  const write = (name: string, source: string) => writeFileSync(join(cwd, 'src/node', name), source)
+  mkdirSync(join(cwd, 'src/server/node'), { recursive: true })
+  const write = (name: string, source: string) => writeFileSync(join(cwd, 'src/server/node', name), source)
   const lint = () =>
     spawnSync(join(project, 'node_modules/.bin/biome'), ['lint', '--colors=off'], { cwd, encoding: 'utf8' })
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { forBullMq } from '../src/api/http/schemas.ts'
-import { TransactionRequest } from '../src/api/store/transaction-body.ts'
+import { forBullMq } from '../src/server/api/http/schemas.ts'
+import { TransactionRequest } from '../src/server/api/store/transaction-body.ts'
 
 const docs = new URL('../docs/', import.meta.url)
 

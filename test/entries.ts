@@ -1,7 +1,7 @@
 // Builds log entries for all tests. A test names the term, the index and the fields that matter to it.
 
-import type { Entry, EntryFields, EntryId } from '../src/raft/entry.ts'
-import { encodeEntry } from '../src/storage/log/record.ts'
+import type { Entry, EntryFields, EntryId } from '../src/server/raft/entry.ts'
+import { encodeEntry } from '../src/server/storage/log/record.ts'
 
 export type GivenFields = Partial<Omit<EntryFields, 'payload'>> & { readonly payload?: Uint8Array | string }
 

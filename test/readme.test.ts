@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { test } from 'node:test'
-import { newestVersion } from '../src/base/cluster-version.ts'
-import { createClient } from '../src/client/client.ts'
+import { newestVersion } from '../src/common/cluster-version.ts'
+import { createClient } from '../src/js/client/client.ts'
 import { readRunbooks } from './systemd/machines/runbooks.ts'
 
 const pages = ['README.md', 'CHANGELOG.md', ...['docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn)]

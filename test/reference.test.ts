@@ -16,8 +16,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { patched, project } from '../scripts/build/compile.ts'
-import { codes } from '../src/api/http/problem.ts'
-import { knownNames } from '../src/config/settings.ts'
+import { codes } from '../src/server/api/http/problem.ts'
+import { knownNames } from '../src/server/config/settings.ts'
 import { useNode } from './cli/real-node.ts'
 import { parseExposition } from './telemetry/exposition.ts'
 
@@ -80,18 +80,18 @@ describe('the generator of the reference', () => {
 
   it('reports each page whose source has changed', () => {
     change('src/cli/program.ts', "command('leader',", "command('chief',")
-    change('src/api/http/problem.ts', "'queue-full': [507", "'queue-full': [429")
-    change('src/store/commands/limits.ts', '  queues: 1000,', '  queues: 1001,')
-    change('src/telemetry/store-metrics.ts', "['locks_held',", "['locks_taken',")
-    change('src/client/jobs/workers.ts', 'readonly slots?: number', 'readonly lanes?: number')
-    change('src/config/settings.ts', 'count(1, 256, 2)', 'count(1, 256, 3)')
+    change('src/server/api/http/problem.ts', "'queue-full': [507", "'queue-full': [429")
+    change('src/server/store/commands/limits.ts', '  queues: 1000,', '  queues: 1001,')
+    change('src/server/telemetry/store-metrics.ts', "['locks_held',", "['locks_taken',")
+    change('src/js/client/jobs/workers.ts', 'readonly slots?: number', 'readonly lanes?: number')
+    change('src/server/config/settings.ts', 'count(1, 256, 2)', 'count(1, 256, 3)')
     const { status, stale } = generate('--check')
     assert.deepEqual([status, stale], [1, pages])
   })
 
   it('refuses an option without a description', () => {
     change(
-      'src/client/session/locks.ts',
+      'src/js/client/session/locks.ts',
       'interface LockOptions {',
       'interface LockOptions {\n  readonly shared?: true',
     )

@@ -1,8 +1,8 @@
 // The status of a healthy follower in a cluster of three, which each test can change.
 // Only this file lists every field, so a new field needs a default here and no change in other tests.
 
-import { describeStatus, type StatusResponse } from '../src/api/cluster/status.ts'
-import { since } from '../src/base/cluster-version.ts'
+import { since } from '../src/common/cluster-version.ts'
+import { describeStatus, type StatusResponse } from '../src/server/api/cluster/status.ts'
 import type {
   ApplicationStatus,
   DiskStatus,
@@ -11,9 +11,9 @@ import type {
   NodeStatus,
   QueueStatus,
   StoreStatus,
-} from '../src/node/contract.ts'
-import type { FindingStatus, InstanceReport, MachineStatus } from '../src/node/shared/application-views.ts'
-import { type DiagnosisSettings, findProblems } from '../src/node/status/diagnosis.ts'
+} from '../src/server/node/contract.ts'
+import type { FindingStatus, InstanceReport, MachineStatus } from '../src/server/node/shared/application-views.ts'
+import { type DiagnosisSettings, findProblems } from '../src/server/node/status/diagnosis.ts'
 
 export const sinceMs = Date.parse('2026-11-23T05:00:00.123Z')
 

@@ -1,7 +1,7 @@
 // What the features of jobs cost: children beside plain jobs, a new group behind a backlog, and an empty node.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Client } from '../../src/client/client.ts'
+import type { Client } from '../../src/js/client/client.ts'
 import { project } from '../build/compile.ts'
 import { cpuMs, memoryMiB } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'

@@ -1,7 +1,7 @@
 // What workflows cost: a long one beside a shorter one, and many that wait.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Client } from '../../src/client/client.ts'
+import type { Client } from '../../src/js/client/client.ts'
 import { project } from '../build/compile.ts'
 import { cpuMs } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'

@@ -1,4 +1,4 @@
-// The order of the folders in src/node/. A file imports only from its own folder and from earlier ones, also for types.
+// The order of the folders in src/server/node/. A file imports only from its own folder and from earlier ones, also for types.
 
 import { linesWith } from './source.ts'
 
@@ -22,7 +22,7 @@ export function checkNodeLayers(file: string, target: string): string | null {
   const [from, to] = [folderOf(file), folderOf(target)]
   if (from === null || from === to) return null
   if (rankOf(from) === -1) return `node/${from}/ is not in scripts/check-imports/node-layers.ts: add it`
-  if (target.startsWith('src/store/jobs/') && !['shared', 'services', 'status'].includes(from))
+  if (target.startsWith('src/server/store/jobs/') && !['shared', 'services', 'status'].includes(from))
     return `node/${from}/ knows no job: put this code into node/services/`
   if (to === null || rankOf(to) < rankOf(from)) return null
   return `node/${from}/ may not import node/${to}/: declare a small interface, and let node/wiring/ pass the part in`
@@ -52,10 +52,10 @@ function rankOf(folder: string): number {
   return layers.findIndex((layer) => layer.includes(folder))
 }
 
-/** The files beside the folders declare the node's boundaries, except node.ts. Null outside src/node/. */
+/** The files beside the folders declare the node's boundaries, except node.ts. Null outside src/server/node/. */
 function folderOf(path: string): string | null {
-  if (!path.startsWith('src/node/')) return null
-  if (path === 'src/node/node.ts') return 'wiring'
+  if (!path.startsWith('src/server/node/')) return null
+  if (path === 'src/server/node/node.ts') return 'wiring'
   const [, , folder = '', file] = path.split('/')
   return file === undefined ? 'shared' : folder
 }

@@ -183,21 +183,21 @@ const folders: Readonly<Record<string, Folder>> = {
 const exceptions = [
   {
     from: 'storage',
-    to: 'src/raft/configuration.ts',
+    to: 'src/server/raft/configuration.ts',
     names: ['decodeConfiguration', 'isConfiguration', 'memberId', 'nodeName'],
   },
-  { from: 'peers', to: 'src/raft/configuration.ts', names: ['memberRoles', 'nodeName', 'voterLimits'] },
-  { from: 'delivery', to: 'src/raft/entry.ts', names: ['isCommand'] },
-  { from: 'api', to: 'src/raft/configuration.ts', names: ['nodeName'] },
-  { from: 'delivery', to: 'src/store/schedules.ts', names: ['dueOf'] },
-  { from: 'cli', to: 'src/raft/configuration.ts', names: ['nodeName'] },
-  { from: 'cli', to: 'src/raft/origin.ts', names: ['isOriginOf'] },
-  { from: 'founding', to: 'src/raft/entry.ts', names: ['isCommand'] },
-  { from: 'founding', to: 'src/raft/configuration.ts', names: ['nodeName'] },
-  { from: 'telemetry', to: 'src/raft/configuration.ts', names: ['nodeName'] },
+  { from: 'peers', to: 'src/server/raft/configuration.ts', names: ['memberRoles', 'nodeName', 'voterLimits'] },
+  { from: 'delivery', to: 'src/server/raft/entry.ts', names: ['isCommand'] },
+  { from: 'api', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
+  { from: 'delivery', to: 'src/server/store/schedules.ts', names: ['dueOf'] },
+  { from: 'cli', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
+  { from: 'cli', to: 'src/server/raft/origin.ts', names: ['isOriginOf'] },
+  { from: 'founding', to: 'src/server/raft/entry.ts', names: ['isCommand'] },
+  { from: 'founding', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
+  { from: 'telemetry', to: 'src/server/raft/configuration.ts', names: ['nodeName'] },
 ]
 
-const filesWithFs = ['src/storage/disk/node-disk.ts', 'src/storage/directory/directory-lock.ts']
+const filesWithFs = ['src/server/storage/disk/node-disk.ts', 'src/server/storage/directory/directory-lock.ts']
 
 /** These files import the modules that they block. */
 const simulatorTrap = ['test/sim/world/trap.ts', 'test/sim/trap.test.ts']
@@ -228,7 +228,7 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     const target = resolveTarget(file, imported.specifier)
     add(imported.line, checkEverywhere(file, imported, target))
     const folder = folderOf(file)
-    if (folder === 'api' && file !== 'src/api/server.ts' && target !== null && routeFiles.includes(target))
+    if (folder === 'api' && file !== 'src/server/api/server.ts' && target !== null && routeFiles.includes(target))
       add(imported.line, `${target} adds routes, so only server.ts imports it: move what is shared to another file`)
     if (target !== null) add(imported.line, checkNodeLayers(file, target))
     if (folder !== null) add(imported.line, checkFolder(file, folder, imported, target))
@@ -244,10 +244,10 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
   if (
     file.startsWith('src/') &&
     folder !== 'config' &&
-    file !== 'src/client/calls/addresses.ts' &&
-    file !== 'src/client/credential.ts' &&
-    file !== 'src/machine/environment.ts' &&
-    file !== 'src/bullmq/sandboxes.ts'
+    file !== 'src/js/client/calls/addresses.ts' &&
+    file !== 'src/js/client/credential.ts' &&
+    file !== 'src/js/machine/environment.ts' &&
+    file !== 'src/js/bullmq/sandboxes.ts'
   ) {
     for (const { line } of linesWith(source, /\bprocess\s*\.\s*env\b/g)) add(line, 'only config/ reads process.env')
   }
@@ -276,7 +276,7 @@ function checkFolder(file: string, from: string, imported: Import, target: strin
   }
   const to = folderOf(target)
   // Every folder may ask what a cluster version brings.
-  if (to === null || to === from || target === 'src/base/cluster-version.ts' || target === 'src/main.ts') return null
+  if (to === null || to === from || target === 'src/common/cluster-version.ts' || target === 'src/main.ts') return null
   const folder = folders[from]
   if (folder === undefined) return `${from} is not in the table of scripts/check-imports/rules.ts: add it`
   const covers = (each: string) => each === '*' || target === `src/${each}` || target.startsWith(`src/${each}/`)
@@ -294,7 +294,7 @@ function checkSimulator({ specifier }: Import, target: string | null): string | 
     /^(?:node:)?(?:fs|net|http|https|http2|tls|dgram|dns|child_process|worker_threads)(?:\/.*)?$|^undici$/.test(
       specifier,
     )
-  if (outside || target === 'src/storage/disk/node-disk.ts')
+  if (outside || target === 'src/server/storage/disk/node-disk.ts')
     return `test/sim simulates network, disk and processes: it must not import ${specifier}`
   return null
 }

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { childEnvironment } from '../../src/config/child-environment.ts'
+import { childEnvironment } from '../../src/common/child-environment.ts'
 import { killGroup } from './process-group.ts'
 import type { Shutdown } from './shutdown.ts'
 

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createClient } from '../../src/client/client.ts'
+import { createClient } from '../../src/js/client/client.ts'
 import type { Machine } from './cluster.ts'
 import { getJson } from './http.ts'
 import type { Evidence, NodeHistory, Task } from './proofs.ts'

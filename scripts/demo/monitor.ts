@@ -1,7 +1,7 @@
 // Polls the sidecars, which also know the state of their applications.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ApplicationStatus, QueueStatus, StoreStatus } from '../../src/node/contract.ts'
+import type { ApplicationStatus, QueueStatus, StoreStatus } from '../../src/server/node/contract.ts'
 import type { Machine } from './cluster.ts'
 import { getJson } from './http.ts'
 

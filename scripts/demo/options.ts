@@ -3,7 +3,7 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { messageOf } from '../../src/base/errors.ts'
+import { messageOf } from '../../src/server/base/errors.ts'
 
 export interface Options {
   /** An absolute path. */

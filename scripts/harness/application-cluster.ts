@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Client, createClient } from '../../src/client/client.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
 import { freePorts } from './ports.ts'
 import { type ClusterOptions, ClusterProcesses, type SidecarProcess, type Status } from './processes.ts'
 import { until } from './until.ts'

@@ -2,9 +2,9 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { nodeDisk } from '../../src/storage/disk/node-disk.ts'
-import { metafileFormat, metafileName } from '../../src/storage/small-files/metafile.ts'
-import { SlotFile } from '../../src/storage/small-files/slot-file.ts'
+import { nodeDisk } from '../../src/server/storage/disk/node-disk.ts'
+import { metafileFormat, metafileName } from '../../src/server/storage/small-files/metafile.ts'
+import { SlotFile } from '../../src/server/storage/small-files/slot-file.ts'
 
 /** The kernel's boot id cannot change, so the saved one does. The node must not run. */
 export async function pretendBoot(dataDir: string): Promise<void> {

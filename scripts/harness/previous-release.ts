@@ -5,7 +5,7 @@ import { mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { newestVersion } from '../../src/base/cluster-version.ts'
+import { newestVersion } from '../../src/common/cluster-version.ts'
 import { project } from '../build/compile.ts'
 
 /** The commit with this subject is the oldest release from which a cluster can upgrade. */

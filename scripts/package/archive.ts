@@ -1,7 +1,7 @@
 // The archive for every Linux with glibc. It holds one directory, which runs wherever it is unpacked.
 
 import { join } from 'node:path'
-import { version } from '../../src/base/package.ts'
+import { version } from '../../src/common/package.ts'
 import { inScratchDirectory, normalise, type Release, run } from './release.ts'
 import { writeHelp, writeProgram } from './tree.ts'
 

@@ -2,7 +2,7 @@
 
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { version } from '../../src/base/package.ts'
+import { version } from '../../src/common/package.ts'
 import { project } from '../build/compile.ts'
 import { inScratchDirectory, normalise, PackagingError, type Release, run } from './release.ts'
 

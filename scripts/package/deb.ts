@@ -3,7 +3,7 @@
 
 import { chmod, cp, mkdir, readFile, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { version } from '../../src/base/package.ts'
+import { version } from '../../src/common/package.ts'
 import { project } from '../build/compile.ts'
 import { inScratchDirectory, normalise, type Release, run } from './release.ts'
 import { writeFiles, writeHelp, writeProgram } from './tree.ts'

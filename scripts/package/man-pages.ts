@@ -1,7 +1,7 @@
 // The man pages. They hold what `--help` prints, so they never differ from it.
 
 import type { Command } from 'commander'
-import { version } from '../../src/base/package.ts'
+import { version } from '../../src/common/package.ts'
 
 export function programPage(program: Command, date: string): string {
   const withSubcommands = (command: Command): readonly Command[] => [

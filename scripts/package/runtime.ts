@@ -3,7 +3,7 @@
 
 import { readFile, realpath } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isOlder, neededNode } from '../../src/base/package.ts'
+import { isOlder, neededNode } from '../../src/common/package.ts'
 import { PackagingError, type Runtime, run } from './release.ts'
 
 /** The parts of glibc, and libstdc++. Both need libgcc_s themselves. */

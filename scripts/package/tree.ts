@@ -3,10 +3,10 @@
 
 import { chmod, cp, mkdir, readdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { version } from '../../src/base/package.ts'
 import { bashCompletion } from '../../src/cli/completion.ts'
 import type { CliEnvironment } from '../../src/cli/environment.ts'
 import { createProgram } from '../../src/cli/program.ts'
+import { version } from '../../src/common/package.ts'
 import { project } from '../build/compile.ts'
 import { installerPage, programPage } from './man-pages.ts'
 import { type Release, run } from './release.ts'

@@ -1,10 +1,10 @@
 // docs/reference/commands.md: what `--help` says about each command, and the exit codes.
 
 import type { Command, Option } from 'commander'
-import { exitCodes } from '../../src/base/errors.ts'
 import type { CliEnvironment } from '../../src/cli/environment.ts'
 import { cliExitCodes, exitCodeHelp } from '../../src/cli/exit-codes.ts'
 import { createProgram } from '../../src/cli/program.ts'
+import { exitCodes } from '../../src/server/base/errors.ts'
 import { code, page, sentence, table, textBlock, withCode } from './markdown.ts'
 
 export function commandsPage(): string {

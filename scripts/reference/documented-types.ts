@@ -13,16 +13,16 @@ export interface Property {
 }
 
 const files = {
-  JobOptions: 'src/client/changes.ts',
-  AddManyOptions: 'src/client/jobs/queue.ts',
-  WorkOptions: 'src/client/jobs/workers.ts',
-  ClientOptions: 'src/client/calls/caller.ts',
-  CallOptions: 'src/client/calls/caller.ts',
-  Schedule: 'src/client/job-and-lock-calls.ts',
-  LockOptions: 'src/client/session/locks.ts',
-  HooksOptions: 'src/client/hooks.ts',
-  StartOptions: 'src/machine/types.ts',
-  OwnCodes: 'src/client/error.ts',
+  JobOptions: 'src/js/client/changes.ts',
+  AddManyOptions: 'src/js/client/jobs/queue.ts',
+  WorkOptions: 'src/js/client/jobs/workers.ts',
+  ClientOptions: 'src/js/client/calls/caller.ts',
+  CallOptions: 'src/js/client/calls/caller.ts',
+  Schedule: 'src/js/client/job-and-lock-calls.ts',
+  LockOptions: 'src/js/client/session/locks.ts',
+  HooksOptions: 'src/js/client/hooks.ts',
+  StartOptions: 'src/js/machine/types.ts',
+  OwnCodes: 'src/js/client/error.ts',
 } as const
 
 export type DocumentedTypes = Readonly<Record<keyof typeof files, readonly Property[]>>

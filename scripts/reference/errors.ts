@@ -1,11 +1,11 @@
 // docs/reference/errors.md: the codes of the API, and the clients' own. The outcomes and remedies are here, so that the
 // node does not carry them. The compiler demands one for each code of the API.
 
-import { type Code, codes, rowOf } from '../../src/api/http/problem.ts'
-import type { Outcome } from '../../src/base/errors.ts'
-import { isTransient } from '../../src/client/calls/retries.ts'
-import { errorOf } from '../../src/client/error.ts'
-import type { RefusalCode } from '../../src/store/commands/refusals.ts'
+import { isTransient } from '../../src/js/client/calls/retries.ts'
+import { errorOf } from '../../src/js/client/error.ts'
+import { type Code, codes, rowOf } from '../../src/server/api/http/problem.ts'
+import type { Outcome } from '../../src/server/base/errors.ts'
+import type { RefusalCode } from '../../src/server/store/commands/refusals.ts'
 import type { Property } from './documented-types.ts'
 import { code, page, sentence, table, withCode } from './markdown.ts'
 
@@ -127,7 +127,7 @@ export function errorsPage(ownCodes: readonly Property[]): string {
   const own = [...ownCodes.map(({ name, paragraphs }) => [name, ...paragraphs]), ...codesOfGo]
   return page(
     'Error codes',
-    '`src/api/http/problem.ts`, `src/client/error.ts` and `scripts/reference/errors.ts`',
+    '`src/server/api/http/problem.ts`, `src/js/client/error.ts` and `scripts/reference/errors.ts`',
     'Every error has a stable `code`. Test the code in your program, because the message may change. The TypeScript client rejects with a `SidecarError`. The HTTP API answers with `application/problem+json`, where `detail` is the message.',
     '## Outcomes',
     'The error of a write also has an `outcome`, which tells you whether a retry is safe. The tables show the usual outcome of each code. Always trust the field itself: if an earlier attempt may have succeeded, the outcome can be `unknown` with any code.',

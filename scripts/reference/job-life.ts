@@ -1,6 +1,6 @@
 // docs/reference/job-life.md, from the tables that the store follows.
 
-import { type Phase, phases, type TransitionRule, transitions } from '../../src/store/jobs/life.ts'
+import { type Phase, phases, type TransitionRule, transitions } from '../../src/server/store/jobs/life.ts'
 import { code, page, table } from './markdown.ts'
 
 // The manual describes the present, and `keepId` happens only before cluster version 9.
@@ -11,7 +11,7 @@ const rules: readonly (readonly [string, TransitionRule])[] = Object.entries(tra
 export function jobLifePage(): string {
   return page(
     'The life of a job',
-    '`src/store/jobs/life.ts`',
+    '`src/server/store/jobs/life.ts`',
     'The picture shows the usual course of a [job](../jobs/jobs.md). You can also cancel a job that has not ended, retry a failed or done job, and delete any job.',
     picture(),
     '## Phases',

@@ -2,11 +2,11 @@
 
 import { readFileSync } from 'node:fs'
 import { load } from 'js-yaml'
-import type { NodeStatus, ProposalCounters } from '../../src/node/contract.ts'
-import { problemNames } from '../../src/node/shared/problem.ts'
-import type { Problem } from '../../src/node/status/diagnosis.ts'
-import { watchedLimits } from '../../src/node/status/problems/limits.ts'
-import { createMetrics } from '../../src/telemetry/metrics.ts'
+import type { NodeStatus, ProposalCounters } from '../../src/server/node/contract.ts'
+import { problemNames } from '../../src/server/node/shared/problem.ts'
+import type { Problem } from '../../src/server/node/status/diagnosis.ts'
+import { watchedLimits } from '../../src/server/node/status/problems/limits.ts'
+import { createMetrics } from '../../src/server/telemetry/metrics.ts'
 import { code, page, sentence, table, withCode } from './markdown.ts'
 
 interface Metric {
@@ -64,7 +64,7 @@ export async function metricsPage(): Promise<string> {
   ].sort(byName)
   return page(
     'Metrics and alerts',
-    '`src/telemetry/` and `systemd/alerts.yml`',
+    '`src/server/telemetry/` and `systemd/alerts.yml`',
     'Each [node](../concepts.md#node) serves these metrics for Prometheus at `/metrics`. See [Monitoring](../operate/monitoring.md) for the setup.',
     ...groups.flatMap((group) => [
       `## ${group[0]}`,

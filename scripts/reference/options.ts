@@ -1,9 +1,9 @@
 // docs/reference/options.md: the doc comments of the option types, a queue's settings, and the schema of a schedule.
 
-import { QueueSettingsRequest, showSettings } from '../../src/api/jobs/queue-settings.ts'
-import { ScheduleRequest } from '../../src/api/jobs/schedules.ts'
-import { jobSettingRows } from '../../src/protocol/job-options.ts'
-import { defaultSettings, publicName, type QueueSetting, settingRows } from '../../src/store/jobs/settings.ts'
+import { jobSettingRows } from '../../src/common/job-options.ts'
+import { QueueSettingsRequest, showSettings } from '../../src/server/api/jobs/queue-settings.ts'
+import { ScheduleRequest } from '../../src/server/api/jobs/schedules.ts'
+import { defaultSettings, publicName, type QueueSetting, settingRows } from '../../src/server/store/jobs/settings.ts'
 import type { DocumentedTypes, Property } from './documented-types.ts'
 import { code, number, page, sentence, table } from './markdown.ts'
 
@@ -32,7 +32,7 @@ export function optionsPage(types: DocumentedTypes): string {
   const ownOfStart = without(StartOptions, ClientOptions, sameText)
   return page(
     'Options',
-    'the option types in `src/client/` and `src/machine/`, and from `src/store/jobs/settings.ts`',
+    'the option types in `src/js/client/` and `src/js/machine/`, and from `src/server/store/jobs/settings.ts`',
     'These are the options of the TypeScript client. For other languages, see [Python](../clients/python.md) and [Go](../clients/go.md). The variables of a node are in [Settings](settings.md).',
     "A `Duration` is a number of milliseconds, or a string such as `'30s'`, `'10m'` or `'1h30m'`.",
 

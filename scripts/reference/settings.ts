@@ -1,9 +1,9 @@
 // docs/reference/settings.md: the comments of .env.example, with the defaults and valid values of the schema.
 
 import { readFileSync } from 'node:fs'
-import { sizeRanges } from '../../src/config/config.ts'
-import { knownNames, settings, sharedSettings } from '../../src/config/settings.ts'
-import { formatSize } from '../../src/config/size.ts'
+import { sizeRanges } from '../../src/server/config/config.ts'
+import { knownNames, settings, sharedSettings } from '../../src/server/config/settings.ts'
+import { formatSize } from '../../src/server/config/size.ts'
 import { code, number, page, withCode } from './markdown.ts'
 
 interface Schema {
@@ -26,7 +26,7 @@ export function settingsPage(): string {
   if (missing !== undefined) throw new Error(`The setting ${missing} has no description. Add it to .env.example.`)
   return page(
     'Settings of a node',
-    '`.env.example` and `src/config/settings.ts`',
+    '`.env.example` and `src/server/config/settings.ts`',
     'A [node](../concepts.md#node) reads its settings from the environment, and from a file named `.env` in its working directory. The environment wins, and an empty value counts as not set. Sizes accept the units `B`, `KiB`, `MiB` and `GiB`.',
     'In a settings file, put each comment on its own line. systemd and Docker treat a comment after a value as part of the value.',
     'See [Installing](../operate/installing.md) for a complete setup. Queues have [their own settings](options.md#settings-of-a-queue).',

@@ -1,7 +1,7 @@
 // The options and the help of `dev`. The command itself is loaded only when it runs.
 
 import { type Command, Option } from 'commander'
-import { messageOf } from '../base/errors.ts'
+import { messageOf } from '../server/base/errors.ts'
 import type { DevOptions } from './dev/plan.ts'
 import type { CliEnvironment } from './environment.ts'
 import { usageError } from './failure.ts'

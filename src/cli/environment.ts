@@ -3,9 +3,9 @@
 import { spawnSync } from 'node:child_process'
 import { fchmodSync, fstatSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
-import { version } from '../base/package.ts'
-import { addressesIn } from '../client/calls/addresses.ts'
+import { version } from '../common/package.ts'
+import { addressesIn } from '../js/client/calls/addresses.ts'
+import { exitCodes, FatalError, messageOf } from '../server/base/errors.ts'
 import {
   type ClientConfig,
   type DirectoryConfig,
@@ -15,8 +15,8 @@ import {
   loadInstanceDirectoryConfig,
   sidecarUrl,
   tokenOfServiceAt,
-} from '../config/config.ts'
-import type { Asked } from '../founding/others.ts'
+} from '../server/config/config.ts'
+import type { Asked } from '../server/founding/others.ts'
 import { usageError } from './failure.ts'
 import { parseApi } from './input.ts'
 import { openOutput, type Write } from './output.ts'

@@ -1,5 +1,6 @@
 // Turns every error into an exit code and one line, so that no stack reaches the terminal.
 
+import { CompactedError, SidecarError } from '../js/client/client.ts'
 import {
   type ExitCode,
   exitCodes,
@@ -7,8 +8,7 @@ import {
   InvalidSnapshotError,
   type Outcome,
   StorageFullError,
-} from '../base/errors.ts'
-import { CompactedError, SidecarError } from '../client/client.ts'
+} from '../server/base/errors.ts'
 import { type CliExitCode, cliExitCodes } from './exit-codes.ts'
 
 /** An error that the command line itself detected. */

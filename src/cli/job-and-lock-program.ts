@@ -1,8 +1,8 @@
 // The options and the help of the commands for jobs, locks and schedules.
 
 import { type Command, Option } from 'commander'
-import type { Client } from '../client/client.ts'
-import { optionRows } from '../protocol/job-options.ts'
+import { optionRows } from '../common/job-options.ts'
+import type { Client } from '../js/client/client.ts'
 import type { TimeoutOption } from './commands/commands.ts'
 import { type EnqueueOptions, enqueue } from './commands/enqueue.ts'
 import { scheduleRows, timeHelp, withJobFlags } from './commands/job-options.ts'

@@ -1,6 +1,6 @@
 // JSON as people type and read it: 1.10 stays 1.10, and 1234e56 stays 1234e56.
 
-import { createJson } from '../client/exact-json.ts'
+import { createJson } from '../js/client/exact-json.ts'
 
 /** A number that JavaScript would write in another way. */
 class NumberText {

@@ -2,7 +2,7 @@
 // whole.
 
 import { fstatSync, writeSync } from 'node:fs'
-import { exitCodes, FatalError, hasCode, messageOf } from '../base/errors.ts'
+import { exitCodes, FatalError, hasCode, messageOf } from '../server/base/errors.ts'
 
 /** Returns a promise when the reader is slow. Throws FatalError when a file cannot hold the text. */
 export type Write = (text: string) => void | Promise<void>

@@ -2,8 +2,8 @@
 // they need them.
 
 import { Command, CommanderError, Option } from 'commander'
-import type { Client } from '../client/client.ts'
-import { newPeerSecret } from '../config/config.ts'
+import type { Client } from '../js/client/client.ts'
+import { newPeerSecret } from '../server/config/config.ts'
 import { addCheckHooksCommand } from './check-hooks-program.ts'
 import { addTokenCommands, showCaller } from './commands/access.ts'
 import { listActions } from './commands/audit.ts'

@@ -1,8 +1,8 @@
 // Runs one command: finds the sidecar, calls it, prints the answer or the error, and returns the exit code. The items
 // of a stream are printed as they arrive.
 
-import { type Client, createClient } from '../client/client.ts'
-import type { ClientConfig } from '../config/config.ts'
+import { type Client, createClient } from '../js/client/client.ts'
+import type { ClientConfig } from '../server/config/config.ts'
 import type { CliEnvironment } from './environment.ts'
 import { cliExitCodes } from './exit-codes.ts'
 import { CliFailure, failureReportOf, nowhere, type SidecarPlace } from './failure.ts'

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
-import { membersWithProblem } from '../status/member-state.ts'
+import { membersWithProblem } from '../server/status/member-state.ts'
 import { go, linkTo, type PageAddress, useAddress } from './address.ts'
 import { AccessContext } from './node/access.ts'
 import type { Caller, ShownStatus } from './node/answers.ts'

@@ -1,6 +1,6 @@
 // What a job waits for, in words, and what happens when a person ends that wait.
 
-import { prefixes } from '../protocol/workflow.ts'
+import { prefixes } from '../common/workflow.ts'
 import type { ShownJob, ShownWait } from './node/answers.ts'
 import { quantity, timeLeft } from './words.ts'
 

@@ -1,7 +1,7 @@
 // Numbers, sizes and times as people read them. Times are in the viewer's zone.
 
-import { timeLeftText } from '../protocol/duration.ts'
-import { type FailureTarget, targetText } from '../protocol/failure-target.ts'
+import { timeLeftText } from '../common/duration.ts'
+import { type FailureTarget, targetText } from '../common/failure-target.ts'
 
 const numbers = new Intl.NumberFormat('en')
 const shortNumbers = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })

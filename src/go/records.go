@@ -1,4 +1,4 @@
-// What a workflow keeps in the meta of its job. src/protocol/workflow.ts describes each record.
+// What a workflow keeps in the meta of its job. src/common/workflow.ts describes each record.
 
 package raftsidecar
 

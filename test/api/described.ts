@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { Check, Errors } from 'typebox/schema'
-import { createApi } from '../../src/api/server.ts'
+import { createApi } from '../../src/server/api/server.ts'
 import { FakeNode } from './fake-node.ts'
 import { apiOptions, portOf } from './running-api.ts'
 

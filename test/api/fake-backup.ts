@@ -1,8 +1,8 @@
 // A backup in memory that records its reads. A test can make the reads slow or let them fail.
 
 import assert from 'node:assert/strict'
-import type { OpenBackup } from '../../src/node/contract.ts'
-import { SnapshotEncoder } from '../../src/storage/snapshots/snapshot-file.ts'
+import type { OpenBackup } from '../../src/server/node/contract.ts'
+import { SnapshotEncoder } from '../../src/server/storage/snapshots/snapshot-file.ts'
 
 /** A valid file for a FakeBackup. */
 export function snapshotBytes(bodyBytes: number): Buffer {

@@ -1,6 +1,6 @@
 // A node without Raft. It applies key-value writes to a real store. A test can replace its other answers.
 
-import { CompactedError, type ProposalError } from '../../src/base/errors.ts'
+import { CompactedError, type ProposalError } from '../../src/server/base/errors.ts'
 import type {
   AppliedCommand,
   ChangedMembership,
@@ -19,10 +19,10 @@ import type {
   SkipMode,
   SkippedCommand,
   SnapshotView,
-} from '../../src/node/contract.ts'
-import { encodeSet, encodeStoreCommand } from '../../src/store/command.ts'
-import { Store } from '../../src/store/store.ts'
-import { Tables } from '../../src/store/tables.ts'
+} from '../../src/server/node/contract.ts'
+import { encodeSet, encodeStoreCommand } from '../../src/server/store/command.ts'
+import { Store } from '../../src/server/store/store.ts'
+import { Tables } from '../../src/server/store/tables.ts'
 import { entry } from '../entries.ts'
 import { application, member, nodeStatus, report } from '../statuses.ts'
 

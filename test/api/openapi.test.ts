@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createConfig, lintFromString } from '@redocly/openapi-core'
-import { codes } from '../../src/api/http/problem.ts'
 import { SampleLog } from '../../src/cli/check-hooks/log.ts'
-import { ApplyBodyEncoder } from '../../src/delivery/http/apply-request.ts'
+import { codes } from '../../src/server/api/http/problem.ts'
+import { ApplyBodyEncoder } from '../../src/server/delivery/http/apply-request.ts'
 import { assertFits, readDocument } from './described.ts'
 import { startApi } from './running-api.ts'
 

@@ -1,6 +1,6 @@
 // Problems that the API can report.
 
-import type { KnownProblem } from '../../src/node/status/diagnosis.ts'
+import type { KnownProblem } from '../../src/server/node/status/diagnosis.ts'
 
 export const fullDisk: KnownProblem = {
   name: 'disk-full',

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import { createWaitingApi } from '../../src/api/waiting.ts'
+import { createWaitingApi } from '../../src/server/api/waiting.ts'
 import { openEvents } from './event-source.ts'
 import { portOf } from './running-api.ts'
 

@@ -13,7 +13,7 @@ import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import type { Checked } from '../../src/cli/check-hooks/check.ts'
 import { allChecks } from '../../src/cli/check-hooks/checks.ts'
-import { findAppSecret } from '../../src/config/app-secret.ts'
+import { findAppSecret } from '../../src/server/config/app-secret.ts'
 import { runAt, runCheckHooks } from '../cli/command-line.ts'
 import {
   type Answer,

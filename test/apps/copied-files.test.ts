@@ -12,7 +12,7 @@ import { project } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { createClient } from '../../src/client/client.ts'
+import { createClient } from '../../src/js/client/client.ts'
 import { ServiceProcess, whyNoGo, whyNoPython } from './service-process.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 

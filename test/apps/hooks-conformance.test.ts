@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { allChecks } from '../../src/cli/check-hooks/checks.ts'
-import { createHooks } from '../../src/client/hooks.ts'
+import { createHooks } from '../../src/js/client/hooks.ts'
 import { runCheckHooks } from '../cli/command-line.ts'
 
 /** It answers each file with the first path that had the same digest. */

@@ -6,9 +6,9 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { project, sidecarProgram } from '../../scripts/build/compile.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { createClient } from '../../src/client/client.ts'
-import type { Machine } from '../../src/machine/machine.ts'
-import { testMachine } from '../../src/testing/testing.ts'
+import { createClient } from '../../src/js/client/client.ts'
+import type { Machine } from '../../src/js/machine/machine.ts'
+import { testMachine } from '../../src/js/testing/testing.ts'
 
 type Booking = { readonly seat: string; readonly user: string }
 type Seats = Machine<

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SidecarConnection } from '../../src/bullmq/connection.ts'
+import { SidecarConnection } from '../../src/js/bullmq/connection.ts'
 
 test('a connection forgets unused queues, and keeps those with a worker or an add', async (t) => {
   const connection = new SidecarConnection({ fetch: () => assert.fail('Nothing is sent') })

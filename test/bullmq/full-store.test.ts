@@ -5,9 +5,9 @@ import { after, before, type TestContext, test } from 'node:test'
 import { Queue, Worker } from 'bullmq'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { useSidecar } from '../../src/bullmq/bullmq.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
-import { Resends } from '../../src/client/jobs/resends.ts'
+import { useSidecar } from '../../src/js/bullmq/bullmq.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
+import { Resends } from '../../src/js/client/jobs/resends.ts'
 
 const options = { connection: {} }
 let cluster: ClusterProcesses

@@ -8,9 +8,9 @@ import { type Job, Queue, Worker } from 'bullmq'
 import { compiledPath } from '../../scripts/build/compile.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { useSidecar } from '../../src/bullmq/bullmq.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
-import { Transactions } from '../../src/client/transactions.ts'
+import { useSidecar } from '../../src/js/bullmq/bullmq.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
+import { Transactions } from '../../src/js/client/transactions.ts'
 import type { Orders } from './programs/rival.ts'
 
 const hourMs = 3_600_000

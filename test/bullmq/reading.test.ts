@@ -5,8 +5,8 @@ import { after, before, type TestContext, test } from 'node:test'
 import { type Processor, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { useSidecar } from '../../src/bullmq/bullmq.ts'
-import { Caller } from '../../src/client/calls/caller.ts'
+import { useSidecar } from '../../src/js/bullmq/bullmq.ts'
+import { Caller } from '../../src/js/client/calls/caller.ts'
 
 const options = { connection: {} }
 let cluster: ClusterProcesses

@@ -6,9 +6,9 @@ import { after, before, test } from 'node:test'
 import { Queue, Worker } from 'bullmq'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { useSidecar } from '../../src/bullmq/bullmq.ts'
-import { createClient } from '../../src/client/client.ts'
-import { failedWith } from '../../src/client/error.ts'
+import { useSidecar } from '../../src/js/bullmq/bullmq.ts'
+import { createClient } from '../../src/js/client/client.ts'
+import { failedWith } from '../../src/js/client/error.ts'
 
 const options = { connection: {} }
 let cluster: ClusterProcesses

@@ -10,7 +10,7 @@ import { Queue, Relay, setDefaultBackendFactory, Worker } from 'bullmq'
 import { startRedis } from '../../scripts/bench/redis.ts'
 import { project } from '../../scripts/build/compile.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
-import { useSidecar } from '../../src/bullmq/bullmq.ts'
+import { useSidecar } from '../../src/js/bullmq/bullmq.ts'
 import { skip } from './installation.ts'
 
 const options = { connection: {} }

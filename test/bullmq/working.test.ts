@@ -6,9 +6,9 @@ import { after, before, type TestContext, test } from 'node:test'
 import { type Processor, Queue, Worker, type WorkerOptions } from 'bullmq'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { useSidecar } from '../../src/bullmq/bullmq.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
-import { Transactions } from '../../src/client/transactions.ts'
+import { useSidecar } from '../../src/js/bullmq/bullmq.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
+import { Transactions } from '../../src/js/client/transactions.ts'
 
 const options = { connection: {} }
 const shortLocks = { lockDuration: 200, stalledInterval: 20 }

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { TestContext } from 'node:test'
 import { startCluster } from '../../scripts/harness/application-cluster.ts'
 import type { Status } from '../../scripts/harness/processes.ts'
-import { createHooks, PoisonCommand } from '../../src/client/hooks.ts'
+import { createHooks, PoisonCommand } from '../../src/js/client/hooks.ts'
 
 export interface Release {
   readonly version?: number

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { type Client, type ClientOptions, createClient, SidecarError } from '../../src/client/client.ts'
+import { type Client, type ClientOptions, createClient, SidecarError } from '../../src/js/client/client.ts'
 import { type Answers, type FakeAnswer, type FakeSidecar, startFakeSidecar } from '../cli/fake-sidecar.ts'
 
 export const numberedKey = /^~[\w-]{16}\.\d+\.\d+$/

@@ -8,8 +8,6 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Agent, fetch as undiciFetch } from 'undici'
 import { until } from '../../scripts/harness/until.ts'
-import { createApi } from '../../src/api/server.ts'
-import { SnapshotError } from '../../src/base/errors.ts'
 import {
   type Client,
   CompactedError,
@@ -17,7 +15,9 @@ import {
   createClient,
   type Fetch,
   SidecarError,
-} from '../../src/client/client.ts'
+} from '../../src/js/client/client.ts'
+import { createApi } from '../../src/server/api/server.ts'
+import { SnapshotError } from '../../src/server/base/errors.ts'
 import { FakeBackup } from '../api/fake-backup.ts'
 import { FakeNode } from '../api/fake-node.ts'
 import { fullDisk } from '../api/problems.ts'

@@ -6,8 +6,8 @@ import { readdir, readFile } from 'node:fs/promises'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
-import { hostOffsetMs, nowMs } from '../../src/client/clock.ts'
-import { offsetMsOf } from '../../src/client/session/sidecar-clock.ts'
+import { hostOffsetMs, nowMs } from '../../src/js/client/clock.ts'
+import { offsetMsOf } from '../../src/js/client/session/sidecar-clock.ts'
 
 let cluster: ClusterProcesses
 
@@ -80,7 +80,7 @@ test('without a shared clock, a stream that was slow to open neither shortens no
 
 test('only clock.ts uses the timers and clocks that tests can fake', async () => {
   const fakeable = /\bset(Timeout|Interval|Immediate)\b|\bperformance\.|\bhrtime\.|node:timers|AbortSignal\.timeout/
-  const folder = new URL('../../src/client/', import.meta.url)
+  const folder = new URL('../../src/js/client/', import.meta.url)
   const users: string[] = []
   for (const name of await readdir(folder)) {
     if (name.endsWith('.ts') && fakeable.test(await readFile(new URL(name, folder), 'utf8'))) users.push(name)

@@ -9,8 +9,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { deferred } from '../../src/client/calls/waiting.ts'
-import { type ClientOptions, JobError, type JobHandler } from '../../src/client/client.ts'
+import { deferred } from '../../src/js/client/calls/waiting.ts'
+import { type ClientOptions, JobError, type JobHandler } from '../../src/js/client/client.ts'
 import { connect, failure } from './client-kit.ts'
 
 let cluster: ClusterProcesses

@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type ClientOptions, createClient } from '../../src/client/client.ts'
+import { type ClientOptions, createClient } from '../../src/js/client/client.ts'
 import { startApi } from '../api/running-api.ts'
 
 test('the client sends the credential of its service, unless it is given a token', async (t) => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createJson, exactJson } from '../../src/client/exact-json.ts'
+import { createJson, exactJson } from '../../src/js/client/exact-json.ts'
 import { scene } from './client-kit.ts'
 import { deliver, recorder } from './hooks/hook-kit.ts'
 import { servers } from './hooks/hook-servers.ts'

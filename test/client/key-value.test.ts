@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ConditionFailedError } from '../../src/client/client.ts'
+import { ConditionFailedError } from '../../src/js/client/client.ts'
 import { applied, failure, keysOf, noLeader, ok, problem, scene } from './client-kit.ts'
 
 const item = (key: string) => ({ key, value: { of: key }, createdIndex: 1, modifiedIndex: 2 })

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { SidecarError } from '../../src/client/client.ts'
+import { SidecarError } from '../../src/js/client/client.ts'
 import { type FakeAnswer, startFakeSidecar } from '../cli/fake-sidecar.ts'
 import {
   applied,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import { CompactedError, createClient, type LoggedCommand } from '../../src/client/client.ts'
+import { CompactedError, createClient, type LoggedCommand } from '../../src/js/client/client.ts'
 import type { Request } from '../cli/fake-sidecar.ts'
 import { failure, noLeader, problem, scene } from './client-kit.ts'
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { type OptionRow, optionRows, rowsFor } from '../../src/protocol/job-options.ts'
+import { type OptionRow, optionRows, rowsFor } from '../../src/common/job-options.ts'
 
 /** Asserts that the file has the text of each option, between the first match of `start` and the next one of `end`. */
 function assertLists(file: string, start: string, end: string, textOf: (row: OptionRow) => string, rows = optionRows) {

@@ -92,7 +92,7 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { until } from '../../scripts/harness/until.ts'
-import { exactJson } from '../../src/client/exact-json.ts'
+import { exactJson } from '../../src/js/client/exact-json.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 

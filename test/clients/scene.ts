@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { type ClusterOptions, ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { exactJson } from '../../src/client/exact-json.ts'
+import { exactJson } from '../../src/js/client/exact-json.ts'
 import type { Language } from './languages.ts'
 import { type Call, Driver, type Fields, type Scope } from './protocol.ts'
 

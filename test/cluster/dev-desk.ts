@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { project, sidecarProgram } from '../../scripts/build/compile.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { createClient } from '../../src/client/client.ts'
+import { createClient } from '../../src/js/client/client.ts'
 
 export async function openDesk(t: TestContext) {
   const directory = await mkdtemp(join(tmpdir(), 'raft-dev-'))

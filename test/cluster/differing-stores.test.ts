@@ -7,12 +7,12 @@ import { after, before, describe, it } from 'node:test'
 import { compileText } from '../../scripts/build/compile.ts'
 import { ClusterProcesses, patientElections, type Status } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { since } from '../../src/base/cluster-version.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
 
 const ids = ['n1', 'n2', 'n3']
 const wrongCount = {
-  file: 'src/store/jobs/adding.ts',
+  file: 'src/server/store/jobs/adding.ts',
   find: 'queue.totals.added++',
   replace: "queue.totals.added += added.queue === 'poison' ? 2 : 1",
 }

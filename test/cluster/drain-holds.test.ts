@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { createClient, type Queue } from '../../src/client/client.ts'
-import { startSidecar, type TestSidecar } from '../../src/testing/testing.ts'
+import { createClient, type Queue } from '../../src/js/client/client.ts'
+import { startSidecar, type TestSidecar } from '../../src/js/testing/testing.ts'
 
 type Handler = Parameters<Queue['work']>[0]
 

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { type Place, startCluster } from '../../scripts/harness/application-cluster.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { createClient } from '../../src/client/client.ts'
+import { createClient } from '../../src/js/client/client.ts'
 import { runAt } from '../cli/command-line.ts'
 
 const mail = 'ada.lovelace@example.com'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { after, it } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import type { Client } from '../../src/client/client.ts'
+import type { Client } from '../../src/js/client/client.ts'
 import { assertWhole, type HookedCluster, startHooked } from './kit/hooked-application.ts'
 import { KeyedProposals } from './kit/repeats.ts'
 

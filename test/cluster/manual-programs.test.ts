@@ -14,7 +14,7 @@ import { type TestContext, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { context, type Span, type Tracer, trace } from '@opentelemetry/api'
 import { until } from '../../scripts/harness/until.ts'
-import { createClient } from '../../src/client/client.ts'
+import { createClient } from '../../src/js/client/client.ts'
 import { startTracing } from '../client/jobs/telemetry-kit.ts'
 import { examplesOf, installInto, promisedBy } from './kit/manual-examples.ts'
 

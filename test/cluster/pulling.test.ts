@@ -11,7 +11,7 @@ import {
   CompactedError,
   createClient,
   type LoggedCommand,
-} from '../../src/client/client.ts'
+} from '../../src/js/client/client.ts'
 import { command } from './kit/command.ts'
 import { failureOf } from './kit/refusals.ts'
 

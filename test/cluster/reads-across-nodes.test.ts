@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { ClusterProcesses, type SidecarProcess } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
 
 /** A lease lasts about as long as the minimum, which leaves enough time for the reads of a test. */
 const patient = { ELECTION_TIMEOUT_MIN_MS: '2000', ELECTION_TIMEOUT_MAX_MS: '3000' }

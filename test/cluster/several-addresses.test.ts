@@ -6,8 +6,8 @@ import { Network } from '../../scripts/harness/network.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { ClusterProcesses, type SidecarProcess } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { deferred } from '../../src/client/calls/waiting.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
+import { deferred } from '../../src/js/client/calls/waiting.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
 import { patient } from './scenarios/actor-messages.ts'
 
 interface Scene {

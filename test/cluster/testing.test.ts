@@ -14,9 +14,9 @@ import { runInNewContext } from 'node:vm'
 import { project } from '../../scripts/build/compile.ts'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { JobError } from '../../src/client/client.ts'
-import { createHooks } from '../../src/client/hooks.ts'
-import { startSidecar, type TestSidecar } from '../../src/testing/testing.ts'
+import { JobError } from '../../src/js/client/client.ts'
+import { createHooks } from '../../src/js/client/hooks.ts'
+import { startSidecar, type TestSidecar } from '../../src/js/testing/testing.ts'
 import { openEvents } from '../api/event-source.ts'
 
 let sidecar: TestSidecar

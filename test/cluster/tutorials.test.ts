@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import { until } from '../../scripts/harness/until.ts'
-import { createClient } from '../../src/client/client.ts'
+import { createClient } from '../../src/js/client/client.ts'
 import { examplesOf, installInto, promisedBy } from './kit/manual-examples.ts'
 
 describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {

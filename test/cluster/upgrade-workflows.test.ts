@@ -9,8 +9,8 @@ import { sidecarProgram } from '../../scripts/build/compile.ts'
 import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { newestVersion } from '../../src/base/cluster-version.ts'
-import { type Client, createClient, type Job, type JobContext, type JobState } from '../../src/client/client.ts'
+import { newestVersion } from '../../src/common/cluster-version.ts'
+import { type Client, createClient, type Job, type JobContext, type JobState } from '../../src/js/client/client.ts'
 import { failure } from '../client/client-kit.ts'
 
 const ages = ['old', 'new'] as const

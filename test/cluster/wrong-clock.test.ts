@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
 
 const hourMs = 60 * 60 * 1000
 const tenYearsMs = 10 * 365 * 24 * hourMs

@@ -7,15 +7,15 @@ import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { parseEnv } from 'node:util'
-import { exitCodes, FatalError } from '../../src/base/errors.ts'
+import { exitCodes, FatalError } from '../../src/server/base/errors.ts'
 import {
   allowsInsecurePeers,
   loadClientConfig,
   loadConfig,
   loadInstanceConfig,
   loadInstanceDirectoryConfig,
-} from '../../src/config/config.ts'
-import { settings } from '../../src/config/settings.ts'
+} from '../../src/server/config/config.ts'
+import { settings } from '../../src/server/config/settings.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
 

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it, type TestContext } from 'node:test'
 import { sidecarProgram } from '../../scripts/build/compile.ts'
-import { loadConfig, loadInstanceConfig, loadInstanceDirectoryConfig } from '../../src/config/config.ts'
+import { loadConfig, loadInstanceConfig, loadInstanceDirectoryConfig } from '../../src/server/config/config.ts'
 import { temporaryDirectory } from '../apps/temporary-directory.ts'
 import { runAt } from '../cli/command-line.ts'
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { Server } from 'node:net'
 import { test } from 'node:test'
-import { loadConfig } from '../../src/config/config.ts'
-import { withReachableListeners } from '../../src/config/own-name.ts'
+import { loadConfig } from '../../src/server/config/config.ts'
+import { withReachableListeners } from '../../src/server/config/own-name.ts'
 import { temporaryDirectory } from '../apps/temporary-directory.ts'
 
 test('without IPv6 in the kernel, only a listener at [::] moves to 0.0.0.0', async (t) => {

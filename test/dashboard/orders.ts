@@ -2,7 +2,7 @@
 
 import type { TestContext } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import type { Client } from '../../src/client/client.ts'
+import type { Client } from '../../src/js/client/client.ts'
 
 /** Resolves when every order waits for `paid`. An order with an empty address then fails in `ship`. */
 export async function startOrders(

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ApiOptions } from '../../src/api/options.ts'
-import type { NodeStatus } from '../../src/node/contract.ts'
-import { findProblems } from '../../src/node/status/diagnosis.ts'
+import type { ApiOptions } from '../../src/server/api/options.ts'
+import type { NodeStatus } from '../../src/server/node/contract.ts'
+import { findProblems } from '../../src/server/node/status/diagnosis.ts'
 import { fullDisk } from '../api/problems.ts'
 import { startApi } from '../api/running-api.ts'
 import { member, nodeStatus, queue, settings, sinceMs, store, troubledFleet, withoutWorkers } from '../statuses.ts'

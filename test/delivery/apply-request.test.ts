@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ApplyBodyEncoder } from '../../src/delivery/http/apply-request.ts'
-import { limits } from '../../src/store/commands/limits.ts'
-import { dueKey } from '../../src/store/schedules.ts'
+import { ApplyBodyEncoder } from '../../src/server/delivery/http/apply-request.ts'
+import { limits } from '../../src/server/store/commands/limits.ts'
+import { dueKey } from '../../src/server/store/schedules.ts'
 import { assertFits, readDocument } from '../api/described.ts'
 import { entry } from '../entries.ts'
 

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ApplicationDelivery } from '../../src/delivery/delivery.ts'
+import type { ApplicationDelivery } from '../../src/server/delivery/delivery.ts'
 import { watch } from '../node/watched.ts'
 import { command, down, ScriptedHooks, setUpAt } from './kit.ts'
 

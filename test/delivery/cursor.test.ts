@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CursorSaver, type CursorStore } from '../../src/delivery/shared/cursor.ts'
+import { CursorSaver, type CursorStore } from '../../src/server/delivery/shared/cursor.ts'
 import { FakeClock } from './fixtures.ts'
 import { MemoryCursor, recordLog, ScriptedHooks, setUpAt } from './kit.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HookFailure } from '../../src/delivery/hooks.ts'
+import type { HookFailure } from '../../src/server/delivery/hooks.ts'
 import { entry } from '../entries.ts'
 import { FakeLog, jsonEntry } from './fixtures.ts'
 import {

@@ -1,10 +1,16 @@
 // Entries, a clock, a log and snapshots for the tests of delivery.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { encodePart } from '../../src/delivery/snapshots/application-part.ts'
-import type { DeliverySource, InstanceRules, KeptResult, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
-import type { Entry } from '../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
+import { encodePart } from '../../src/server/delivery/snapshots/application-part.ts'
+import type {
+  DeliverySource,
+  InstanceRules,
+  KeptResult,
+  SnapshotFile,
+  StoredSnapshot,
+} from '../../src/server/node/ports.ts'
+import type { Entry } from '../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../src/server/raft/snapshot.ts'
 import { entry } from '../entries.ts'
 
 export const someUnixMs = Date.UTC(2026, 10, 23, 5, 0, 0, 123)

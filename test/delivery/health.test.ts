@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import { HealthCheck, type HealthGate } from '../../src/delivery/http/health.ts'
+import { HealthCheck, type HealthGate } from '../../src/server/delivery/http/health.ts'
 import { FakeClock } from './fixtures.ts'
 import { startServer } from './test-server.ts'
 

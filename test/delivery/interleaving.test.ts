@@ -4,10 +4,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { ApplicationHooks, ApplicationState, ApplyOutcome, RestoreOutcome } from '../../src/delivery/hooks.ts'
-import { undescribed } from '../../src/delivery/release/machine.ts'
-import { decodePart } from '../../src/delivery/snapshots/application-part.ts'
-import type { Entry } from '../../src/raft/entry.ts'
+import type {
+  ApplicationHooks,
+  ApplicationState,
+  ApplyOutcome,
+  RestoreOutcome,
+} from '../../src/server/delivery/hooks.ts'
+import { undescribed } from '../../src/server/delivery/release/machine.ts'
+import { decodePart } from '../../src/server/delivery/snapshots/application-part.ts'
+import type { Entry } from '../../src/server/raft/entry.ts'
 import { entry } from '../entries.ts'
 import { collect, FakeClock, FakeLog, FakeSnapshot, jsonEntry } from './fixtures.ts'
 import { down, type Kit, setUpWith } from './kit.ts'

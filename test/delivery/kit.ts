@@ -1,22 +1,22 @@
 // Test kit for delivery: scripted hooks, stores in memory, and a record of everything that delivery reports.
 
-import type { FatalError } from '../../src/base/errors.ts'
-import type { Suspicion, SuspicionStore } from '../../src/delivery/batches/suspects.ts'
-import { ApplicationDelivery } from '../../src/delivery/delivery.ts'
+import type { FatalError } from '../../src/server/base/errors.ts'
+import type { Suspicion, SuspicionStore } from '../../src/server/delivery/batches/suspects.ts'
+import { ApplicationDelivery } from '../../src/server/delivery/delivery.ts'
 import type {
   ApplicationHooks,
   ApplicationState,
   ApplyAnswer,
   HookFailure,
   RestoreOutcome,
-} from '../../src/delivery/hooks.ts'
-import type { Health, HealthGate } from '../../src/delivery/http/health.ts'
-import { type Description, undescribed } from '../../src/delivery/release/machine.ts'
-import type { ResultStore } from '../../src/delivery/results.ts'
-import { CursorSaver, type CursorStore } from '../../src/delivery/shared/cursor.ts'
-import type { Logger } from '../../src/delivery/shared/logger.ts'
-import type { DeliveryEvents, KeptResult } from '../../src/node/ports.ts'
-import type { Entry } from '../../src/raft/entry.ts'
+} from '../../src/server/delivery/hooks.ts'
+import type { Health, HealthGate } from '../../src/server/delivery/http/health.ts'
+import { type Description, undescribed } from '../../src/server/delivery/release/machine.ts'
+import type { ResultStore } from '../../src/server/delivery/results.ts'
+import { CursorSaver, type CursorStore } from '../../src/server/delivery/shared/cursor.ts'
+import type { Logger } from '../../src/server/delivery/shared/logger.ts'
+import type { DeliveryEvents, KeptResult } from '../../src/server/node/ports.ts'
+import type { Entry } from '../../src/server/raft/entry.ts'
 import { collect, FakeClock, FakeLog, jsonEntry } from './fixtures.ts'
 
 export type Reply = (after: number, commands: readonly Entry[]) => ApplyAnswer

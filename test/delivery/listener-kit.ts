@@ -1,10 +1,10 @@
 // A listener's delivery with a scripted route and a fake clock.
 
 import assert from 'node:assert/strict'
-import { judgeListenerAnswer } from '../../src/delivery/http/answers.ts'
-import { unanswered } from '../../src/delivery/http/no-answer.ts'
-import { ListenerDelivery, type ListenerRequest } from '../../src/delivery/listener/listener.ts'
-import type { DeliveryAttempt } from '../../src/node/ports.ts'
+import { judgeListenerAnswer } from '../../src/server/delivery/http/answers.ts'
+import { unanswered } from '../../src/server/delivery/http/no-answer.ts'
+import { ListenerDelivery, type ListenerRequest } from '../../src/server/delivery/listener/listener.ts'
+import type { DeliveryAttempt } from '../../src/server/node/ports.ts'
 import { entry } from '../entries.ts'
 import { FakeClock, FakeLog } from './fixtures.ts'
 import { commands, recordLog } from './kit.ts'

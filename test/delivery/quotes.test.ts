@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jsonWithoutQuotes } from '../../src/api/cluster/error-texts.ts'
+import { jsonWithoutQuotes } from '../../src/server/api/cluster/error-texts.ts'
 import {
   judgeApplyAnswer,
   judgeListenerAnswer,
@@ -10,8 +10,8 @@ import {
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
   startOf,
-} from '../../src/delivery/http/answers.ts'
-import { censorOf } from '../../src/delivery/listener/url-secrets.ts'
+} from '../../src/server/delivery/http/answers.ts'
+import { censorOf } from '../../src/server/delivery/listener/url-secrets.ts'
 import { commands } from './kit.ts'
 
 const answer = (status: number, body: string) => ({ status, body, retryAfter: null })

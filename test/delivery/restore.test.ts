@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/base/errors.ts'
-import { pollMs } from '../../src/delivery/shared/obstacle.ts'
+import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/server/base/errors.ts'
+import { pollMs } from '../../src/server/delivery/shared/obstacle.ts'
 import { entry } from '../entries.ts'
 import { FakeLog, FakeSnapshot } from './fixtures.ts'
 import { commands, down, failure, MemoryCursor, ScriptedHooks, setUp, setUpAt } from './kit.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { textsOfResults } from '../../src/delivery/http/results-text.ts'
-import { maxAnswerDepth } from '../../src/json/json.ts'
+import { textsOfResults } from '../../src/server/delivery/http/results-text.ts'
+import { maxAnswerDepth } from '../../src/server/json/json.ts'
 
 const tables: readonly [json: string, texts: readonly string[]][] = [
   ['{"results":[]}', []],

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodePart, encodePart } from '../../src/delivery/snapshots/application-part.ts'
+import { decodePart, encodePart } from '../../src/server/delivery/snapshots/application-part.ts'
 import { entry } from '../entries.ts'
 import { collect, FakeSnapshot } from './fixtures.ts'
 import { command, MemoryResults, setUp, setUpAt } from './kit.ts'

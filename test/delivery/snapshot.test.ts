@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodePart } from '../../src/delivery/snapshots/application-part.ts'
+import { decodePart } from '../../src/server/delivery/snapshots/application-part.ts'
 import { entry } from '../entries.ts'
 import { collect } from './fixtures.ts'
 import { command, commands, down, setUp, setUpAt } from './kit.ts'

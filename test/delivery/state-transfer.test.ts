@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import { Webhook } from '../../src/delivery/http/webhook.ts'
+import { Webhook } from '../../src/server/delivery/http/webhook.ts'
 import { collect, FakeClock, jsonEntry, someUnixMs } from './fixtures.ts'
 import { startServer, startStreamServer, type TestServer } from './test-server.ts'
 

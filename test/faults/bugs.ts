@@ -22,7 +22,7 @@ function planted(name: string): PlantedBug {
 /** The simulator's bug of this kind needs monotonic clocks that run wrong. */
 const earlyEnd = bug(
   'session ends before its holder knows',
-  'node/services/sessions/local-session.ts',
+  'server/node/services/sessions/local-session.ts',
   'freeAfterMs = 10_000',
   'freeAfterMs = 2500',
 )
@@ -30,22 +30,22 @@ const earlyEnd = bug(
 /** The simulator's bug of this kind needs a client that ends its session before it has released its jobs. */
 const lostJob = bug(
   'job lost with its killed worker',
-  'store/jobs/attempts.ts',
+  'server/store/jobs/attempts.ts',
   "this.#fail(job, this.stop(job, 'lost'),",
   "if (!wasLost) { this.stop(job, 'lost'); this.#queue.jobs.replace(job, null) } else this.#fail(job, this.stop(job, 'lost'),",
 )
 
 // The simulator does not run `defineMachine`.
-const earlyTimer = bug('timer runs early', 'machine/replica.ts', '.due(nowMs)', '.due(nowMs + 500)')
+const earlyTimer = bug('timer runs early', 'js/machine/replica.ts', '.due(nowMs)', '.due(nowMs + 500)')
 const keptChanges = bug(
   'failed command keeps its changes',
-  'machine/atomic-state.ts',
+  'js/machine/atomic-state.ts',
   'return { error: withoutDrafts(error) }',
   'this.#hasher.commit(drafts.review()); return { error: withoutDrafts(error) }',
 )
 const staleRead = bug(
   'machine read without a barrier',
-  'machine/running.ts',
+  'js/machine/running.ts',
   'await this.#catchUp(options)\n      if (',
   'if (',
 )

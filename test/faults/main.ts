@@ -2,7 +2,7 @@
 // exactly once under SIGKILL (test/cluster/exactly-once/), or one scenario of test/cluster/scenarios/.
 
 import { parseArgs } from 'node:util'
-import { messageOf } from '../../src/base/errors.ts'
+import { messageOf } from '../../src/server/base/errors.ts'
 import { describeReport } from '../cluster/exactly-once/report.ts'
 import { soak } from '../cluster/exactly-once/soak.ts'
 import { type Scenario, type Size, scenarios } from '../cluster/scenarios/long-forms.ts'

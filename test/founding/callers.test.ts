@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Address } from '../../src/config/address.ts'
-import { ClusterSearch, type MemberStart, type SearchOptions } from '../../src/founding/search.ts'
-import type { NodeAnswer } from '../../src/peers/introductions/introduction.ts'
-import type { Configuration } from '../../src/raft/configuration.ts'
+import type { Address } from '../../src/server/config/address.ts'
+import { ClusterSearch, type MemberStart, type SearchOptions } from '../../src/server/founding/search.ts'
+import type { NodeAnswer } from '../../src/server/peers/introductions/introduction.ts'
+import type { Configuration } from '../../src/server/raft/configuration.ts'
 
 const founding = {
   digest: 'd',

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { emptyState } from '../../src/founding/empty-state.ts'
-import { inspectDirectory } from '../../src/storage/directory/inspect-directory.ts'
-import { isFounded, type WantedIdentity } from '../../src/storage/directory/open-directory.ts'
-import { foundingDigest } from '../../src/storage/founding-digest.ts'
-import { NewcomerFile } from '../../src/storage/small-files/newcomer-file.ts'
+import { emptyState } from '../../src/server/founding/empty-state.ts'
+import { inspectDirectory } from '../../src/server/storage/directory/inspect-directory.ts'
+import { isFounded, type WantedIdentity } from '../../src/server/storage/directory/open-directory.ts'
+import { foundingDigest } from '../../src/server/storage/founding-digest.ts'
+import { NewcomerFile } from '../../src/server/storage/small-files/newcomer-file.ts'
 import { losesEverything, losesSome, MemoryDisk } from '../storage/memory-disk.ts'
 import { directory, entries, founding, ids, open, readAll, readStore, seeded, turn } from '../storage/storage-kit.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ReadError } from '../../src/base/errors.ts'
+import { ReadError } from '../../src/server/base/errors.ts'
 import { openEvents } from '../api/event-source.ts'
 import { startApi } from '../api/running-api.ts'
 import { FakeLog, FakeSnapshot } from '../delivery/fixtures.ts'

@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Address } from '../../src/config/address.ts'
-import { ClusterSearch, type MemberStart } from '../../src/founding/search.ts'
-import type { Introduction, NodeAnswer } from '../../src/peers/introductions/introduction.ts'
-import type { Configuration } from '../../src/raft/configuration.ts'
+import type { Address } from '../../src/server/config/address.ts'
+import { ClusterSearch, type MemberStart } from '../../src/server/founding/search.ts'
+import type { Introduction, NodeAnswer } from '../../src/server/peers/introductions/introduction.ts'
+import type { Configuration } from '../../src/server/raft/configuration.ts'
 import { Random } from '../random.ts'
 
 interface Machine {

@@ -3,8 +3,8 @@
 
 import { setImmediate as turnOfEventLoop } from 'node:timers/promises'
 import { until } from '../../scripts/harness/until.ts'
-import { connectApplication } from '../../src/delivery/application.ts'
-import { systemClock } from '../../src/node/wiring/system-clock.ts'
+import { connectApplication } from '../../src/server/delivery/application.ts'
+import { systemClock } from '../../src/server/node/wiring/system-clock.ts'
 import { Random } from '../random.ts'
 import { MemoryDisk } from '../storage/memory-disk.ts'
 import { HostileApplication } from './answers/application.ts'

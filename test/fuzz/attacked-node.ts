@@ -2,14 +2,14 @@
 // that the node sends are collected.
 
 import { setImmediate as macrotask } from 'node:timers/promises'
-import type { FatalError } from '../../src/base/errors.ts'
-import { createNode, type RaftNode } from '../../src/node/node.ts'
-import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
-import type { Configuration } from '../../src/raft/configuration.ts'
-import { encodeEntry } from '../../src/storage/log/record.ts'
-import { KnownPeersFile } from '../../src/storage/small-files/known-peers.ts'
-import { openStorage } from '../../src/storage/storage.ts'
+import type { FatalError } from '../../src/server/base/errors.ts'
+import { createNode, type RaftNode } from '../../src/server/node/node.ts'
+import type { PeerMessage } from '../../src/server/node/peer-messages.ts'
+import { spokenVersions } from '../../src/server/peers/handshake/protocol-version.ts'
+import type { Configuration } from '../../src/server/raft/configuration.ts'
+import { encodeEntry } from '../../src/server/storage/log/record.ts'
+import { KnownPeersFile } from '../../src/server/storage/small-files/known-peers.ts'
+import { openStorage } from '../../src/server/storage/storage.ts'
 import { FakeTransport, ManualClock, testSettings } from '../node/fakes.ts'
 import { MemoryDisk } from '../storage/memory-disk.ts'
 

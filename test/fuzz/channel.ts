@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { FramingError, MessageReader } from '../../src/protocol/channel-messages.ts'
+import { FramingError, MessageReader } from '../../src/common/channel-messages.ts'
 import { message } from '../api/channel/raw-channel.ts'
 import { Random } from '../random.ts'
 import { mustStore, startNode } from './http/node.ts'

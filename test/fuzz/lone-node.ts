@@ -1,14 +1,14 @@
 // The only node of its cluster, with the production storage on a disk in memory.
 
-import type { FatalError } from '../../src/base/errors.ts'
-import { createNode, type RaftNode } from '../../src/node/node.ts'
-import type { Clock, HookReceiver, KnownPeerStore } from '../../src/node/ports.ts'
-import { spokenVersions } from '../../src/peers/handshake/protocol-version.ts'
-import type { Disk } from '../../src/storage/disk/disk.ts'
-import { encodeEntry } from '../../src/storage/log/record.ts'
-import { Cursor } from '../../src/storage/small-files/cursor.ts'
-import { KnownPeersFile, knownPeersName } from '../../src/storage/small-files/known-peers.ts'
-import { openStorage } from '../../src/storage/storage.ts'
+import type { FatalError } from '../../src/server/base/errors.ts'
+import { createNode, type RaftNode } from '../../src/server/node/node.ts'
+import type { Clock, HookReceiver, KnownPeerStore } from '../../src/server/node/ports.ts'
+import { spokenVersions } from '../../src/server/peers/handshake/protocol-version.ts'
+import type { Disk } from '../../src/server/storage/disk/disk.ts'
+import { encodeEntry } from '../../src/server/storage/log/record.ts'
+import { Cursor } from '../../src/server/storage/small-files/cursor.ts'
+import { KnownPeersFile, knownPeersName } from '../../src/server/storage/small-files/known-peers.ts'
+import { openStorage } from '../../src/server/storage/storage.ts'
 import { FakeTransport, testSettings } from '../node/fakes.ts'
 
 export const directory = '/data'

@@ -1,11 +1,11 @@
 // Sends a node broken and hostile messages of members. The node must continue, and must be able to restart from its
 // disk.
 
-import { decodeMessage, encodeMessage } from '../../src/peers/wire/codec.ts'
-import { ProtocolError } from '../../src/peers/wire/frames.ts'
-import { unpackHeader } from '../../src/peers/wire/header.ts'
-import { decodeRecords } from '../../src/storage/log/record.ts'
-import { encodeSet } from '../../src/store/command.ts'
+import { decodeMessage, encodeMessage } from '../../src/server/peers/wire/codec.ts'
+import { ProtocolError } from '../../src/server/peers/wire/frames.ts'
+import { unpackHeader } from '../../src/server/peers/wire/header.ts'
+import { decodeRecords } from '../../src/server/storage/log/record.ts'
+import { encodeSet } from '../../src/server/store/command.ts'
 import { Random } from '../random.ts'
 import { AttackedNode } from './attacked-node.ts'
 import { HostileMessages, type View } from './hostile-messages.ts'

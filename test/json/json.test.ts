@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { depthProblem, jsonProblem, maxJsonDepth, parseJson } from '../../src/json/json.ts'
+import { depthProblem, jsonProblem, maxJsonDepth, parseJson } from '../../src/server/json/json.ts'
 
 function nested(levels: number, inner = '1'): string {
   return '['.repeat(levels) + inner + ']'.repeat(levels)

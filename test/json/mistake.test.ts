@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { jsonMistake } from '../../src/json/mistake.ts'
+import { jsonMistake } from '../../src/server/json/mistake.ts'
 
 const cases: readonly [what: string, text: string, mistake: string][] = [
   [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isJson } from '../../src/json/scanner.ts'
+import { isJson } from '../../src/server/json/scanner.ts'
 
 function assertAgrees(bytes: Buffer): void {
   const text = bytes.toString()

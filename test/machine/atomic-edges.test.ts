@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { DraftedState } from '../../src/machine/atomic-state.ts'
-import { Drafts } from '../../src/machine/drafts/drafts.ts'
-import { maxDepth } from '../../src/machine/flaws.ts'
-import { defineMachine } from '../../src/machine/machine.ts'
-import { rehearse } from '../../src/machine/upgrades.ts'
+import { DraftedState } from '../../src/js/machine/atomic-state.ts'
+import { Drafts } from '../../src/js/machine/drafts/drafts.ts'
+import { maxDepth } from '../../src/js/machine/flaws.ts'
+import { defineMachine } from '../../src/js/machine/machine.ts'
+import { rehearse } from '../../src/js/machine/upgrades.ts'
 import { Log } from './log.ts'
 
 it('the deepest state that commands can build is restored from its snapshot', () => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { defineMachine } from '../../src/machine/machine.ts'
+import { defineMachine } from '../../src/js/machine/machine.ts'
 import { Log } from './log.ts'
 
 /** The outbox holds 268 of these. */

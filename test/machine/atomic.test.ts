@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect, isDeepStrictEqual } from 'node:util'
-import { orderedHashOf } from '../../src/machine/hash/ordered-hash.ts'
-import { StateHash } from '../../src/machine/hash/state-hash.ts'
-import { atomicMark } from '../../src/machine/log-commands.ts'
-import { copy, defineMachine } from '../../src/machine/machine.ts'
+import { orderedHashOf } from '../../src/js/machine/hash/ordered-hash.ts'
+import { StateHash } from '../../src/js/machine/hash/state-hash.ts'
+import { atomicMark } from '../../src/js/machine/log-commands.ts'
+import { copy, defineMachine } from '../../src/js/machine/machine.ts'
 import { Log } from './log.ts'
 
 const state = () => ({

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import { transactionOf } from '../../src/api/store/transaction-body.ts'
-import { jobTextOf } from '../../src/machine/job-text.ts'
-import { defineMachine } from '../../src/machine/machine.ts'
+import { jobTextOf } from '../../src/js/machine/job-text.ts'
+import { defineMachine } from '../../src/js/machine/machine.ts'
+import { transactionOf } from '../../src/server/api/store/transaction-body.ts'
 import { Log } from './log.ts'
 
 const machine = defineMachine({

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { defineMachine } from '../../src/machine/machine.ts'
+import { defineMachine } from '../../src/js/machine/machine.ts'
 
 const valid = { state: () => ({ count: 0 }), commands: { add: (state) => ++state.count } }
 

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { Drafts } from '../../src/machine/drafts/drafts.ts'
-import { StateHash } from '../../src/machine/hash/state-hash.ts'
-import { readStateInPieces } from '../../src/machine/snapshots/piece-reader.ts'
-import { readState } from '../../src/machine/snapshots/state-reader.ts'
-import { writeState } from '../../src/machine/snapshots/state-writer.ts'
+import { Drafts } from '../../src/js/machine/drafts/drafts.ts'
+import { StateHash } from '../../src/js/machine/hash/state-hash.ts'
+import { readStateInPieces } from '../../src/js/machine/snapshots/piece-reader.ts'
+import { readState } from '../../src/js/machine/snapshots/state-reader.ts'
+import { writeState } from '../../src/js/machine/snapshots/state-writer.ts'
 import { Random } from '../sim/world/random.ts'
 import { RandomCommand } from './random-commands.ts'
 

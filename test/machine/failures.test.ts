@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { FailureLog } from '../../src/machine/failures.ts'
+import { FailureLog } from '../../src/js/machine/failures.ts'
 
 function logOf(errors: readonly unknown[], timestampMs = Date.now()): FailureLog {
   const log = new FailureLog(assert.fail)

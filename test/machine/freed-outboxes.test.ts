@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineMachine } from '../../src/machine/machine.ts'
-import type { Mark } from '../../src/machine/outbox.ts'
+import { defineMachine } from '../../src/js/machine/machine.ts'
+import type { Mark } from '../../src/js/machine/outbox.ts'
 import { Log } from './log.ts'
 
 const free = { machine: 'free-outboxes' }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { markAfter, settledMark } from '../../src/machine/job-origins.ts'
-import { Outbox } from '../../src/machine/outbox.ts'
+import { markAfter, settledMark } from '../../src/js/machine/job-origins.ts'
+import { Outbox } from '../../src/js/machine/outbox.ts'
 
 type Origins = readonly (number | null)[]
 

@@ -1,8 +1,8 @@
 // A replica with a log that the test writes by hand.
 
-import { beginOf, type LogResult, upgradeOf } from '../../src/machine/log-commands.ts'
-import { Replica } from '../../src/machine/replica.ts'
-import { type Rules, rulesKey } from '../../src/machine/rules.ts'
+import { beginOf, type LogResult, upgradeOf } from '../../src/js/machine/log-commands.ts'
+import { Replica } from '../../src/js/machine/replica.ts'
+import { type Rules, rulesKey } from '../../src/js/machine/rules.ts'
 
 export class Log {
   readonly rules: Rules

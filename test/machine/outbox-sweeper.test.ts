@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import { Outbox } from '../../src/machine/outbox.ts'
-import { OutboxSweeper } from '../../src/machine/outbox-sweeper.ts'
+import { Outbox } from '../../src/js/machine/outbox.ts'
+import { OutboxSweeper } from '../../src/js/machine/outbox-sweeper.ts'
 
 const current = { instance: { usage: {} } }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { performance } from 'node:perf_hooks'
 import { it } from 'node:test'
-import { inSlices } from '../../src/machine/snapshots/portions.ts'
+import { inSlices } from '../../src/js/machine/snapshots/portions.ts'
 
 for (const [turnMs, portions] of [
   [0, 10],

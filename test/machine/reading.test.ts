@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { copy, defineMachine } from '../../src/machine/machine.ts'
-import { lookAt } from '../../src/machine/reading.ts'
-import { testMachine } from '../../src/testing/test-machine.ts'
+import { copy, defineMachine } from '../../src/js/machine/machine.ts'
+import { lookAt } from '../../src/js/machine/reading.ts'
+import { testMachine } from '../../src/js/testing/test-machine.ts'
 import { Log } from './log.ts'
 
 const state = () => ({ rows: [3, 1, 2], byId: new Map([[1, [{ tags: ['b', 'a'] }]]]), bytes: Buffer.from('cab') })

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { types } from 'node:util'
-import { copy, defineMachine } from '../../src/machine/machine.ts'
-import { testMachine } from '../../src/testing/test-machine.ts'
+import { copy, defineMachine } from '../../src/js/machine/machine.ts'
+import { testMachine } from '../../src/js/testing/test-machine.ts'
 
 const machineOf = (commands: object, more: object = {}) =>
   defineMachine({ state: () => ({ seats: new Map(), count: 0 }), commands, ...more })

@@ -1,8 +1,8 @@
 // What the compiler must take and refuse. It never runs: `npm run check` compiles it, and test/package/ compiles it
 // against the installed package.
 
-import { type CommandContext, type Commands, defineMachine } from '../../src/machine/machine.ts'
-import { testMachine } from '../../src/testing/testing.ts'
+import { type CommandContext, type Commands, defineMachine } from '../../src/js/machine/machine.ts'
+import { testMachine } from '../../src/js/testing/testing.ts'
 
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 declare function exactly<Wanted>(): <Got extends string | number | boolean | object | undefined>(

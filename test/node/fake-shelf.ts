@@ -1,9 +1,9 @@
 // The snapshots of a fake disk, in memory. Tests can delay each operation or make it fail.
 
 import { crc32 } from 'node:zlib'
-import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/base/errors.ts'
-import type { CheckStore, IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../src/node/ports.ts'
-import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
+import { exitCodes, FatalError, InvalidSnapshotError } from '../../src/server/base/errors.ts'
+import type { CheckStore, IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../src/server/node/ports.ts'
+import type { SnapshotMetadata } from '../../src/server/raft/snapshot.ts'
 
 const checksumBytes = 4
 

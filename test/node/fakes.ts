@@ -1,7 +1,7 @@
 // Fake ports of a node, which do nothing until the test tells them to.
 
-import type { NodeOptions } from '../../src/node/node.ts'
-import type { PeerMessage } from '../../src/node/peer-messages.ts'
+import type { NodeOptions } from '../../src/server/node/node.ts'
+import type { PeerMessage } from '../../src/server/node/peer-messages.ts'
 import type {
   ApplicationResult,
   Clock,
@@ -18,11 +18,11 @@ import type {
   Transport,
   TransportEvents,
   Visited,
-} from '../../src/node/ports.ts'
-import type { Member } from '../../src/raft/configuration.ts'
-import type { Entry, EntryId, NodeId } from '../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
-import type { Recovered, Save } from '../../src/raft/work.ts'
+} from '../../src/server/node/ports.ts'
+import type { Member } from '../../src/server/raft/configuration.ts'
+import type { Entry, EntryId, NodeId } from '../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../src/server/raft/snapshot.ts'
+import type { Recovered, Save } from '../../src/server/raft/work.ts'
 import { testTimings } from '../raft/kit/test-node.ts'
 import { FakeShelf } from './fake-shelf.ts'
 

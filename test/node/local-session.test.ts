@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SessionListener } from '../../src/node/contract.ts'
-import { LocalSession } from '../../src/node/services/sessions/local-session.ts'
-import type { Core } from '../../src/node/shared/core.ts'
-import type { Routing } from '../../src/node/writes/routing.ts'
+import type { SessionListener } from '../../src/server/node/contract.ts'
+import { LocalSession } from '../../src/server/node/services/sessions/local-session.ts'
+import type { Core } from '../../src/server/node/shared/core.ts'
+import type { Routing } from '../../src/server/node/writes/routing.ts'
 import { newest } from '../store/driven-store.ts'
 
 test('a session that the new store has ended gets no more time, even before it is compared with that store', () => {

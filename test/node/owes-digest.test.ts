@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { owesDigest } from '../../src/node/application/source-choice.ts'
+import { owesDigest } from '../../src/server/node/application/source-choice.ts'
 
 /** The last report of n3 says that it is blocked. `state` comes from the log, and `step` from that report. */
 function owes(state: string, step: string): boolean {

@@ -1,7 +1,7 @@
 // The state of a promise without waiting for it: `pending`, `resolved`, or the error code. A proposal's error code is
 // followed by the outcome.
 
-import { ProposalError, ReadError, SnapshotError } from '../../src/base/errors.ts'
+import { ProposalError, ReadError, SnapshotError } from '../../src/server/base/errors.ts'
 
 export interface Watched<T> {
   state: string

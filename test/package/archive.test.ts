@@ -12,7 +12,7 @@ import { freePorts } from '../../scripts/harness/ports.ts'
 import { until } from '../../scripts/harness/until.ts'
 import { writeArchive } from '../../scripts/package/archive.ts'
 import { inspectRuntime } from '../../scripts/package/runtime.ts'
-import { createClient, type Status } from '../../src/client/client.ts'
+import { createClient, type Status } from '../../src/js/client/client.ts'
 
 const run = promisify(execFile)
 

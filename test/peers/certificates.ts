@@ -1,7 +1,7 @@
 // Certificates for tests, valid until 2126. `authority` issued the certificates of a (with a DNS name) and b (with a
 // common name). `otherAuthority` issued another certificate for b. Made with openssl: P-256 keys, `x509 -req -CA`.
 
-import type { Certificate } from '../../src/peers/handshake/security.ts'
+import type { Certificate } from '../../src/server/peers/handshake/security.ts'
 
 export const authority = `-----BEGIN CERTIFICATE-----
 MIIBlzCCAT2gAwIBAgIUKFqoxDiu2ux4YnYDAfaRdNg+q0YwCgYIKoZIzj0EAwIw

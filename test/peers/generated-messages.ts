@@ -1,11 +1,11 @@
 // Generates valid messages between nodes.
 
 import fc from 'fast-check'
-import { membershipErrorCodes } from '../../src/base/errors.ts'
-import type { CommandState } from '../../src/node/contract.ts'
-import type { ForwardedProposal, ForwardRefused, PeerMessage } from '../../src/node/peer-messages.ts'
-import { maxUint48 } from '../../src/peers/wire/header.ts'
-import type { AppendEntries } from '../../src/raft/messages.ts'
+import { membershipErrorCodes } from '../../src/server/base/errors.ts'
+import type { CommandState } from '../../src/server/node/contract.ts'
+import type { ForwardedProposal, ForwardRefused, PeerMessage } from '../../src/server/node/peer-messages.ts'
+import { maxUint48 } from '../../src/server/peers/wire/header.ts'
+import type { AppendEntries } from '../../src/server/raft/messages.ts'
 import { entry } from '../entries.ts'
 
 const uint48 = fc.nat({ max: 2 ** 31 - 1 }).map((n) => (n % 2 === 0 ? n : maxUint48 - n))

@@ -1,9 +1,9 @@
 // Messages as a release sends them, one line of JSON for each: the header and the body in base64, and what they mean.
 
-import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import { decodeMessage } from '../../src/peers/wire/codec.ts'
-import { unpackHeader } from '../../src/peers/wire/header.ts'
-import { decodeRecords } from '../../src/storage/log/record.ts'
+import type { PeerMessage } from '../../src/server/node/peer-messages.ts'
+import { decodeMessage } from '../../src/server/peers/wire/codec.ts'
+import { unpackHeader } from '../../src/server/peers/wire/header.ts'
+import { decodeRecords } from '../../src/server/storage/log/record.ts'
 
 export interface MessageFixture {
   readonly header: string

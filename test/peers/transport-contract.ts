@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
-import type { Transport, TransportEvents } from '../../src/node/ports.ts'
+import type { Transport, TransportEvents } from '../../src/server/node/ports.ts'
 import { entry } from '../entries.ts'
 import { appendEntries } from '../raft/kit/entries.ts'
 import { chunk, chunksArrive, members, numbered, numbers, Recorder, standing } from './peer-kit.ts'

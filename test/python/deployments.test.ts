@@ -11,7 +11,7 @@ import { setTimeout } from 'node:timers/promises'
 import { freePorts } from '../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../scripts/harness/processes.ts'
 import { until } from '../../scripts/harness/until.ts'
-import { type Client, createClient } from '../../src/client/client.ts'
+import { type Client, createClient } from '../../src/js/client/client.ts'
 import { pythonEnv } from '../apps/service-process.ts'
 import { pythonWith } from './python-with.ts'
 

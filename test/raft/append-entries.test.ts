@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { EntryId } from '../../src/raft/entry.ts'
+import type { EntryId } from '../../src/server/raft/entry.ts'
 import { Cluster } from './kit/cluster.ts'
 import { appendEntries, logOf } from './kit/entries.ts'
 import { follower } from './kit/roles.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeConfiguration, encodeConfiguration, isManaged } from '../../src/raft/configuration.ts'
+import { decodeConfiguration, encodeConfiguration, isManaged } from '../../src/server/raft/configuration.ts'
 
 const voter = '{"id":"n1","peerAddress":"a:1","role":"voter"}'
 const decode = (json: string) => decodeConfiguration(Buffer.from(json))

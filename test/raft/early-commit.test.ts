@@ -1,9 +1,9 @@
-// With three voters, a follower commits what is durable on it and on the leader. See src/raft/early-commit.ts.
+// With three voters, a follower commits what is durable on it and on the leader. See src/server/raft/early-commit.ts.
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { NodeId } from '../../src/raft/entry.ts'
-import type { AppendEntries } from '../../src/raft/messages.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
+import type { AppendEntries } from '../../src/server/raft/messages.ts'
 import {
   accepted,
   acceptedByFull,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeId } from '../../src/raft/entry.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
 import { Cluster } from './kit/cluster.ts'
 
 /** Step (c): n1 led term 2 and replicated entry 2 to n2. n5 led term 3 and has another entry 2. n1 leads term 4 now. */

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { NodeId } from '../../src/raft/entry.ts'
-import type { AppendEntries } from '../../src/raft/messages.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
+import type { AppendEntries } from '../../src/server/raft/messages.ts'
 import { Cluster } from './kit/cluster.ts'
 import { accepted, proposal, rejected } from './kit/entries.ts'
 import { leader } from './kit/roles.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findFork, type Testimony } from '../../src/raft/fork.ts'
-import { RaftLog } from '../../src/raft/log.ts'
+import { findFork, type Testimony } from '../../src/server/raft/fork.ts'
+import { RaftLog } from '../../src/server/raft/log.ts'
 import { entry } from '../entries.ts'
 import { recoveredOf } from '../node/node-kit.ts'
 import { snapshotOf } from './kit/entries.ts'

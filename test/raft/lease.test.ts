@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { settings } from '../../src/config/settings.ts'
-import type { NodeId } from '../../src/raft/entry.ts'
-import type { RaftOptions } from '../../src/raft/state.ts'
+import { settings } from '../../src/server/config/settings.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
+import type { RaftOptions } from '../../src/server/raft/state.ts'
 import { Cluster } from './kit/cluster.ts'
 import { accepted, appendEntries, installSnapshot, requestPreVote, requestVote, snapshotOf } from './kit/entries.ts'
 import { follower, leader, precandidate } from './kit/roles.ts'

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { isUpToDate } from '../../src/raft/entry.ts'
-import { RaftLog } from '../../src/raft/log.ts'
-import { TermRuns } from '../../src/raft/term-runs.ts'
-import type { Recovered } from '../../src/raft/work.ts'
+import { isUpToDate } from '../../src/server/raft/entry.ts'
+import { RaftLog } from '../../src/server/raft/log.ts'
+import { TermRuns } from '../../src/server/raft/term-runs.ts'
+import type { Recovered } from '../../src/server/raft/work.ts'
 import { entry } from '../entries.ts'
 import { configurationEntry, founding, logOf, snapshotOf } from './kit/entries.ts'
 

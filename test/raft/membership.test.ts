@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type Configuration, type Member, voterIds } from '../../src/raft/configuration.ts'
-import type { NodeId } from '../../src/raft/entry.ts'
-import { changed, type MemberChange } from '../../src/raft/membership.ts'
+import { type Configuration, type Member, voterIds } from '../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
+import { changed, type MemberChange } from '../../src/server/raft/membership.ts'
 import { Cluster, type ClusterSetup } from './kit/cluster.ts'
 import { accepted, acceptedByFull, founding } from './kit/entries.ts'
 import { follower, leader } from './kit/roles.ts'

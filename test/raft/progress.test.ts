@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { Progress } from '../../src/raft/progress.ts'
+import { Progress } from '../../src/server/raft/progress.ts'
 
 const window = { maxMessages: 2, maxBytes: 100 }
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { majorityReached, quorum } from '../../src/raft/configuration.ts'
+import { majorityReached, quorum } from '../../src/server/raft/configuration.ts'
 import { Cluster } from './kit/cluster.ts'
 import { TestNode, testTimings } from './kit/test-node.ts'
 

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { NodeId } from '../../src/raft/entry.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
 import { Cluster } from './kit/cluster.ts'
 import { accepted, acceptedByFull, appendEntries, logOf, requestPreVote, requestVote } from './kit/entries.ts'
 import { follower, leader, precandidate } from './kit/roles.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Received } from '../../src/raft/messages.ts'
+import type { Received } from '../../src/server/raft/messages.ts'
 import {
   accepted,
   appendEntries,

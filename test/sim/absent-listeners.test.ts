@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../src/node/status/diagnosis.ts'
-import { isMember } from '../../src/raft/configuration.ts'
+import { findProblems } from '../../src/server/node/status/diagnosis.ts'
+import { isMember } from '../../src/server/raft/configuration.ts'
 import { propose } from './instances/kit.ts'
 import type { Member } from './member.ts'
 import type { Profile } from './profile.ts'

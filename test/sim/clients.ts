@@ -1,10 +1,10 @@
 // Clients of the cluster. Each one does one operation at a time, at any running node. It repeats a keyed proposal until
 // it is answered, and sometimes after that. Every answer is compared with the committed log.
 
-import { since } from '../../src/base/cluster-version.ts'
-import { ProposalError, ReadError } from '../../src/base/errors.ts'
-import type { CommittedCommand, Reader } from '../../src/node/contract.ts'
-import type { RaftNode } from '../../src/node/node.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { ProposalError, ReadError } from '../../src/server/base/errors.ts'
+import type { CommittedCommand, Reader } from '../../src/server/node/contract.ts'
+import type { RaftNode } from '../../src/server/node/node.ts'
 import { History } from './history/history.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { KeyedEntry } from './invariants/reference-store.ts'

@@ -2,14 +2,14 @@
 // named, and a tick must come by then. This checks every tick, and gives each node extra ticks at random times.
 // It judges the node's timer by the time for which it is set, so pauses and late event loops need no exemption.
 
-import { MemberChanges } from '../../src/node/members/member-changes.ts'
-import { Roster } from '../../src/node/members/roster.ts'
-import type { NodeOptions } from '../../src/node/node.ts'
-import { IndexWaits } from '../../src/node/reads/index-waits.ts'
-import { LeftSessions } from '../../src/node/services/sessions/left-sessions.ts'
-import { type Duty, never } from '../../src/node/shared/duty.ts'
-import { Loop } from '../../src/node/wiring/loop.ts'
-import { LeaderChanges } from '../../src/node/writes/leader-changes.ts'
+import { MemberChanges } from '../../src/server/node/members/member-changes.ts'
+import { Roster } from '../../src/server/node/members/roster.ts'
+import type { NodeOptions } from '../../src/server/node/node.ts'
+import { IndexWaits } from '../../src/server/node/reads/index-waits.ts'
+import { LeftSessions } from '../../src/server/node/services/sessions/left-sessions.ts'
+import { type Duty, never } from '../../src/server/node/shared/duty.ts'
+import { Loop } from '../../src/server/node/wiring/loop.ts'
+import { LeaderChanges } from '../../src/server/node/writes/leader-changes.ts'
 import type { Random } from './world/random.ts'
 import type { World } from './world/world.ts'
 

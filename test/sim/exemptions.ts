@@ -174,7 +174,9 @@ export const excusedOutcomes = {
   'wrong majority': {
     files: ['invariants/instances.ts'],
     what: 'A wrong majority may blame a healthy instance, and hide the first wrong result of an outvoted one.',
-    guarantees: ['If most voters are wrong in the same way, they can outvote a right instance, or hide a wrong answer.'],
+    guarantees: [
+      'If most voters are wrong in the same way, they can outvote a right instance, or hide a wrong answer.',
+    ],
   },
   'uncompared result': {
     files: ['instances/naming.ts', 'instances/deviation.ts'],

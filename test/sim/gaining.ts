@@ -1,7 +1,7 @@
 // With one entry in each message and a slow disk or link, a member needs minutes to catch up with a growing log. A
 // check that waits for such a member gets more time while the member gains.
 
-import type { Member } from '../../src/raft/configuration.ts'
+import type { Member } from '../../src/server/raft/configuration.ts'
 import type { Site } from './site.ts'
 
 /** The result says whether a watched member is now closer to the end of the log than ever before, which must end. */

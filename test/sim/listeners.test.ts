@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProposalError } from '../../src/base/errors.ts'
+import type { ProposalError } from '../../src/server/base/errors.ts'
 import { command, propose, restart } from './instances/kit.ts'
 import type { Host } from './listeners/operator.ts'
 import type { Member } from './member.ts'

@@ -1,8 +1,8 @@
 // Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind
 // stays as similar as possible.
 
-import { since } from '../../src/base/cluster-version.ts'
-import { quorum, voterIds } from '../../src/raft/configuration.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { quorum, voterIds } from '../../src/server/raft/configuration.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { Member } from './member.ts'
 import { type FaultKind, faultKinds, type Profile } from './profile.ts'

@@ -1,7 +1,7 @@
 // The changing properties of the ports that the simulator observes. A node reads them in every turn, so they are
 // getters of classes: V8 keeps an object literal with a getter as a slow dictionary.
 
-import type { HookReceiver, Storage } from '../../src/node/ports.ts'
+import type { HookReceiver, Storage } from '../../src/server/node/ports.ts'
 
 export class StorageState {
   readonly #storage: Storage

@@ -1,7 +1,7 @@
 // What `raft-sidecar status` would tell an operator about a simulated node.
 
-import type { RaftNode } from '../../src/node/node.ts'
-import { findProblems, type Problem, type ProblemName } from '../../src/node/status/diagnosis.ts'
+import type { RaftNode } from '../../src/server/node/node.ts'
+import { findProblems, type Problem, type ProblemName } from '../../src/server/node/status/diagnosis.ts'
 
 const settings = { appUrl: null, heapLimitBytes: 2 ** 40, tokenFile: null }
 

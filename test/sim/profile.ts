@@ -2,7 +2,7 @@
 // The mix differs between seeds (swarm testing), because a history with a few kinds of fault finds bugs that a history
 // with all kinds hides.
 
-import type { NodeOptions } from '../../src/node/node.ts'
+import type { NodeOptions } from '../../src/server/node/node.ts'
 import type { NetworkOptions } from './world/network.ts'
 import { Random } from './world/random.ts'
 

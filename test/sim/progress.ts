@@ -1,8 +1,8 @@
 // Checks that a majority makes progress while faults hit the other members. Its voters must have been intact, and
 // connected to each other, for the whole time. The check only watches, so it adds no work to a history.
 
-import { quorum, voterIds } from '../../src/raft/configuration.ts'
-import { encodeSet } from '../../src/store/command.ts'
+import { quorum, voterIds } from '../../src/server/raft/configuration.ts'
+import { encodeSet } from '../../src/server/store/command.ts'
 import type { Member } from './member.ts'
 import type { Site } from './site.ts'
 

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TransportEvents } from '../../src/node/ports.ts'
-import type { Save } from '../../src/raft/work.ts'
+import type { TransportEvents } from '../../src/server/node/ports.ts'
+import type { Save } from '../../src/server/raft/work.ts'
 import { accepted, appendEntries, founding as foundingOf, logOf } from '../raft/kit/entries.ts'
 import { leader } from '../raft/kit/roles.ts'
 import { TestNode } from '../raft/kit/test-node.ts'

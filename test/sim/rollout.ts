@@ -2,8 +2,8 @@
 // one. The production code must not raise the cluster version too early: a node of the previous release would then
 // exit.
 
-import { clusterVersions, newestVersion } from '../../src/base/cluster-version.ts'
-import type { NodeId } from '../../src/raft/entry.ts'
+import { clusterVersions, newestVersion } from '../../src/common/cluster-version.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
 const next = newestVersion

@@ -1,7 +1,7 @@
 // A simulated cluster without generated faults, with the default timeouts. A script says what happens to it.
 
-import { isManaged } from '../../src/raft/configuration.ts'
-import { encodeSet } from '../../src/store/command.ts'
+import { isManaged } from '../../src/server/raft/configuration.ts'
+import { encodeSet } from '../../src/server/store/command.ts'
 import type { Member } from './member.ts'
 import { drawProfile, faultKinds, type Profile } from './profile.ts'
 import { Site } from './site.ts'

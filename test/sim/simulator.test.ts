@@ -84,13 +84,13 @@ test('a few hundred seeds cover every kind of fault and every size of cluster', 
 
 test('production code that reaches a real clock is detected, even if it swallows the error', async () => {
   const find = 'tickElection(s: RaftState, role: Follower | Precandidate | Candidate): void {'
-  const patches = [{ file: 'src/raft/election.ts', find, replace: `${find}\n  try { Date.now() } catch {}` }]
+  const patches = [{ file: 'src/server/raft/election.ts', find, replace: `${find}\n  try { Date.now() } catch {}` }]
   const { report } = await hunt({ patches }, 1, 1)
   assert.equal(report?.violation?.invariant, 'nothing real is reached')
 })
 
 test('the hunt for a bug whose anchor is missing fails', async () => {
-  const patches = [{ file: 'src/raft/raft.ts', find: 'this text is not there', replace: '' }]
+  const patches = [{ file: 'src/server/raft/raft.ts', find: 'this text is not there', replace: '' }]
   await assert.rejects(hunt({ patches }, 1, 1), /its anchor occurs 0 times, not once/)
 })
 

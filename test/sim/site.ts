@@ -1,7 +1,7 @@
 // The machines of one cluster, with their network, their operator and the invariants that watch them.
 
-import type { PeerMessage } from '../../src/node/peer-messages.ts'
-import type { NodeId } from '../../src/raft/entry.ts'
+import type { PeerMessage } from '../../src/server/node/peer-messages.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
 import { Aftermath } from './disks/aftermath.ts'
 import { DiskPromises } from './disks/promises.ts'
 import { Isolation } from './instances/isolation.ts'

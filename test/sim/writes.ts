@@ -1,8 +1,8 @@
 // The writes that clients propose. Every written value is different, so that a read shows which write it saw. A client
 // may repeat a keyed command, or use its key for another command by mistake.
 
-import type { NewCommand, Reader } from '../../src/node/contract.ts'
-import { encodeSet } from '../../src/store/command.ts'
+import type { NewCommand, Reader } from '../../src/server/node/contract.ts'
+import { encodeSet } from '../../src/server/store/command.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { Profile } from './profile.ts'
 import { rejectedMark } from './world/application.ts'

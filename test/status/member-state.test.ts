@@ -5,8 +5,8 @@ import { test } from 'node:test'
 import { statusScreen } from '../../src/cli/commands/status-screen.ts'
 import { waitText } from '../../src/cli/commands/workflow-words.ts'
 import { timeLeft } from '../../src/dashboard/words.ts'
-import type { MemberReport } from '../../src/node/contract.ts'
-import { applicationState } from '../../src/status/member-state.ts'
+import type { MemberReport } from '../../src/server/node/contract.ts'
+import { applicationState } from '../../src/server/status/member-state.ts'
 import {
   application,
   fleet,

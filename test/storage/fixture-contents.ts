@@ -1,10 +1,10 @@
 // The contents of the data directories under fixtures/, which every later version must be able to read.
 
-import type { KeptResult, Run, Standing } from '../../src/node/ports.ts'
-import type { Configuration } from '../../src/raft/configuration.ts'
-import type { EntryFields } from '../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../src/raft/snapshot.ts'
-import type { HardState } from '../../src/raft/work.ts'
+import type { KeptResult, Run, Standing } from '../../src/server/node/ports.ts'
+import type { Configuration } from '../../src/server/raft/configuration.ts'
+import type { EntryFields } from '../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../src/server/raft/snapshot.ts'
+import type { HardState } from '../../src/server/raft/work.ts'
 
 const founding: Configuration = {
   members: [

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { SnapshotFile } from '../../src/node/ports.ts'
-import { foundingDigest } from '../../src/storage/founding-digest.ts'
+import type { SnapshotFile } from '../../src/server/node/ports.ts'
+import { foundingDigest } from '../../src/server/storage/founding-digest.ts'
 
 const configuration = { members: [{ id: 'n1', peerAddress: 'a:1', role: 'voter' as const }] }
 const backup: SnapshotFile = { lastIncluded: { index: 40, term: 7 }, sizeBytes: 1234, checksum: 99 }

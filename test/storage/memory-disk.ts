@@ -2,8 +2,8 @@
 // not synced. Each process uses the disk through its own mount. A crash disables the mount, so that leftover work of a
 // dead process cannot write.
 
-import type { DiskRoom } from '../../src/node/ports.ts'
-import type { Disk, DiskFile, OpenMode } from '../../src/storage/disk/disk.ts'
+import type { DiskRoom } from '../../src/server/node/ports.ts'
+import type { Disk, DiskFile, OpenMode } from '../../src/server/storage/disk/disk.ts'
 import { FileContent } from '../sim/world/file-content.ts'
 import { Inode } from '../sim/world/inode.ts'
 

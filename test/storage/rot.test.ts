@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { exitCodes, FatalError } from '../../src/base/errors.ts'
-import { recordHeaderBytes, recordSizeAt } from '../../src/storage/log/record.ts'
-import { segmentName } from '../../src/storage/log/segment.ts'
+import { exitCodes, FatalError } from '../../src/server/base/errors.ts'
+import { recordHeaderBytes, recordSizeAt } from '../../src/server/storage/log/record.ts'
+import { segmentName } from '../../src/server/storage/log/segment.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { directory, entries, hold, ids, open, runTurnsUntil } from './storage-kit.ts'
 

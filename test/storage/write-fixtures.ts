@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { encodeEntry } from '../../src/storage/log/record.ts'
-import { Cursor } from '../../src/storage/small-files/cursor.ts'
-import { KnownPeersFile } from '../../src/storage/small-files/known-peers.ts'
-import { ResultsFile } from '../../src/storage/small-files/results-file.ts'
+import { encodeEntry } from '../../src/server/storage/log/record.ts'
+import { Cursor } from '../../src/server/storage/small-files/cursor.ts'
+import { KnownPeersFile } from '../../src/server/storage/small-files/known-peers.ts'
+import { ResultsFile } from '../../src/server/storage/small-files/results-file.ts'
 import { entry } from '../entries.ts'
 import {
   compacted,

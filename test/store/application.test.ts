@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
-import { instanceOf, versionAt } from '../../src/store/application.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { instanceOf, versionAt } from '../../src/server/store/application.ts'
 import { change, commandOf, newStore, storeFrom, textOf } from './store-kit.ts'
 
 const raise = (version: number) => commandOf({ op: 'application-version', version })

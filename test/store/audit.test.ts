@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
-import { maxAuditLines, maxSilenceMs } from '../../src/store/audit/audit.ts'
-import { type Signature, signatureOf, signed } from '../../src/store/audit/signature.ts'
-import { parseStoreCommand, type StoreCommand } from '../../src/store/command.ts'
-import { renumbered } from '../../src/store/renumber.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { maxAuditLines, maxSilenceMs } from '../../src/server/store/audit/audit.ts'
+import { type Signature, signatureOf, signed } from '../../src/server/store/audit/signature.ts'
+import { parseStoreCommand, type StoreCommand } from '../../src/server/store/command.ts'
+import { renumbered } from '../../src/server/store/renumber.ts'
 import { DrivenStore, newest } from './driven-store.ts'
 import { commandOf, storeFrom, textOf } from './store-kit.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Store } from '../../src/store/store.ts'
+import type { Store } from '../../src/server/store/store.ts'
 import { change, commandOf, newStore, setOf, storeFrom, textOf } from './store-kit.ts'
 
 function changesOf(store: Store, after: number): unknown {

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { maxJsonDepth } from '../../src/json/json.ts'
-import { keyProblem, maxKeyBytes, parseStoreCommand, storeCommandProblem } from '../../src/store/command.ts'
+import { maxJsonDepth } from '../../src/server/json/json.ts'
+import { keyProblem, maxKeyBytes, parseStoreCommand, storeCommandProblem } from '../../src/server/store/command.ts'
 import { commandOf, setOf } from './store-kit.ts'
 
 const longestKey = 'ü'.repeat(maxKeyBytes / 2)

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
+import { since } from '../../src/common/cluster-version.ts'
 import { change, commandOf, newStore, setOf, storeFrom, textOf } from './store-kit.ts'
 
 const erase = commandOf({ op: 'erase' })

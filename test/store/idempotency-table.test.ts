@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
-import { forgottenResult, keyLifetimeMs, minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
-import type { Store } from '../../src/store/store.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { forgottenResult, keyLifetimeMs, minKeyLifetimeMs } from '../../src/server/store/idempotency-table.ts'
+import type { Store } from '../../src/server/store/store.ts'
 import { change, commandOf, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
 
 /** The next entry of the log, at this cluster time. */

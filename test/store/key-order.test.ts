@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { KeyOrder } from '../../src/store/key-order.ts'
+import { KeyOrder } from '../../src/server/store/key-order.ts'
 
 const giveWay = async () => {}
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KeyValues } from '../../src/store/key-values.ts'
+import { KeyValues } from '../../src/server/store/key-values.ts'
 
 const keys = ['a', 'b', 'c', 'd']
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '../../src/store/commands/limits.ts'
+import { limits } from '../../src/server/store/commands/limits.ts'
 import { DrivenStore, refused, set } from './driven-store.ts'
 
 const unlock = { op: 'unlock', lock: 'l', claim: 'c' } as const

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
-import { keyLifetimeMs, minKeyLifetimeMs } from '../../src/store/idempotency-table.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { keyLifetimeMs, minKeyLifetimeMs } from '../../src/server/store/idempotency-table.ts'
 import { DrivenStore } from './driven-store.ts'
 import { change, commandOf, newStore, nextEntry } from './store-kit.ts'
 

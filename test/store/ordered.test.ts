@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Ordered } from '../../src/store/ordered.ts'
+import { Ordered } from '../../src/common/ordered.ts'
 import { Random } from '../random.ts'
 
 const ascending = (a: number, b: number) => a - b

@@ -1,21 +1,21 @@
 // Random commands of the store, for properties and fuzzers. They use few names and the current tokens, so that
 // most of them have an effect.
 
-import { since } from '../../src/base/cluster-version.ts'
-import { waitKinds } from '../../src/protocol/workflow.ts'
-import type { Signature } from '../../src/store/audit/signature.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { waitKinds } from '../../src/common/workflow.ts'
+import type { Signature } from '../../src/server/store/audit/signature.ts'
 import {
   type AddJob,
   type FinishJob,
   jobStates,
   type SendMessage,
   type UpdateJob,
-} from '../../src/store/commands/job-changes.ts'
-import type { TableCommand } from '../../src/store/commands/table-command.ts'
-import type { Condition, TransactionChange } from '../../src/store/commands/transaction.ts'
-import { hasEnded, type Job, jobVersion } from '../../src/store/jobs/job.ts'
-import type { SomeQueueSettings } from '../../src/store/jobs/settings.ts'
-import type { StoreView } from '../../src/store/store.ts'
+} from '../../src/server/store/commands/job-changes.ts'
+import type { TableCommand } from '../../src/server/store/commands/table-command.ts'
+import type { Condition, TransactionChange } from '../../src/server/store/commands/transaction.ts'
+import { hasEnded, type Job, jobVersion } from '../../src/server/store/jobs/job.ts'
+import type { SomeQueueSettings } from '../../src/server/store/jobs/settings.ts'
+import type { StoreView } from '../../src/server/store/store.ts'
 import type { Random } from '../random.ts'
 
 const names = ['a', 'b', 'ü\t"\n', '__proto__']
@@ -352,7 +352,7 @@ function settingsOf(random: Random): SomeQueueSettings {
 
 function metaOf(random: Random): AddJob['meta'] {
   const signal = [random.pick(['awaits:a', 'awaits:b']), random.pick(['1', null])] as const
-  // Hundreds of entries have another form in memory. See src/store/jobs/meta-entries.ts.
+  // Hundreds of entries have another form in memory. See src/server/store/jobs/meta-entries.ts.
   if (random.chance(0.02)) return Array.from({ length: 250 + random.integer(100) }, (_, step) => [`step:${step}`, '1'])
   const name = random.pick([...names, 'step:a', `step:${random.integer(400)}`])
   return maybe(random, [[[name, random.pick([...texts, null])]], [signal]])

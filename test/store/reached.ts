@@ -1,10 +1,10 @@
 // What random entries have reached in the life of jobs. A comparison of two stores says nothing about the rest.
 
-import type { TableCommand } from '../../src/store/commands/table-command.ts'
-import { type Job, outcomes } from '../../src/store/jobs/job.ts'
-import type { Queue } from '../../src/store/jobs/queue.ts'
-import type { JobChange } from '../../src/store/jobs/queues.ts'
-import type { Store, StoreResult } from '../../src/store/store.ts'
+import type { TableCommand } from '../../src/server/store/commands/table-command.ts'
+import { type Job, outcomes } from '../../src/server/store/jobs/job.ts'
+import type { Queue } from '../../src/server/store/jobs/queue.ts'
+import type { JobChange } from '../../src/server/store/jobs/queues.ts'
+import type { Store, StoreResult } from '../../src/server/store/store.ts'
 
 /** Waiting, delayed and blocked jobs are divided by what they wait for. */
 function situationOf(job: Job | null): string {

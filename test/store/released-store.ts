@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { extract, releaseOf, versionOfRelease } from '../../scripts/harness/previous-release.ts'
-import type { Store } from '../../src/store/store.ts'
+import type { Store } from '../../src/server/store/store.ts'
 
 export type ReleasedStore = Pick<Store, 'apply' | 'isDue' | 'sizeBytes'>
 
@@ -18,7 +18,15 @@ export interface ReleasedKit {
 }
 
 const kit = 'test/store/store-kit.ts'
-const sources = [kit, 'test/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
+const sources = [
+  kit,
+  'test/entries.ts',
+  'src/server/store',
+  'src/server/raft',
+  'src/server/json',
+  'src/server/storage',
+  ':(glob)src/*.ts',
+]
 
 /** Why the store cannot be loaded, or false. */
 export function whyNoReleasedStore(): string | false {

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseStoreCommand } from '../../src/store/command.ts'
-import { renumbered } from '../../src/store/renumber.ts'
+import { parseStoreCommand } from '../../src/server/store/command.ts'
+import { renumbered } from '../../src/server/store/renumber.ts'
 import { commandOf, digest, newStore, nextEntry, setOf } from './store-kit.ts'
 
 /** The entries after 4 have moved. */

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dueKey } from '../../src/store/schedules.ts'
+import { dueKey } from '../../src/server/store/schedules.ts'
 import { DrivenStore, hourMs, newest } from './driven-store.ts'
 
 const schedule = {

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
-import { InvalidSnapshotError } from '../../src/base/errors.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import { InvalidSnapshotError } from '../../src/server/base/errors.ts'
 import { DrivenStore, set } from './driven-store.ts'
 import { change, commandOf, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
 

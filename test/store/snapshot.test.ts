@@ -6,9 +6,9 @@ import { describe, test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
-import { InvalidSnapshotError } from '../../src/base/errors.ts'
-import { decodeStore, encodeStore } from '../../src/store/snapshot.ts'
-import type { Store } from '../../src/store/store.ts'
+import { InvalidSnapshotError } from '../../src/server/base/errors.ts'
+import { decodeStore, encodeStore } from '../../src/server/store/snapshot.ts'
+import type { Store } from '../../src/server/store/store.ts'
 import { change, commandOf, type Fields, newStore, nextEntry, setOf, storeFrom, textOf } from './store-kit.ts'
 
 const key = fc.constantFrom('a', 'b', '__proto__', 'line\nbreak\ttab', 'say "ä\\",7,8]', '",1,1]', 'schlüssel')

@@ -1,9 +1,9 @@
 // Short ways to write stores and entries in the tests of the store.
 
-import type { Entry } from '../../src/raft/entry.ts'
-import { encodeSet, encodeStoreCommand, type StoreCommand } from '../../src/store/command.ts'
-import { decodeStore, encodeStore } from '../../src/store/snapshot.ts'
-import { type Digest, Store } from '../../src/store/store.ts'
+import type { Entry } from '../../src/server/raft/entry.ts'
+import { encodeSet, encodeStoreCommand, type StoreCommand } from '../../src/server/store/command.ts'
+import { decodeStore, encodeStore } from '../../src/server/store/snapshot.ts'
+import { type Digest, Store } from '../../src/server/store/store.ts'
 import { entry } from '../entries.ts'
 
 export type Fields = Partial<Pick<Entry, 'term' | 'key' | 'kind' | 'clusterTimeMs' | 'payload'>>

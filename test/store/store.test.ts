@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
-import { maxDeletedKeys } from '../../src/store/command.ts'
+import { maxDeletedKeys } from '../../src/server/store/command.ts'
 import { entry } from '../entries.ts'
 import { change, commandOf, newStore, nextEntry, setOf, textOf } from './store-kit.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
+import { since } from '../../src/common/cluster-version.ts'
 import { DrivenStore, hourMs, refused, set } from './driven-store.ts'
 import { change, commandOf, newStore, setOf } from './store-kit.ts'
 

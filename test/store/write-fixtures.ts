@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { mkdir, writeFile } from 'node:fs/promises'
-import { commandDigest } from '../../src/storage/command-digest.ts'
-import { Store } from '../../src/store/store.ts'
+import { commandDigest } from '../../src/server/storage/command-digest.ts'
+import { Store } from '../../src/server/store/store.ts'
 import { Random } from '../random.ts'
 import { DrivenStore } from './driven-store.ts'
 import { textOf } from './store-kit.ts'

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { createMetrics } from '../../src/telemetry/metrics.ts'
+import { createMetrics } from '../../src/server/telemetry/metrics.ts'
 import { temporaryDirectory } from '../apps/temporary-directory.ts'
 import { counters, status } from '../telemetry/fake-node.ts'
 

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { exitCodes } from '../../src/base/errors.ts'
-import { loadConfig } from '../../src/config/config.ts'
+import { exitCodes } from '../../src/server/base/errors.ts'
+import { loadConfig } from '../../src/server/config/config.ts'
 
 const run = promisify(execFile)
 const unitUrl = new URL('../../systemd/raft-sidecar@.service', import.meta.url)

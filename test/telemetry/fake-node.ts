@@ -1,6 +1,6 @@
 // The status and the counters of a node for the tests in this folder.
 
-import type { ProposalCounters } from '../../src/node/contract.ts'
+import type { ProposalCounters } from '../../src/server/node/contract.ts'
 import {
   application,
   instance,

@@ -1,6 +1,6 @@
 // A logger whose lines can be read back.
 
-import { createLogger, type Logger } from '../../src/telemetry/logger.ts'
+import { createLogger, type Logger } from '../../src/server/telemetry/logger.ts'
 
 export interface LogLine {
   readonly level: string

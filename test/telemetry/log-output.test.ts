@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { until } from '../../scripts/harness/until.ts'
 
 const count = 3000
-const program = `const { createLogger } = await import('./src/telemetry/logger.ts')
+const program = `const { createLogger } = await import('./src/server/telemetry/logger.ts')
   const logger = createLogger({ level: 'info', cluster: 'orders', node: 'n1' })
   for (let number = 0; number < ${count}; number++) logger.info({ number }, 'é'.repeat(500))
   process.on('SIGTERM', () => {

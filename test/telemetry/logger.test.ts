@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createLogger } from '../../src/telemetry/logger.ts'
+import { createLogger } from '../../src/server/telemetry/logger.ts'
 
 test('each line for the journal begins with the priority of its level', () => {
   const lines: string[] = []

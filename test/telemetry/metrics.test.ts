@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { LostLeader } from '../../src/raft/work.ts'
-import { Activity } from '../../src/telemetry/activity.ts'
-import { createMetrics, type Metrics } from '../../src/telemetry/metrics.ts'
+import type { LostLeader } from '../../src/server/raft/work.ts'
+import { Activity } from '../../src/server/telemetry/activity.ts'
+import { createMetrics, type Metrics } from '../../src/server/telemetry/metrics.ts'
 import { listener, nodeStatus, setAside, troubledFleet, withInstances } from '../statuses.ts'
 import { lint, parseExposition } from './exposition.ts'
 import { counters, status } from './fake-node.ts'

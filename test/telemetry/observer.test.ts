@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { NodeEvent } from '../../src/node/ports.ts'
-import type { Configuration, Member } from '../../src/raft/configuration.ts'
-import { changed, type MemberChange } from '../../src/raft/membership.ts'
-import { createObserver } from '../../src/telemetry/observer.ts'
+import type { NodeEvent } from '../../src/server/node/ports.ts'
+import type { Configuration, Member } from '../../src/server/raft/configuration.ts'
+import { changed, type MemberChange } from '../../src/server/raft/membership.ts'
+import { createObserver } from '../../src/server/telemetry/observer.ts'
 import { loggerWithLines } from './log-lines.ts'
 
 function linesOf(events: readonly NodeEvent[], level: 'debug' | 'info' = 'info') {

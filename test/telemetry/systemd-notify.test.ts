@@ -5,7 +5,7 @@ import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it, mock } from 'node:test'
-import { createServiceNotifier, type ServiceNotifier } from '../../src/telemetry/systemd-notify.ts'
+import { createServiceNotifier, type ServiceNotifier } from '../../src/server/telemetry/systemd-notify.ts'
 import { loggerWithLines } from './log-lines.ts'
 
 let directory = ''

@@ -1,10 +1,10 @@
-// A follower may have committed entries that the leader has only told of. See src/raft/early-commit.ts.
+// A follower may have committed entries that the leader has only told of. See src/server/raft/early-commit.ts.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../src/base/cluster-version.ts'
-import type { InstanceReport } from '../../src/node/shared/application-views.ts'
-import { instanceOf } from '../../src/store/application.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import type { InstanceReport } from '../../src/server/node/shared/application-views.ts'
+import { instanceOf } from '../../src/server/store/application.ts'
 import { command, leader, memberReport, type NodeKit, testTimings, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { commit } from './store-changes.ts'

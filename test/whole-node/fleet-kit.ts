@@ -1,11 +1,11 @@
 // A node under test in a managed cluster.
 
-import { since } from '../../src/base/cluster-version.ts'
-import type { MemberReport } from '../../src/node/contract.ts'
-import type { FetchEntries } from '../../src/node/peer-messages.ts'
-import type { Configuration, Member } from '../../src/raft/configuration.ts'
-import type { NodeId } from '../../src/raft/entry.ts'
-import type { CommittedEntries } from '../../src/raft/messages.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import type { MemberReport } from '../../src/server/node/contract.ts'
+import type { FetchEntries } from '../../src/server/node/peer-messages.ts'
+import type { Configuration, Member } from '../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../src/server/raft/entry.ts'
+import type { CommittedEntries } from '../../src/server/raft/messages.ts'
 import { type KitSetup, memberReport, type NodeKit } from '../node/node-kit.ts'
 
 export function managed(voters: readonly NodeId[], standbys: readonly NodeId[], more: KitSetup = {}): KitSetup {

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError } from '../../src/base/errors.ts'
+import { exitCodes, FatalError } from '../../src/server/base/errors.ts'
 import { command, follower, forwarded, leader, matched, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'
 import { appendEntries, encodeEntry, logOf, requestVote } from '../raft/kit/entries.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion } from '../../src/base/cluster-version.ts'
+import { newestVersion } from '../../src/common/cluster-version.ts'
 import { follower } from '../node/node-kit.ts'
 import { commit, elect, opening, replicate } from './store-changes.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError } from '../../src/base/errors.ts'
+import { exitCodes, FatalError } from '../../src/server/base/errors.ts'
 import { entry } from '../entries.ts'
 import { command, follower, leader, passedOn, tickMs, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'

@@ -1,8 +1,8 @@
 // Changes the store of a node under test, which leads or follows n2.
 
 import assert from 'node:assert/strict'
-import { since } from '../../src/base/cluster-version.ts'
-import type { StoreCommand } from '../../src/store/command.ts'
+import { since } from '../../src/common/cluster-version.ts'
+import type { StoreCommand } from '../../src/server/store/command.ts'
 import { entry } from '../entries.ts'
 import { follower, type KitSetup, leader, type NodeKit, testTimings, timeoutMs } from '../node/node-kit.ts'
 import { watch } from '../node/watched.ts'

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { createHooks } from '../../../src/client/hooks.ts'
-import type { defineMachine } from '../../../src/machine/machine.ts'
+import type { createHooks } from '../../../src/js/client/hooks.ts'
+import type { defineMachine } from '../../../src/js/machine/machine.ts'
 import { anyCounter, callerOf } from './caller.ts'
 import { builtClient, requireFrom, serve } from './serve.ts'
 

@@ -4,7 +4,7 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import type { Client, createClient } from '../../../src/client/client.ts'
+import type { Client, createClient } from '../../../src/js/client/client.ts'
 
 export type Functions = Record<string, (input: never) => Promise<unknown>>
 

@@ -1,6 +1,6 @@
 // One instance of the wallets, which also makes calls. Its arguments are the checkout and the port of its sidecar.
 
-import type { defineMachine } from '../../../src/machine/machine.ts'
+import type { defineMachine } from '../../../src/js/machine/machine.ts'
 import { repeatCalls } from '../load.ts'
 import { builtClient, requireFrom, serve } from './serve.ts'
 import { definitionOf, openings, randomTransfer, type Wallets } from './wallet-rules.ts'

@@ -3,7 +3,7 @@
 
 import { createServer } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { createHooks } from '../../../src/client/hooks.ts'
+import type { createHooks } from '../../../src/js/client/hooks.ts'
 import { builtClient, requireFrom } from './serve.ts'
 
 const [checkout = '', ...numbers] = process.argv.slice(2)

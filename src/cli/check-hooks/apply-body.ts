@@ -1,7 +1,7 @@
 // The body of POST {APP_URL}/apply. It follows the contract and does not use the sidecar's code, so that a bug there
 // does not hide here.
 
-import type { Entry } from '../../raft/entry.ts'
+import type { Entry } from '../../server/raft/entry.ts'
 
 /** Fields that a later version of the contract might add. */
 export const unknownFields = '"added":{"by":["a later version",1,null]},'

@@ -1,7 +1,7 @@
 // `raft-sidecar check-hooks`. Before the checks, it reads the position of the application, and refuses to overwrite
 // existing data.
 
-import { undescribed } from '../../delivery/release/machine.ts'
+import { undescribed } from '../../server/delivery/release/machine.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { printable } from '../terminal.ts'

@@ -1,6 +1,6 @@
 // All checks in order. Checks that restore snapshots come after the check that snapshots can be restored.
 
-import type { Description } from '../../delivery/release/machine.ts'
+import type { Description } from '../../server/delivery/release/machine.ts'
 import type { Check } from './check.ts'
 import { determinism, exactResults } from './checks/determinism.ts'
 import { digests } from './checks/digests.ts'

@@ -3,7 +3,7 @@
 
 import { type Agent, type ClientRequest, type IncomingMessage, request as requestByHttp } from 'node:http'
 import { request as requestByHttps } from 'node:https'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf } from '../../server/base/errors.ts'
 import { Failure } from './finding.ts'
 
 export interface ExchangeOptions {

@@ -4,9 +4,9 @@
 import { randomUUID } from 'node:crypto'
 import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
-import { messageOf } from '../../base/errors.ts'
-import { shownUrl } from '../../config/urls.ts'
-import type { ApplyOutcome, RestoreOutcome } from '../../delivery/hooks.ts'
+import { messageOf } from '../../server/base/errors.ts'
+import { shownUrl } from '../../server/config/urls.ts'
+import type { ApplyOutcome, RestoreOutcome } from '../../server/delivery/hooks.ts'
 import {
   descriptionIn,
   type HookAnswer,
@@ -15,9 +15,9 @@ import {
   judgePositionAnswer,
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
-} from '../../delivery/http/answers.ts'
-import { type Description, undescribed } from '../../delivery/release/machine.ts'
-import type { Entry } from '../../raft/entry.ts'
+} from '../../server/delivery/http/answers.ts'
+import { type Description, undescribed } from '../../server/delivery/release/machine.ts'
+import type { Entry } from '../../server/raft/entry.ts'
 import { sender } from './apply-body.ts'
 import { type ExchangeOptions, HookExchange } from './exchange.ts'
 import { Failure } from './finding.ts'

@@ -1,11 +1,11 @@
 // Presents a listener as hooks without results and snapshots, so that the same checks can call it. No sentence shows
 // the path or the query of its URL.
 
-import { shownListenerUrl } from '../../config/urls.ts'
-import type { ApplyOutcome } from '../../delivery/hooks.ts'
-import { type HookAnswer, judgeListenerAnswer, type NamedPosition } from '../../delivery/http/answers.ts'
-import { censorOf } from '../../delivery/listener/url-secrets.ts'
-import type { Entry } from '../../raft/entry.ts'
+import { shownListenerUrl } from '../../server/config/urls.ts'
+import type { ApplyOutcome } from '../../server/delivery/hooks.ts'
+import { type HookAnswer, judgeListenerAnswer, type NamedPosition } from '../../server/delivery/http/answers.ts'
+import { censorOf } from '../../server/delivery/listener/url-secrets.ts'
+import type { Entry } from '../../server/raft/entry.ts'
 import { applyBody } from './apply-body.ts'
 import { Failure } from './finding.ts'
 import { HookCaller, type HookCallerOptions, type HookTarget } from './hooks.ts'

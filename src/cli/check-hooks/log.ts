@@ -1,8 +1,8 @@
 // The log whose commands the application gets. The command at an index never changes, even if it is sent again or in
 // another batch.
 
-import type { CommandKind, Entry } from '../../raft/entry.ts'
-import { encodeEntry } from '../../storage/log/record.ts'
+import type { CommandKind, Entry } from '../../server/raft/entry.ts'
+import { encodeEntry } from '../../server/storage/log/record.ts'
 
 export interface LoggedFields {
   readonly kind: CommandKind

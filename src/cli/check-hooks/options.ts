@@ -1,8 +1,8 @@
 // Validates the options of `check-hooks`.
 
-import { findAppSecret } from '../../config/app-secret.ts'
-import { wanted } from '../../config/settings.ts'
-import { parseHttpUrl, shownListenerUrl, shownUrl } from '../../config/urls.ts'
+import { findAppSecret } from '../../server/config/app-secret.ts'
+import { wanted } from '../../server/config/settings.ts'
+import { parseHttpUrl, shownListenerUrl, shownUrl } from '../../server/config/urls.ts'
 import { usageError } from '../failure.ts'
 import { parseDocument, readInputLines } from '../input.ts'
 

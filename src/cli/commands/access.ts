@@ -1,9 +1,9 @@
 // Commands for tokens: make one, check a file of them, and ask the sidecar about the own one.
 
 import { Argument, type Command, InvalidArgumentError } from 'commander'
-import type { Client } from '../../client/client.ts'
-import { roles, type TokenRole } from '../../config/roles.ts'
-import { newTokenLine, readTokens, whyNoName } from '../../config/tokens.ts'
+import type { Client } from '../../js/client/client.ts'
+import { roles, type TokenRole } from '../../server/config/roles.ts'
+import { newTokenLine, readTokens, whyNoName } from '../../server/config/tokens.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { type OutputOptions, type Printed, runHere } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'

@@ -1,6 +1,6 @@
 // `audit`: who did what.
 
-import type { Client } from '../../client/client.ts'
+import type { Client } from '../../js/client/client.ts'
 import type { Printed } from '../sidecar-call.ts'
 import type { TimeoutOption } from './commands.ts'
 import { table } from './table.ts'

@@ -4,8 +4,8 @@
 import { lstat, readdir, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { exitCodes, FatalError, hasCode } from '../../base/errors.ts'
-import { type BackupReport, type Client, SidecarError } from '../../client/client.ts'
+import { type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
+import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
 import { size } from './status-screen.ts'
 
 /** These names sort by time. The end `.part` marks a download that is in progress, or was killed. */
@@ -50,7 +50,7 @@ export class BackupDirectory {
       throw error
     })
     // Other commands start faster without the modules of storage.
-    const { fileSystemId } = await import('../../sidecar/data-disk.ts')
+    const { fileSystemId } = await import('../../server/sidecar/data-disk.ts')
     if (!data?.fileSystem || data.fileSystem !== (await fileSystemId(this.#path))) return
     this.#pastBytes = data.pastBytes
     // Past segments count as free, because the node deletes them when space runs short.
@@ -93,8 +93,8 @@ export class BackupDirectory {
 
   /** Tells the cluster which backups are left, so that its status promises no restore from a deleted one. */
   async describe(): Promise<Pick<BackupReport, 'kept'>> {
-    const { nodeDisk } = await import('../../storage/disk/node-disk.ts')
-    const { readSnapshotHead } = await import('../../storage/snapshots/stored-snapshot.ts')
+    const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
+    const { readSnapshotHead } = await import('../../server/storage/snapshots/stored-snapshot.ts')
     const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
     const others = (await this.#others().catch(() => [])).filter(({ isWhole }) => isWhole)
     for (const path of [...others.map((other) => other.path), this.file]) {

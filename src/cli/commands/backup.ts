@@ -3,9 +3,9 @@
 
 import { open, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf } from '../../base/errors.ts'
-import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../client/client.ts'
-import { SnapshotFileError, SnapshotVerifier } from '../../storage/snapshots/snapshot-file.ts'
+import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../js/client/client.ts'
+import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
+import { SnapshotFileError, SnapshotVerifier } from '../../server/storage/snapshots/snapshot-file.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'

@@ -1,6 +1,6 @@
 // `commands`: the committed commands of the application, one per line.
 
-import { type Client, CompactedError, type LoggedCommand } from '../../client/client.ts'
+import { type Client, CompactedError, type LoggedCommand } from '../../js/client/client.ts'
 import { toJson } from '../number-text.ts'
 import type { Printed } from '../sidecar-call.ts'
 

@@ -1,9 +1,9 @@
 // The commands that call the sidecar: the request that each one sends, and the text that it prints.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '../../base/errors.ts'
-import type { Client, KeyEvent, Leader, Transaction, WriteOptions } from '../../client/client.ts'
-import { failedWith } from '../../client/error.ts'
+import type { Client, KeyEvent, Leader, Transaction, WriteOptions } from '../../js/client/client.ts'
+import { failedWith } from '../../js/client/error.ts'
+import { messageOf } from '../../server/base/errors.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, serviceAdvice, usageError } from '../failure.ts'
 import { given, parseDocument, parseValue } from '../input.ts'

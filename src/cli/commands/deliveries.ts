@@ -1,6 +1,6 @@
 // `deliveries` shows what this node has sent to its application, and the answers. `redeliver` sends commands again.
 
-import { type Client, CompactedError, type Delivery, type LoggedCommand, SidecarError } from '../../client/client.ts'
+import { type Client, CompactedError, type Delivery, type LoggedCommand, SidecarError } from '../../js/client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'

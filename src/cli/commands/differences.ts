@@ -1,7 +1,6 @@
 // Instances of the application that differ: `compare`, `repair`, and the answers that `why` shows.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '../../base/errors.ts'
 import {
   type Client,
   type CommandResults,
@@ -9,7 +8,8 @@ import {
   type Repair,
   SidecarError,
   type Status,
-} from '../../client/client.ts'
+} from '../../js/client/client.ts'
+import { messageOf } from '../../server/base/errors.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { given } from '../input.ts'

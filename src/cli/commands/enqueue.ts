@@ -1,8 +1,8 @@
 // `enqueue`: adds one job, or one for each line of a file.
 
-import type { Client, Queue } from '../../client/client.ts'
-import { optionRows } from '../../protocol/job-options.ts'
-import { maxChanges } from '../../protocol/transaction-limits.ts'
+import { optionRows } from '../../common/job-options.ts'
+import { maxChanges } from '../../common/transaction-limits.ts'
+import type { Client, Queue } from '../../js/client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { given, parseData, parseInput, readData, readInputLines } from '../input.ts'

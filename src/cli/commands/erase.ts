@@ -1,7 +1,7 @@
 // `snapshot --erase` begins an erasure, and follows it until it is complete or needs an operator.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Client, Erasure } from '../../client/client.ts'
+import type { Client, Erasure } from '../../js/client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'

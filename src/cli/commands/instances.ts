@@ -1,6 +1,6 @@
 // Words for the instances of the application. A node of release 0.5 reports nothing about them.
 
-import type { Status } from '../../client/client.ts'
+import type { Status } from '../../js/client/client.ts'
 
 type OldRules = NonNullable<NonNullable<Status['machine']>['oldRules']>
 

@@ -1,7 +1,7 @@
 // The options that say which jobs a command means.
 
 import { type Command, Option } from 'commander'
-import { type JobFilter, SidecarError } from '../../client/client.ts'
+import { type JobFilter, SidecarError } from '../../js/client/client.ts'
 import { given, parseDurationMs, parseName } from '../input.ts'
 
 export function withFilters(command: Command): Command {

@@ -1,6 +1,6 @@
 // The commands that find jobs, follow them, and repair them.
 
-import type { Client, JobCount, JobEvent, JobFilter, JobInfo, JobState, Queue } from '../../client/client.ts'
+import type { Client, JobCount, JobEvent, JobFilter, JobInfo, JobState, Queue } from '../../js/client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'

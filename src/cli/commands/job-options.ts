@@ -1,8 +1,7 @@
-// The flags for the options of a job. They follow from the table in protocol/job-options.ts.
+// The flags for the options of a job. They follow from the table in common/job-options.ts.
 
 import { type Command, Option } from 'commander'
-import type { JobOptions } from '../../client/client.ts'
-import { targetOfText } from '../../protocol/failure-target.ts'
+import { targetOfText } from '../../common/failure-target.ts'
 import {
   byPublicName,
   type OptionKind,
@@ -11,7 +10,8 @@ import {
   optionRows,
   type PublicName,
   rowsFor,
-} from '../../protocol/job-options.ts'
+} from '../../common/job-options.ts'
+import type { JobOptions } from '../../js/client/client.ts'
 import { given, parseCount, parseName, parsePriority } from '../input.ts'
 import { flagOf } from './queue-settings.ts'
 

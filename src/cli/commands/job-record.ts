@@ -1,9 +1,9 @@
 // `job` shows the whole record of one job, and `edit` changes it.
 
-import type { JobResponse } from '../../api/jobs/job-response.ts'
-import type { Client } from '../../client/client.ts'
-import { targetText } from '../../protocol/failure-target.ts'
-import { prefixes } from '../../protocol/workflow.ts'
+import { targetText } from '../../common/failure-target.ts'
+import { prefixes } from '../../common/workflow.ts'
+import type { Client } from '../../js/client/client.ts'
+import type { JobResponse } from '../../server/api/jobs/job-response.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { usageError } from '../failure.ts'
 import { given, readData } from '../input.ts'

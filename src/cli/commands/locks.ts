@@ -1,7 +1,7 @@
 // `lock`, which runs a program under a lock, and the commands that show and take away locks.
 
-import { type Client, SidecarError } from '../../client/client.ts'
-import { copyDetector, endBy } from '../../client/jobs/exit-signals.ts'
+import { type Client, SidecarError } from '../../js/client/client.ts'
+import { copyDetector, endBy } from '../../js/client/jobs/exit-signals.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import { given } from '../input.ts'

@@ -1,7 +1,7 @@
 // The members of the cluster as one node sees them: one per line, or counted by zone.
 
-import type { Member } from '../../client/client.ts'
-import { isLost, isNoticeable, maxLogLagMs } from '../../status/member-state.ts'
+import type { Member } from '../../js/client/client.ts'
+import { isLost, isNoticeable, maxLogLagMs } from '../../server/status/member-state.ts'
 import { columns, oneLine } from '../terminal.ts'
 
 /** Up to this number, every member gets its own line, in the order in which they were added. */

@@ -1,8 +1,8 @@
 // The commands that change the members of the cluster.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Client, Member, MembershipOptions, MembershipResponse } from '../../client/client.ts'
-import { isLost } from '../../status/member-state.ts'
+import type { Client, Member, MembershipOptions, MembershipResponse } from '../../js/client/client.ts'
+import { isLost } from '../../server/status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'

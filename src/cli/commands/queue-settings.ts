@@ -1,8 +1,8 @@
 // The flags for the settings of a queue. They follow from the store's table.
 
 import type { Command } from 'commander'
-import { type FailureTarget, targetOfText, targetText } from '../../protocol/failure-target.ts'
-import { publicName, settingRows } from '../../store/jobs/settings.ts'
+import { type FailureTarget, targetOfText, targetText } from '../../common/failure-target.ts'
+import { publicName, settingRows } from '../../server/store/jobs/settings.ts'
 import { parseCount, parseLimit } from '../input.ts'
 import { columns, oneLine } from '../terminal.ts'
 

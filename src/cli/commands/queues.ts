@@ -1,8 +1,8 @@
 // The commands that show, change and delete queues.
 
-import type { JobResponse } from '../../api/jobs/job-response.ts'
-import type { QueueResponse } from '../../api/jobs/queues.ts'
-import type { Client } from '../../client/client.ts'
+import type { Client } from '../../js/client/client.ts'
+import type { JobResponse } from '../../server/api/jobs/job-response.ts'
+import type { QueueResponse } from '../../server/api/jobs/queues.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { given } from '../input.ts'

@@ -1,6 +1,6 @@
 // `resume`: lists what `restore --paused` has paused and which waits are overdue, and lets it run again.
 
-import type { Client, JobInfo } from '../../client/client.ts'
+import type { Client, JobInfo } from '../../js/client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import type { Printed, Printout } from '../sidecar-call.ts'

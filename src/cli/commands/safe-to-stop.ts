@@ -1,8 +1,8 @@
 // `status --safe-to-stop`: whether writes continue without this node. It says no when it cannot know. It judges by the
 // status alone, so that it also works with the node of an earlier release, before an upgrade.
 
-import type { Client, Member, Status } from '../../client/client.ts'
-import { failsHandshakes, impairmentOf } from '../../status/member-state.ts'
+import type { Client, Member, Status } from '../../js/client/client.ts'
+import { failsHandshakes, impairmentOf } from '../../server/status/member-state.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
 

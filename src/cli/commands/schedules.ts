@@ -1,8 +1,8 @@
 // The commands that set, list and delete schedules.
 
-import type { ScheduleRequest, ScheduleResponse } from '../../api/jobs/schedules.ts'
-import type { Client } from '../../client/client.ts'
-import type { NameFor } from '../../protocol/job-options.ts'
+import type { NameFor } from '../../common/job-options.ts'
+import type { Client } from '../../js/client/client.ts'
+import type { ScheduleRequest, ScheduleResponse } from '../../server/api/jobs/schedules.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { given, parseData, parseDocument } from '../input.ts'

@@ -1,7 +1,7 @@
 // `send`: sends a message to a job.
 
-import type { Client } from '../../client/client.ts'
-import type { MessageStatus } from '../../protocol/workflow.ts'
+import type { MessageStatus } from '../../common/workflow.ts'
+import type { Client } from '../../js/client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'

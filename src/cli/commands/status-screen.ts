@@ -1,10 +1,16 @@
 // The answer of `status` and `why` as text: whether writes succeed, what is wrong, the queues, the members, and this
 // node.
 
-import { since } from '../../base/cluster-version.ts'
-import type { Member, Status } from '../../client/client.ts'
-import { joinEqualProblems } from '../../status/equal-problems.ts'
-import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
+import { since } from '../../common/cluster-version.ts'
+import type { Member, Status } from '../../js/client/client.ts'
+import { joinEqualProblems } from '../../server/status/equal-problems.ts'
+import {
+  applicationState,
+  isLost,
+  isNoticeable,
+  listenerState,
+  membersWithProblem,
+} from '../../server/status/member-state.ts'
 import { columns, printable } from '../terminal.ts'
 import { comparisonOf, oldRulesOf, versionsDiffer } from './instances.ts'
 import { byZone, fewMembers, inOrder, lagNote } from './member-table.ts'

@@ -1,10 +1,10 @@
 // `work`: takes the jobs of a queue until a signal stops it, and prints one line for each attempt.
 
 import { once } from 'node:events'
-import { messageOf } from '../../base/errors.ts'
-import { type Client, type Job, type JobContext, SidecarError } from '../../client/client.ts'
-import { GiveBack } from '../../client/jobs/attempt.ts'
-import { copyDetector } from '../../client/jobs/exit-signals.ts'
+import { type Client, type Job, type JobContext, SidecarError } from '../../js/client/client.ts'
+import { GiveBack } from '../../js/client/jobs/attempt.ts'
+import { copyDetector } from '../../js/client/jobs/exit-signals.ts'
+import { messageOf } from '../../server/base/errors.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { programFailure } from '../programs/find-program.ts'

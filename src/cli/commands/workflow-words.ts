@@ -1,8 +1,8 @@
 // The steps, waits and messages of a job in words.
 
-import type { JobResponse } from '../../api/jobs/job-response.ts'
-import { timeLeftText, unitsMs } from '../../protocol/duration.ts'
-import { prefixes } from '../../protocol/workflow.ts'
+import { timeLeftText, unitsMs } from '../../common/duration.ts'
+import { prefixes } from '../../common/workflow.ts'
+import type { JobResponse } from '../../server/api/jobs/job-response.ts'
 import { toJson } from '../number-text.ts'
 
 type Wait = NonNullable<JobResponse['waits']>[number]

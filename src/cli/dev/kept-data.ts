@@ -3,7 +3,7 @@
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
+import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
 import { usageError } from '../failure.ts'
 import { parseInput } from '../input.ts'
 import { freePorts } from './ports.ts'

@@ -1,9 +1,9 @@
 // One node of `dev`: a process of `raft-sidecar run`, which starts again after it was killed.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { programFile } from '../../base/package.ts'
-import { type Client, createClient } from '../../client/client.ts'
-import { childEnvironment } from '../../config/child-environment.ts'
+import { childEnvironment } from '../../common/child-environment.ts'
+import { programFile } from '../../common/package.ts'
+import { type Client, createClient } from '../../js/client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
 import { parseInput } from '../input.ts'

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { join, resolve } from 'node:path'
-import { exitCodes, FatalError } from '../../base/errors.ts'
+import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { usageError } from '../failure.ts'
 import { keptPeerPorts } from './kept-data.ts'
 import { freePorts, listenError } from './ports.ts'

@@ -1,12 +1,12 @@
 // Holds a data directory for a command that writes to it, so that no node starts between its checks and its changes.
 
 import { rmdir } from 'node:fs/promises'
-import type { FatalError } from '../../base/errors.ts'
-import { diskFailure } from '../../storage/damage.ts'
-import { lockDirectory } from '../../storage/directory/directory-lock.ts'
-import { nextOldName } from '../../storage/directory/old-directories.ts'
-import { filesOfNode, type HeldDirectory, rollBack } from '../../storage/directory/replace-files.ts'
-import { giveToOwner, nodeDisk } from '../../storage/disk/node-disk.ts'
+import type { FatalError } from '../../server/base/errors.ts'
+import { diskFailure } from '../../server/storage/damage.ts'
+import { lockDirectory } from '../../server/storage/directory/directory-lock.ts'
+import { nextOldName } from '../../server/storage/directory/old-directories.ts'
+import { filesOfNode, type HeldDirectory, rollBack } from '../../server/storage/directory/replace-files.ts'
+import { giveToOwner, nodeDisk } from '../../server/storage/disk/node-disk.ts'
 
 export interface Replacement extends HeldDirectory {
   /** Name of the old directory for the current files. */

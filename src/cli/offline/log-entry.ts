@@ -1,9 +1,9 @@
 // Formats an entry of the log on one line, as text or as JSON. The secret ids of sessions are never shown.
 
 import { createHash } from 'node:crypto'
-import type { Inspection } from '../../storage/directory/inspect-directory.ts'
-import { parseStoreCommand } from '../../store/command.ts'
-import { hasLines } from '../../store/transaction-lines.ts'
+import type { Inspection } from '../../server/storage/directory/inspect-directory.ts'
+import { parseStoreCommand } from '../../server/store/command.ts'
+import { hasLines } from '../../server/store/transaction-lines.ts'
 
 export type LogEntry = ReturnType<Inspection['entries']> extends AsyncGenerator<infer Each> ? Each : never
 

@@ -1,6 +1,10 @@
 // Reports what a data directory holds, as JSON and as text.
 
-import type { InspectedSegment, InspectedSnapshot, Inspection } from '../../storage/directory/inspect-directory.ts'
+import type {
+  InspectedSegment,
+  InspectedSnapshot,
+  Inspection,
+} from '../../server/storage/directory/inspect-directory.ts'
 import { columns } from '../terminal.ts'
 
 export interface Looked {

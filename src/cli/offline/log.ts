@@ -2,10 +2,10 @@
 // sidecar and change nothing.
 
 import { resolve } from 'node:path'
-import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
-import { holderOf } from '../../storage/directory/directory-lock.ts'
-import { inspectDirectory } from '../../storage/directory/inspect-directory.ts'
-import { nodeDisk } from '../../storage/disk/node-disk.ts'
+import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
+import { holderOf } from '../../server/storage/directory/directory-lock.ts'
+import { inspectDirectory } from '../../server/storage/directory/inspect-directory.ts'
+import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'
 import type { OutputOptions, Printed } from '../sidecar-call.ts'

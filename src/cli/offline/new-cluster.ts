@@ -2,10 +2,10 @@
 // with empty directories.
 
 import { randomBytes } from 'node:crypto'
-import type { EntryId } from '../../raft/entry.ts'
-import { type HeldDirectory, replaceFiles } from '../../storage/directory/replace-files.ts'
-import { type RestoreOptions, restoreDirectory } from '../../storage/directory/restore-directory.ts'
-import { giveToOwner } from '../../storage/disk/node-disk.ts'
+import type { EntryId } from '../../server/raft/entry.ts'
+import { type HeldDirectory, replaceFiles } from '../../server/storage/directory/replace-files.ts'
+import { type RestoreOptions, restoreDirectory } from '../../server/storage/directory/restore-directory.ts'
+import { giveToOwner } from '../../server/storage/disk/node-disk.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { holding, type Replacement } from './holding.ts'

@@ -2,10 +2,16 @@
 // files that they replace.
 
 import { basename } from 'node:path'
-import { exitCodes, FatalError } from '../../base/errors.ts'
-import type { DirectoryConfig } from '../../config/config.ts'
-import { lastUsedIn, oldDirectoriesIn } from '../../storage/directory/old-directories.ts'
-import { filesOfNode, isUndone, markJoinOnly, putBack, replaceFiles } from '../../storage/directory/replace-files.ts'
+import { exitCodes, FatalError } from '../../server/base/errors.ts'
+import type { DirectoryConfig } from '../../server/config/config.ts'
+import { lastUsedIn, oldDirectoriesIn } from '../../server/storage/directory/old-directories.ts'
+import {
+  filesOfNode,
+  isUndone,
+  markJoinOnly,
+  putBack,
+  replaceFiles,
+} from '../../server/storage/directory/replace-files.ts'
 import type { CliEnvironment } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { type Replacement, replacing, whatIsKept } from './holding.ts'

@@ -1,11 +1,11 @@
 // `verify --state`: writes the application's state from a backup to a new file, which only its owner may read.
 
 import { open, rm, writeFile } from 'node:fs/promises'
-import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
-import { decodePart } from '../../delivery/snapshots/application-part.ts'
-import type { CheckedBackup } from '../../storage/directory/restore-directory.ts'
-import { nodeDisk } from '../../storage/disk/node-disk.ts'
-import { OpenSnapshot } from '../../storage/snapshots/stored-snapshot.ts'
+import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
+import { decodePart } from '../../server/delivery/snapshots/application-part.ts'
+import type { CheckedBackup } from '../../server/storage/directory/restore-directory.ts'
+import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
 import { usageError } from '../failure.ts'
 
 export async function saveState({ path, verified }: CheckedBackup, target: string): Promise<void> {

@@ -1,12 +1,12 @@
 // `verify`: loads a backup as `restore` does, without a cluster or settings, and says what it holds.
 
 import { resolve } from 'node:path'
-import { nodeName } from '../../raft/configuration.ts'
-import { checkBackup } from '../../storage/directory/restore-directory.ts'
-import { nodeDisk } from '../../storage/disk/node-disk.ts'
-import { hasApplicationState } from '../../storage/snapshots/snapshot-file.ts'
-import { jobStates } from '../../store/commands/job-changes.ts'
-import type { Queue } from '../../store/jobs/queue.ts'
+import { nodeName } from '../../server/raft/configuration.ts'
+import { checkBackup } from '../../server/storage/directory/restore-directory.ts'
+import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import { hasApplicationState } from '../../server/storage/snapshots/snapshot-file.ts'
+import { jobStates } from '../../server/store/commands/job-changes.ts'
+import type { Queue } from '../../server/store/jobs/queue.ts'
 import { fieldLines } from '../commands/table.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import type { Writable } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf } from '../../server/base/errors.ts'
 import { cannotRun } from './find-program.ts'
 import type { Guard } from './guard.ts'
 

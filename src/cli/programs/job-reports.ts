@@ -1,7 +1,7 @@
 // What a program or a server tells `work` beside its outcome: its progress, and that its job should snooze.
 
-import { messageOf } from '../../base/errors.ts'
-import type { JobContext } from '../../client/client.ts'
+import type { JobContext } from '../../js/client/client.ts'
+import { messageOf } from '../../server/base/errors.ts'
 import { parseSnoozeMs, parseValue } from '../input.ts'
 import { oneLine } from '../terminal.ts'
 

@@ -1,7 +1,13 @@
 // The members of the cluster. Of many, the voters, this node and the first ones with a problem get a row, and all are
 // counted by zone.
 
-import { applicationState, isLost, isNoticeable, listenerState, membersWithProblem } from '../../status/member-state.ts'
+import {
+  applicationState,
+  isLost,
+  isNoticeable,
+  listenerState,
+  membersWithProblem,
+} from '../../server/status/member-state.ts'
 import { linkTo } from '../address.ts'
 import type { ShownMember, ShownStatus } from '../node/answers.ts'
 import { age, byteSize, count, duration, quantity } from '../words.ts'

@@ -1,6 +1,6 @@
 // Changes of a queue: pausing, settings and deleting.
 
-import { type FailureTarget, targetOfText } from '../../protocol/failure-target.ts'
+import { type FailureTarget, targetOfText } from '../../common/failure-target.ts'
 import { go } from '../address.ts'
 import type { JobPage, QueueResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'

@@ -1,6 +1,6 @@
 // The first view: what is wrong, the queues, and the members. Without jobs, the commands come before the queues.
 
-import { joinEqualProblems } from '../../status/equal-problems.ts'
+import { joinEqualProblems } from '../../server/status/equal-problems.ts'
 import { go, jobsLink, linkTo, type Query, queueLink } from '../address.ts'
 import { useAccess } from '../node/access.ts'
 import type { HistoryResponse, ShownJobState, ShownQueue, ShownStatus } from '../node/answers.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProposalError, RepairError } from '../../../src/base/errors.ts'
+import { ProposalError, RepairError } from '../../../src/server/base/errors.ts'
 import { jsonType, startApi } from '../running-api.ts'
 
 const proposals = [

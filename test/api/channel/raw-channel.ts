@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http'
 import type { Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { type AnswerHead, MessageReader } from '../../../src/protocol/channel-messages.ts'
+import { type AnswerHead, MessageReader } from '../../../src/common/channel-messages.ts'
 
 export const upgradeHeaders = { connection: 'upgrade', upgrade: 'raft-channel' }
 

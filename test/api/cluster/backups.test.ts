@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { backupProblems, droppedJobProblems } from '../../../src/node/status/problems/backups.ts'
-import { storeMetrics } from '../../../src/telemetry/store-metrics.ts'
+import { backupProblems, droppedJobProblems } from '../../../src/server/node/status/problems/backups.ts'
+import { storeMetrics } from '../../../src/server/telemetry/store-metrics.ts'
 import { startStoreApi } from '../store-api.ts'
 
 const hourMs = 3_600_000

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { sharing } from '../../../src/api/cluster/queue-selection.ts'
+import { sharing } from '../../../src/server/api/cluster/queue-selection.ts'
 import { noBytes, queue, store, withoutWorkers } from '../../statuses.ts'
 import { startApi } from '../running-api.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { startStoreApi } from '../store-api.ts'
 
 test('an erasure is refused until every member supports it', async (t) => {

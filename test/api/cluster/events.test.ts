@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import type { NodeChange } from '../../../src/node/contract.ts'
+import type { NodeChange } from '../../../src/server/node/contract.ts'
 import { assertFits, readDocument } from '../described.ts'
 import { openEvents } from '../event-source.ts'
 import { fullDisk } from '../problems.ts'

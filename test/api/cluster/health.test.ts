@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeStatus } from '../../../src/node/contract.ts'
+import type { NodeStatus } from '../../../src/server/node/contract.ts'
 import { fullDisk } from '../problems.ts'
 import { startApi } from '../running-api.ts'
 

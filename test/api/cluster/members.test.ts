@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { memberOf } from '../../../src/api/cluster/member-response.ts'
-import { MembershipError, type MembershipErrorCode } from '../../../src/base/errors.ts'
-import type { ChangedMembership } from '../../../src/node/contract.ts'
+import { memberOf } from '../../../src/server/api/cluster/member-response.ts'
+import { MembershipError, type MembershipErrorCode } from '../../../src/server/base/errors.ts'
+import type { ChangedMembership } from '../../../src/server/node/contract.ts'
 import { fleet, lost } from '../../statuses.ts'
 import { jsonType, startApi } from '../running-api.ts'
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import type { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { NodeEvents } from '../../../src/api/cluster/events.ts'
+import { NodeEvents } from '../../../src/server/api/cluster/events.ts'
 import { FakeNode } from '../fake-node.ts'
 import { fullDisk } from '../problems.ts'
 import { apiOptions } from '../running-api.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProposalError, SkipError, TransferError } from '../../../src/base/errors.ts'
+import { ProposalError, SkipError, TransferError } from '../../../src/server/base/errors.ts'
 import { placeAt } from '../fake-node.ts'
 import { jsonType, startApi } from '../running-api.ts'
 

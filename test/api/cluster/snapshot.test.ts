@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { SnapshotError } from '../../../src/base/errors.ts'
+import { SnapshotError } from '../../../src/server/base/errors.ts'
 import { FakeBackup } from '../fake-backup.ts'
 import { type RunningApi, startApi } from '../running-api.ts'
 

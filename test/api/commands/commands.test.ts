@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProposalError, type ProposalErrorCode } from '../../../src/base/errors.ts'
-import { maxJsonDepth } from '../../../src/json/json.ts'
+import { ProposalError, type ProposalErrorCode } from '../../../src/server/base/errors.ts'
+import { maxJsonDepth } from '../../../src/server/json/json.ts'
 import { appliedAt } from '../fake-node.ts'
 import { jsonType, type Reply, startApi } from '../running-api.ts'
 

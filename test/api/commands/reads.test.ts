@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { memberOf } from '../../../src/api/cluster/member-response.ts'
-import { ReadError } from '../../../src/base/errors.ts'
+import { memberOf } from '../../../src/server/api/cluster/member-response.ts'
+import { ReadError } from '../../../src/server/base/errors.ts'
 import { fullDisk } from '../problems.ts'
 import { jsonType, startApi } from '../running-api.ts'
 

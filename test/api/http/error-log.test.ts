@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FastifyRequest } from 'fastify'
-import { ErrorLog } from '../../../src/api/http/error-log.ts'
-import type { ProblemDetails } from '../../../src/api/http/problem.ts'
-import { ReadError } from '../../../src/base/errors.ts'
+import { ErrorLog } from '../../../src/server/api/http/error-log.ts'
+import type { ProblemDetails } from '../../../src/server/api/http/problem.ts'
+import { ReadError } from '../../../src/server/base/errors.ts'
 import { loggerWithLines } from '../../telemetry/log-lines.ts'
 import { startApi } from '../running-api.ts'
 

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { BodyBudget } from '../../../src/api/bodies/body-budget.ts'
-import { ProposalError } from '../../../src/base/errors.ts'
+import { BodyBudget } from '../../../src/server/api/bodies/body-budget.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
 import { jsonType, startApi } from '../running-api.ts'
 
 const limits = { maxCommandBytes: 60_000, maxPendingBytes: 100_000 }

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Pace } from '../../../src/api/http/pace.ts'
-import { ProposalError } from '../../../src/base/errors.ts'
+import { Pace } from '../../../src/server/api/http/pace.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
 import { startApi } from '../running-api.ts'
 
 const MiB = 1024 * 1024

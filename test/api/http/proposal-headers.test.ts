@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { traceparentOf } from '../../../src/api/http/proposal-headers.ts'
+import { traceparentOf } from '../../../src/server/api/http/proposal-headers.ts'
 import { appliedAt } from '../fake-node.ts'
 import { jsonType, startApi } from '../running-api.ts'
 

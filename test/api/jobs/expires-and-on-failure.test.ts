@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { startStoreApi } from '../store-api.ts'
 
 const reason = 'The job expired before its first start'

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { StreamSlots } from '../../../src/api/http/stream-slots.ts'
-import { filterOf } from '../../../src/api/jobs/job-filter.ts'
-import { JobSearches } from '../../../src/api/jobs/job-searches.ts'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { StreamSlots } from '../../../src/server/api/http/stream-slots.ts'
+import { filterOf } from '../../../src/server/api/jobs/job-filter.ts'
+import { JobSearches } from '../../../src/server/api/jobs/job-searches.ts'
 import { newStore } from '../../store/store-kit.ts'
 import { linesType, startStoreApi, startTime } from '../store-api.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { startStoreApi } from '../store-api.ts'
 
 test('a job and its queue show a hold and a version, and a worker learns of the last attempt', async (t) => {

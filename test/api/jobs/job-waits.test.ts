@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { JobEnds } from '../../../src/api/jobs/job-ends.ts'
-import type { Node } from '../../../src/node/contract.ts'
-import type { Job } from '../../../src/store/jobs/job.ts'
+import { JobEnds } from '../../../src/server/api/jobs/job-ends.ts'
+import type { Node } from '../../../src/server/node/contract.ts'
+import type { Job } from '../../../src/server/store/jobs/job.ts'
 import { openEvents } from '../event-source.ts'
 import { startStoreApi } from '../store-api.ts'
 

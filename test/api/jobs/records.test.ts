@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { jobSettingRows } from '../../../src/protocol/job-options.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { jobSettingRows } from '../../../src/common/job-options.ts'
 import { examples } from '../../store/jobs/option-examples.ts'
 import { startStoreApi } from '../store-api.ts'
 

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
-import { encodeStoreCommand } from '../../../src/store/command.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
+import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import { settings } from '../../statuses.ts'
 import { startStoreApi, startTime } from '../store-api.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { startStoreApi, startTime } from '../store-api.ts'
 
 const transact = 'POST /v1/transactions'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TextSearch } from '../../../src/api/jobs/text-search.ts'
+import { TextSearch } from '../../../src/server/api/jobs/text-search.ts'
 
 function finds(typed: string, text: string, isJson = true): boolean {
   return [...(TextSearch.of(typed) as TextSearch).within(text, isJson)].includes(true)

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { since } from '../../../src/base/cluster-version.ts'
-import { roles } from '../../../src/config/roles.ts'
-import { prefixes } from '../../../src/protocol/workflow.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { prefixes } from '../../../src/common/workflow.ts'
+import { roles } from '../../../src/server/config/roles.ts'
 import { openEvents } from '../event-source.ts'
 import { startStoreApi, startTime } from '../store-api.ts'
 

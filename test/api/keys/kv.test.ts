@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ReadError } from '../../../src/base/errors.ts'
-import { maxDeletedKeys, parseStoreCommand } from '../../../src/store/command.ts'
+import { ReadError } from '../../../src/server/base/errors.ts'
+import { maxDeletedKeys, parseStoreCommand } from '../../../src/server/store/command.ts'
 import { openEvents } from '../event-source.ts'
 import { appliedAt, type FakeNode } from '../fake-node.ts'
 import { jsonType, type RunningApi, startApi } from '../running-api.ts'

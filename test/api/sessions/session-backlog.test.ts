@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { listPieces } from '../../../src/api/http/long-list.ts'
-import { SessionBacklog } from '../../../src/api/sessions/session-backlog.ts'
-import type { SessionEvent } from '../../../src/node/contract.ts'
+import { listPieces } from '../../../src/server/api/http/long-list.ts'
+import { SessionBacklog } from '../../../src/server/api/sessions/session-backlog.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
 import { linesType, startStoreApi } from '../store-api.ts'
 
 const attempt = (id: string, token: number) => ({ queue: 'q', id, token })

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describeStatus } from '../../../src/api/cluster/status.ts'
 import { statusScreen, whyScreen } from '../../../src/cli/commands/status-screen.ts'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
+import { describeStatus } from '../../../src/server/api/cluster/status.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
 import { settings } from '../../statuses.ts'
 import { startStoreApi } from '../store-api.ts'
 

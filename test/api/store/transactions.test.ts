@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { hasLines } from '../../../src/store/transaction-lines.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { hasLines } from '../../../src/server/store/transaction-lines.ts'
 import { openEvents } from '../event-source.ts'
 import { linesType, startStoreApi } from '../store-api.ts'
 

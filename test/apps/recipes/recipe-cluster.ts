@@ -11,7 +11,7 @@ import { project, sidecarProgram } from '../../../scripts/build/compile.ts'
 import { ApplicationCluster, prepareNodes } from '../../../scripts/harness/application-cluster.ts'
 import { type Command, Subprocess } from '../../../scripts/harness/subprocess.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { pythonEnv } from '../service-process.ts'
 
 export const secret = `whsec_${Buffer.from('the secret of the recipes').toString('base64')}`

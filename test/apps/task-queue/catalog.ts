@@ -1,7 +1,7 @@
 // A replicated state machine beside the queue, in two releases. It answers each file with the first path that had the
 // same digest. A repeated command changes nothing, so a job that runs again does no harm.
 
-import { defineMachine } from '../../../src/machine/machine.ts'
+import { defineMachine } from '../../../src/js/machine/machine.ts'
 
 type File = { readonly digest: string; readonly path: string }
 

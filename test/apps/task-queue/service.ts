@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { join, resolve, sep } from 'node:path'
 import { fastify } from 'fastify'
 import { type Static, Type } from 'typebox'
-import { createClient, JobError } from '../../../src/client/client.ts'
+import { createClient, JobError } from '../../../src/js/client/client.ts'
 import { catalog1, catalog2 } from './catalog.ts'
 
 const Task = Type.Object({ id: Type.String({ pattern: '^[\\w-]{1,100}$' }), path: Type.String({ minLength: 1 }) })

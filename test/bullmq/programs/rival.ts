@@ -1,7 +1,7 @@
 // A process of an application that carries out the orders of its test, so that several processes can race.
 
 import { Job, type JobsOptions, Queue, type RepeatOptions, Worker } from 'bullmq'
-import { useSidecar } from '../../../src/bullmq/bullmq.ts'
+import { useSidecar } from '../../../src/js/bullmq/bullmq.ts'
 
 useSidecar({ url: process.argv[2] })
 const options = { connection: {} }

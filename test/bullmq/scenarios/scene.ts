@@ -14,7 +14,7 @@ import {
   type WorkerOptions,
 } from 'bullmq'
 import { until } from '../../../scripts/harness/until.ts'
-import { messageOf } from '../../../src/base/errors.ts'
+import { messageOf } from '../../../src/server/base/errors.ts'
 
 export type Scenarios = Readonly<Record<string, (scene: Scene, queue: Queue) => Promise<void>>>
 

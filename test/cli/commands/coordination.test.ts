@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { it } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { runAt } from '../command-line.ts'
 import { useNode } from '../real-node.ts'
 

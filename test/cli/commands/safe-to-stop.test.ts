@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemberStatus, NodeStatus } from '../../../src/node/contract.ts'
+import type { MemberStatus, NodeStatus } from '../../../src/server/node/contract.ts'
 import { disk, fleet, member, report, setAside, statusOf, withInstances } from '../../statuses.ts'
 import { runAt } from '../command-line.ts'
 import { startFakeSidecar } from '../fake-sidecar.ts'

@@ -5,7 +5,7 @@ import { type FileHandle, mkdir, mkdtemp, open, readdir, readFile, rm, writeFile
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { SnapshotError } from '../../../src/base/errors.ts'
+import { SnapshotError } from '../../../src/server/base/errors.ts'
 import { FakeBackup, snapshotBytes } from '../../api/fake-backup.ts'
 import { type RunningApi, startApi } from '../../api/running-api.ts'
 import { type Outcome, runAt } from '../command-line.ts'

@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { encodeSnapshot, snapshotMetadata } from '../../storage/storage-kit.ts'
 import { runAt } from '../command-line.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SidecarError } from '../../../src/client/client.ts'
+import { SidecarError } from '../../../src/js/client/client.ts'
 import { failure, keysOf, noLeader, ok, problem, scene, stopClock, timeOutAfter } from '../client-kit.ts'
 
 const done = (index: number) => ({ index, term: 3, result: { n: index } })

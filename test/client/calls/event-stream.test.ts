@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readEvents, type ServerEvent } from '../../../src/client/calls/event-stream.ts'
+import { readEvents, type ServerEvent } from '../../../src/js/client/calls/event-stream.ts'
 
 async function* partsOf(...parts: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* parts

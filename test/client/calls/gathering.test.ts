@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { KeyIssuer } from '../../../src/client/calls/numbered-keys.ts'
-import { ConditionFailedError } from '../../../src/client/client.ts'
+import { KeyIssuer } from '../../../src/js/client/calls/numbered-keys.ts'
+import { ConditionFailedError } from '../../../src/js/client/client.ts'
 import type { FakeSidecar, Request } from '../../cli/fake-sidecar.ts'
 import { failure, keysOf, ok, place, problem, scene } from '../client-kit.ts'
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { freePorts } from '../../../scripts/harness/ports.ts'
-import { addressesOf } from '../../../src/client/calls/addresses.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { addressesOf } from '../../../src/js/client/calls/addresses.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { type Answers, type FakeSidecar, startFakeSidecar } from '../../cli/fake-sidecar.ts'
 import { applied, connect, failure, noLeader, ok, problem } from '../client-kit.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Client } from '../../../src/client/client.ts'
-import { createHooks } from '../../../src/client/hooks.ts'
+import type { Client } from '../../../src/js/client/client.ts'
+import { createHooks } from '../../../src/js/client/hooks.ts'
 import { ok, scene } from '../client-kit.ts'
 
 type Use = (client: Client, number: number) => unknown

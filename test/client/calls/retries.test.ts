@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { backoffMs, Retries } from '../../../src/client/calls/retries.ts'
+import { backoffMs, Retries } from '../../../src/js/client/calls/retries.ts'
 
 test('the wait doubles up to 2 seconds, has full jitter, and is added to Retry-After', () => {
   const most = (failures: number) => backoffMs(failures, null, 1)

@@ -9,7 +9,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import type { Client, ClientOptions } from '../../../src/client/client.ts'
+import type { Client, ClientOptions } from '../../../src/js/client/client.ts'
 import { startApi } from '../../api/running-api.ts'
 import { startStoreApi } from '../../api/store-api.ts'
 import { connect, failure } from '../client-kit.ts'
@@ -229,7 +229,7 @@ test('closing the client ends a call on the channel', async (t) => {
 
 test('a process waits for its answers, and an idle channel does not keep it alive', async (t) => {
   const { url, seen } = await tap(t, (await startStoreApi(t)).port)
-  const source = new URL('../../../src/client/client.ts', import.meta.url).href
+  const source = new URL('../../../src/js/client/client.ts', import.meta.url).href
   const program = `const raft = (await import('${source}')).createClient({ url: '${url}' })
     for (let i = 0; i < 50; i++) await raft.kv.set('a', i)`
   const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', program], { stdio: 'inherit' })

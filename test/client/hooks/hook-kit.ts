@@ -1,6 +1,6 @@
 // Batches as a sidecar sends them, and an application that counts its commands.
 
-import type { HooksOptions } from '../../../src/client/hooks.ts'
+import type { HooksOptions } from '../../../src/js/client/hooks.ts'
 import type { HookAnswer, Served } from './hook-servers.ts'
 
 export const timestamp = '2026-11-23T05:00:00.123Z'

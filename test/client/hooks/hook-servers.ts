@@ -7,7 +7,7 @@ import type { TestContext } from 'node:test'
 import express from 'express'
 import { fastify } from 'fastify'
 import { type Dispatcher, Pool } from 'undici'
-import { createHooks, type HooksOptions } from '../../../src/client/hooks.ts'
+import { createHooks, type HooksOptions } from '../../../src/js/client/hooks.ts'
 
 export interface HookAnswer {
   readonly status: number

@@ -5,7 +5,7 @@ import { type ClientRequest, request as httpRequest } from 'node:http'
 import { Readable } from 'node:stream'
 import { describe, it } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { type CommandMeta, createHooks, type LeadershipChange, PoisonCommand } from '../../../src/client/hooks.ts'
+import { type CommandMeta, createHooks, type LeadershipChange, PoisonCommand } from '../../../src/js/client/hooks.ts'
 import { batch, deliver, positionOf, recorder, timestamp } from './hook-kit.ts'
 import { servers } from './hook-servers.ts'
 

@@ -6,7 +6,7 @@ import { describe, it, test } from 'node:test'
 import express from 'express'
 import { Webhook } from 'standardwebhooks'
 import { until } from '../../../scripts/harness/until.ts'
-import { createHooks } from '../../../src/client/hooks.ts'
+import { createHooks } from '../../../src/js/client/hooks.ts'
 import { batch, deliver, positionOf, recorder, timestamp } from './hook-kit.ts'
 import { hooksOf, served, servers } from './hook-servers.ts'
 

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import express, { type RequestHandler } from 'express'
 import { fastify } from 'fastify'
 import { Webhook } from 'standardwebhooks'
-import { exactJson, type HooksOptions } from '../../../src/client/hooks.ts'
+import { exactJson, type HooksOptions } from '../../../src/js/client/hooks.ts'
 import { batch, deliver, recorder } from './hook-kit.ts'
 import { hooksOf, type Served, served } from './hook-servers.ts'
 

@@ -7,7 +7,7 @@ import { finished } from 'node:stream/promises'
 import { describe, it, type TestContext, test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import { until } from '../../../scripts/harness/until.ts'
-import { exactJson, type Json } from '../../../src/client/hooks.ts'
+import { exactJson, type Json } from '../../../src/js/client/hooks.ts'
 import { deliver } from './hook-kit.ts'
 import { type Serve, servers } from './hook-servers.ts'
 

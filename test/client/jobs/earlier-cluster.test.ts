@@ -8,7 +8,7 @@ import { sidecarProgram } from '../../../scripts/build/compile.ts'
 import { buildPreviousRelease, type Release, releaseOf } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { connect, failure } from '../client-kit.ts'
 
 describe('an earlier cluster', { skip: releaseOf(since.jobDetails - 1) === '' && 'needs the history' }, () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
-import { errorTextOf } from '../../../src/client/jobs/error-text.ts'
+import { errorTextOf } from '../../../src/js/client/jobs/error-text.ts'
 
 function connect(message: string): Error {
   return new Error(message)

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import type { Job, NamedQueue } from '../../../src/client/client.ts'
+import type { Job, NamedQueue } from '../../../src/js/client/client.ts'
 import { connect, failure } from '../client-kit.ts'
 import { startTracing } from './telemetry-kit.ts'
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { deferred } from '../../../src/client/calls/waiting.ts'
-import { ChildrenError, type ClientOptions, type JobContext, JobError } from '../../../src/client/client.ts'
+import { deferred } from '../../../src/js/client/calls/waiting.ts'
+import { ChildrenError, type ClientOptions, type JobContext, JobError } from '../../../src/js/client/client.ts'
 import { connect, failure } from '../client-kit.ts'
 
 let cluster: ClusterProcesses

@@ -7,8 +7,8 @@ import { type AddressInfo, connect as connectTcp, createServer, type Server, typ
 import { after, before, type TestContext, test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { deferred } from '../../../src/client/calls/waiting.ts'
-import type { ClientOptions } from '../../../src/client/client.ts'
+import { deferred } from '../../../src/js/client/calls/waiting.ts'
+import type { ClientOptions } from '../../../src/js/client/client.ts'
 import { connect, failure } from '../client-kit.ts'
 
 let cluster: ClusterProcesses

@@ -8,8 +8,8 @@ import {
   type JobContext,
   JobError,
   type Worker,
-} from '../../../src/client/client.ts'
-import { exactJson } from '../../../src/client/exact-json.ts'
+} from '../../../src/js/client/client.ts'
+import { exactJson } from '../../../src/js/client/exact-json.ts'
 import type { Request } from '../protocol.ts'
 
 /** The client checks the arguments, so they fit everywhere. */

@@ -2,7 +2,7 @@
 // so these scenarios run when no other test takes the processors.
 
 import assert from 'node:assert/strict'
-import { freeAfterMs } from '../../../src/node/services/sessions/local-session.ts'
+import { freeAfterMs } from '../../../src/server/node/services/sessions/local-session.ts'
 import { NodeProxy } from '../proxy.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
 

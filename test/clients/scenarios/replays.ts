@@ -1,7 +1,7 @@
 // Every run of a handler sees the same past: saved failures, the attempts of a step, and lists of children.
 
 import assert from 'node:assert/strict'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import type { Call, Fields, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
 import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'

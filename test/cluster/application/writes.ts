@@ -1,7 +1,7 @@
 // Endpoints for the application's clients. POST /writes proposes to the local sidecar. POST /routed-writes passes the
 // write on to the application beside the leader, and only that application proposes it.
 
-import { tokenOfService } from '../../../src/client/credential.ts'
+import { tokenOfService } from '../../../src/js/client/credential.ts'
 import type { Answer } from './hooks.ts'
 import type { Write } from './journal.ts'
 

@@ -2,7 +2,7 @@
 
 import { hostname } from 'node:os'
 import { until } from '../../../scripts/harness/until.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 
 const raft = createClient({ token: process.env.TOKEN ?? '' })
 raft.queue<string>('work').work(async ({ data, attempt }) => {

@@ -11,7 +11,7 @@ import { project } from '../../../scripts/build/compile.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { writeArchive } from '../../../scripts/package/archive.ts'
 import { inspectRuntime } from '../../../scripts/package/runtime.ts'
-import { reserveName } from '../../../src/storage/disk/space.ts'
+import { reserveName } from '../../../src/server/storage/disk/space.ts'
 import { Buildah, type Settings, whyNoBuildah } from './buildah.ts'
 
 process.env.PATH += ':/usr/sbin:/sbin'

@@ -3,7 +3,7 @@
 // command was applied.
 
 import { readdirSync } from 'node:fs'
-import { snapshotId } from '../../../src/storage/snapshots/snapshot-file.ts'
+import { snapshotId } from '../../../src/server/storage/snapshots/snapshot-file.ts'
 import { lastBatches } from '../application/journal.ts'
 
 /** Batches whose results the sidecar may not have received: the one in progress, and some before it. */

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { openSurvivor } from '../../../src/storage/directory/survivor.ts'
-import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
-import { parseStoreCommand } from '../../../src/store/command.ts'
+import { openSurvivor } from '../../../src/server/storage/directory/survivor.ts'
+import { nodeDisk } from '../../../src/server/storage/disk/node-disk.ts'
+import { parseStoreCommand } from '../../../src/server/store/command.ts'
 import { LedgerCluster } from '../kit/ledger-cluster.ts'
 
 const release = { machine: { deterministic: true, hasDigest: true } }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { describe, it, type TestContext } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { PoisonCommand } from '../../../src/client/hooks.ts'
+import { PoisonCommand } from '../../../src/js/client/hooks.ts'
 import { LedgerCluster, type Release } from '../kit/ledger-cluster.ts'
 import { becomesNotReady } from '../kit/refusals.ts'
 

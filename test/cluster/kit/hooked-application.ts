@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { type ApplicationCluster, type Place, startCluster } from '../../../scripts/harness/application-cluster.ts'
-import { createHooks, type Hooks, type LeadershipChange, PoisonCommand } from '../../../src/client/hooks.ts'
+import { createHooks, type Hooks, type LeadershipChange, PoisonCommand } from '../../../src/js/client/hooks.ts'
 
 export interface Effect {
   readonly index: number

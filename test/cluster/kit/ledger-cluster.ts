@@ -1,7 +1,7 @@
 // Real sidecars, each with a small ledger in the test process whose rules a test can change, as a deployment does.
 
 import { ApplicationCluster, prepareNodes } from '../../../scripts/harness/application-cluster.ts'
-import { createHooks, type Hooks } from '../../../src/client/hooks.ts'
+import { createHooks, type Hooks } from '../../../src/js/client/hooks.ts'
 
 export interface Release {
   /** Options of `createHooks`. Without `machine`, the ledger is an application of release 0.5. */

@@ -1,6 +1,6 @@
 import type { SidecarProcess } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { SidecarError } from '../../../src/client/client.ts'
+import { SidecarError } from '../../../src/js/client/client.ts'
 
 /** Returns the error of a client call that must fail. */
 export async function failureOf(call: Promise<unknown>): Promise<SidecarError> {

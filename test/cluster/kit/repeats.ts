@@ -2,7 +2,7 @@
 // request.
 
 import assert from 'node:assert/strict'
-import type { Client } from '../../../src/client/client.ts'
+import type { Client } from '../../../src/js/client/client.ts'
 
 interface Acknowledged<Answer> {
   readonly key: string

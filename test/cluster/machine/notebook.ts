@@ -1,6 +1,6 @@
 // A machine that does what its arguments say, so that each test can choose its timers, jobs and failures.
 
-import { defineMachine, type MachineJobOptions } from '../../../src/machine/machine.ts'
+import { defineMachine, type MachineJobOptions } from '../../../src/js/machine/machine.ts'
 
 interface Reminder {
   readonly text: string

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
-import { defineMachine } from '../../../src/machine/machine.ts'
+import { defineMachine } from '../../../src/js/machine/machine.ts'
 import { patiently, Stage } from './stage.ts'
 
 const kept = {

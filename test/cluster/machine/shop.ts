@@ -3,7 +3,7 @@
 
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { defineMachine, SidecarError } from '../../../src/machine/machine.ts'
+import { defineMachine, SidecarError } from '../../../src/js/machine/machine.ts'
 
 export interface Order {
   readonly id: string

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { defineMachine } from '../../../src/machine/machine.ts'
+import { defineMachine } from '../../../src/js/machine/machine.ts'
 import { failureOf } from '../kit/refusals.ts'
 import { patiently, Stage } from './stage.ts'
 

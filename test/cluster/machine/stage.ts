@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { ApplicationCluster, prepareNodes } from '../../../scripts/harness/application-cluster.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { since } from '../../../src/base/cluster-version.ts'
-import { type Fetch, SidecarError } from '../../../src/client/client.ts'
-import type { Instance, Machine, StartOptions } from '../../../src/machine/machine.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { type Fetch, SidecarError } from '../../../src/js/client/client.ts'
+import type { Instance, Machine, StartOptions } from '../../../src/js/machine/machine.ts'
 
 /** Options for a call that may have to wait for an election on a busy machine. */
 export const patiently = { timeoutMs: 120_000 }

@@ -6,7 +6,7 @@ import { basename } from 'node:path'
 import { test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { command } from '../kit/command.ts'
 
 /** An original has one heartbeat to answer, which must suffice on a busy machine. */

@@ -6,8 +6,8 @@ import { rm } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
 import { ClusterProcesses, type SidecarProcess } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { exitCodes } from '../../../src/base/errors.ts'
-import { type Client, createClient, type SidecarError } from '../../../src/client/client.ts'
+import { type Client, createClient, type SidecarError } from '../../../src/js/client/client.ts'
+import { exitCodes } from '../../../src/server/base/errors.ts'
 import { type Acknowledged, missingOn } from '../kit/workload.ts'
 
 /** One client per running node writes distinct keys, one at a time. */

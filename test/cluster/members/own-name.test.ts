@@ -11,7 +11,7 @@ import { describe, it, type TestContext } from 'node:test'
 import { sidecarProgram } from '../../../scripts/build/compile.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { newPeerSecret } from '../../../src/config/config.ts'
+import { newPeerSecret } from '../../../src/server/config/config.ts'
 
 /** Gives a process its own /etc/hosts. */
 const withHosts = ['--map-root-user', '--mount', 'sh', '-c', 'mount --bind "$0" /etc/hosts && exec "$@"'] as const

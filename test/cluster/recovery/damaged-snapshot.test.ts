@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { exitCodes } from '../../../src/base/errors.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
+import { exitCodes } from '../../../src/server/base/errors.ts'
 
 test('a leader whose snapshot is damaged names the file and stops, and the next leader serves the follower', async (t) => {
   const env = () => ({ MAX_LOG_ENTRIES: '0', SEGMENT_BYTES: '64KiB', MAX_COMMAND_BYTES: '4KiB' })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { command } from '../kit/command.ts'
 
 test('a restore reaches the time that the status names, and the new cluster names none', async (t) => {

@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { runAt } from '../../cli/command-line.ts'
 import { command } from '../kit/command.ts'
 

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { ClusterProcesses, type SidecarProcess } from '../../../scripts/harness/processes.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { loadDirectoryConfig } from '../../../src/config/config.ts'
+import { loadDirectoryConfig } from '../../../src/server/config/config.ts'
 import { runAt } from '../../cli/command-line.ts'
 
 let cluster: ClusterProcesses

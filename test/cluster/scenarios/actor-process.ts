@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
-import { createClient } from '../../../src/client/client.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { type Happening, machineMs, type Order, type Part, patient } from './actor-messages.ts'
 import { runShop } from './order-handlers.ts'
 

@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Job, Worker } from 'bullmq'
-import { useSidecar } from '../../../src/bullmq/bullmq.ts'
+import { useSidecar } from '../../../src/js/bullmq/bullmq.ts'
 import type { Happening, Part } from './actor-messages.ts'
 
 export interface Result {

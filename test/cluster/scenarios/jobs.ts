@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { until } from '../../../scripts/harness/until.ts'
-import type { Client } from '../../../src/client/client.ts'
+import type { Client } from '../../../src/js/client/client.ts'
 import type { Actor } from './actor.ts'
 import { type Part, patient } from './actor-messages.ts'
 import type { Figure, Stage, StageNode } from './stage.ts'

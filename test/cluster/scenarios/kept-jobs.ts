@@ -1,7 +1,7 @@
 // Jobs in every state that does not change by itself, before and after something that must leave them as they are.
 
 import assert from 'node:assert/strict'
-import { JobError } from '../../../src/client/client.ts'
+import { JobError } from '../../../src/js/client/client.ts'
 import { patient } from './actor-messages.ts'
 import type { Figure, Stage } from './stage.ts'
 

@@ -1,7 +1,7 @@
 // The handlers of orders.ts, which an actor runs.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Client } from '../../../src/client/client.ts'
+import type { Client } from '../../../src/js/client/client.ts'
 
 export interface Entry {
   readonly order: number

@@ -1,8 +1,8 @@
 // A state machine that counts the commands of each lane, so that its size does not grow under load. It also records
 // the commands of schedules.
 
-import { createHooks } from '../../../src/client/hooks.ts'
-import { dueOf } from '../../../src/store/schedules.ts'
+import { createHooks } from '../../../src/js/client/hooks.ts'
+import { dueOf } from '../../../src/server/store/schedules.ts'
 
 interface State {
   readonly counts: Record<number, number>

@@ -1,7 +1,7 @@
 // The status tells the truth. While users suffer, every node that answers shows a problem that fits their symptom.
 // A minute after the last fault and symptom, the status is clean. A run without faults has no warning at all.
 
-import type { ProblemName } from '../../../src/node/shared/problem.ts'
+import type { ProblemName } from '../../../src/server/node/shared/problem.ts'
 import { type Event, eventsOf, type History } from '../history.ts'
 import { type Checker, replacing, type Violation, violation } from './checker.ts'
 import { fadingMs, hasSuffered, reportedWithinMs, type Symptom, symptomsOf } from './symptoms.ts'

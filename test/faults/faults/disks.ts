@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pretendBoot } from '../../../scripts/harness/boot.ts'
-import { exitCodes } from '../../../src/base/errors.ts'
+import { exitCodes } from '../../../src/server/base/errors.ts'
 import { SlowSync } from '../../cluster/kit/slow-sync.ts'
 import type { Random } from '../../sim/world/random.ts'
 import type { Machine } from '../site/machine.ts'

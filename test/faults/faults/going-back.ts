@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { pretendBoot } from '../../../scripts/harness/boot.ts'
-import { exitCodes } from '../../../src/base/errors.ts'
+import { exitCodes } from '../../../src/server/base/errors.ts'
 import { between, treatments } from '../site/network.ts'
 import { type Fault, names, type Scene } from './fault.ts'
 

@@ -1,6 +1,6 @@
 // What operators do: deploy a new version, skip a command, repair an instance, and retry many jobs.
 
-import { SidecarError } from '../../../src/client/client.ts'
+import { SidecarError } from '../../../src/js/client/client.ts'
 import { reportedWithinMs } from '../checkers/symptoms.ts'
 import { eventsOf } from '../history.ts'
 import { outageKey, persistent, queues, unreadableCommand } from '../programs/settings.ts'

@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Client, SidecarError } from '../../../src/client/client.ts'
+import { type Client, SidecarError } from '../../../src/js/client/client.ts'
 import { Random } from '../../sim/world/random.ts'
 import { type Calls, HistoryFile, type Kind } from '../history.ts'
 import { apiPort, apiToken, type Setup } from './settings.ts'

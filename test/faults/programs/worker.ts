@@ -2,8 +2,8 @@
 // schedule. Each lane pauses between its calls. After a message from its parent, the process only works on jobs.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import { type Client, ConditionFailedError, createClient, SidecarError } from '../../../src/client/client.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { type Client, ConditionFailedError, createClient, SidecarError } from '../../../src/js/client/client.ts'
 import type { Version } from '../history.ts'
 import {
   call,

@@ -2,7 +2,7 @@
 // Whatever must happen exactly once sets a key, which is called its effect.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Client, JobError } from '../../../src/client/client.ts'
+import { type Client, JobError } from '../../../src/js/client/client.ts'
 import type { Notice, OrderEnd } from '../history.ts'
 import { call, failSometimes, newId, quiet, random } from './calls.ts'
 import { effectPrefix, outageKey, partsPerOrder, persistent, queues } from './settings.ts'

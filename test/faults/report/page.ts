@@ -1,6 +1,6 @@
 // The report of a run: one page without scripts, which needs no other file.
 
-import { fieldsOf, parseJson } from '../../../src/json/json.ts'
+import { fieldsOf, parseJson } from '../../../src/server/json/json.ts'
 import { type Fact, groupBy, timeOf, type Violation } from '../checkers/checker.ts'
 import { eventsOf, type History } from '../history.ts'
 import { type Finding, hasPassed, verdictOf } from '../verdict.ts'

@@ -1,9 +1,9 @@
 // The machines of a run, and what their operator does: add, remove and replace members, and wait for the cluster.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import { messageOf } from '../../../src/base/errors.ts'
-import type { Status } from '../../../src/client/client.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import type { Status } from '../../../src/js/client/client.ts'
+import { messageOf } from '../../../src/server/base/errors.ts'
 import { machineMs } from '../../cluster/scenarios/actor-messages.ts'
 import { LoopDisk } from '../../storage/disk/loop-device.ts'
 import type { HistoryFile } from '../history.ts'

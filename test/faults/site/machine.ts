@@ -6,7 +6,7 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { compiledPath } from '../../../scripts/build/compile.ts'
-import { type Client, createClient } from '../../../src/client/client.ts'
+import { type Client, createClient } from '../../../src/js/client/client.ts'
 import type { LoopDisk } from '../../storage/disk/loop-device.ts'
 import type { HistoryFile } from '../history.ts'
 import {

@@ -7,7 +7,7 @@ import {
   chunkContent,
   chunkHeadBytes,
   SnapshotVerifier,
-} from '../../../src/storage/snapshots/snapshot-file.ts'
+} from '../../../src/server/storage/snapshots/snapshot-file.ts'
 import type { Cluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
 

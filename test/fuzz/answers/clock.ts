@@ -1,7 +1,7 @@
 // The clock of delivery. Time stands still during a request, and otherwise jumps to the next timer. So pauses take no
 // time, and a busy machine causes no time-outs.
 
-import type { Clock } from '../../../src/node/ports.ts'
+import type { Clock } from '../../../src/server/node/ports.ts'
 
 /** Time-out of each request. It is longer than every pause of delivery, so the clock recognises a request by it. */
 export const requestTimeoutMs = 24 * 60 * 60 * 1000

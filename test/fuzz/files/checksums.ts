@@ -1,8 +1,8 @@
 // Recomputes the checksums of damaged files, so that they do not reveal the damage. An attacker would do the same.
 
 import { crc32 } from 'node:zlib'
-import { batchHeaderBytes, segmentHeaderBytes, segmentNumber } from '../../../src/storage/log/segment.ts'
-import { chunkHeadBytes, snapshotHeaderBytes, snapshotId } from '../../../src/storage/snapshots/snapshot-file.ts'
+import { batchHeaderBytes, segmentHeaderBytes, segmentNumber } from '../../../src/server/storage/log/segment.ts'
+import { chunkHeadBytes, snapshotHeaderBytes, snapshotId } from '../../../src/server/storage/snapshots/snapshot-file.ts'
 
 const slotHeaderBytes = 24
 

@@ -1,9 +1,9 @@
 // A node whose clock moves on as soon as the node waits for it, so that an election takes no time.
 
 import { setImmediate as turn } from 'node:timers/promises'
-import type { FatalError } from '../../../src/base/errors.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
-import type { Disk } from '../../../src/storage/disk/disk.ts'
+import type { FatalError } from '../../../src/server/base/errors.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import type { Disk } from '../../../src/server/storage/disk/disk.ts'
 import { ManualClock } from '../../node/fakes.ts'
 import { openLoneNode } from '../lone-node.ts'
 

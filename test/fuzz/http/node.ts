@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { runSidecar } from '../../../src/sidecar/sidecar.ts'
+import { runSidecar } from '../../../src/server/sidecar/sidecar.ts'
 
 /** Starts the node in this process, so that the process ends if the node does. */
 export async function startNode(): Promise<string> {

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { judgeInstances } from '../../../src/node/application/findings.ts'
-import type { InstanceReport } from '../../../src/node/shared/application-views.ts'
-import { type AppInstance, instanceOf } from '../../../src/store/application.ts'
+import { judgeInstances } from '../../../src/server/node/application/findings.ts'
+import type { InstanceReport } from '../../../src/server/node/shared/application-views.ts'
+import { type AppInstance, instanceOf } from '../../../src/server/store/application.ts'
 
 const ids = ['n1', 'n2', 'n3', 'n4', 'n5']
 const blank = { clearedIndex: 0, changedIndex: 0, finding: null, repair: null }

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OwnDigest } from '../../../src/node/application/own-digest.ts'
-import type { PastDigest } from '../../../src/node/ports.ts'
-import { instanceOf, noApplication } from '../../../src/store/application.ts'
+import { OwnDigest } from '../../../src/server/node/application/own-digest.ts'
+import type { PastDigest } from '../../../src/server/node/ports.ts'
+import { instanceOf, noApplication } from '../../../src/server/store/application.ts'
 import { some } from '../some.ts'
 
 for (const [state, differsAt] of [

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OwnResults } from '../../../src/node/application/own-results.ts'
-import { instanceOf, noApplication } from '../../../src/store/application.ts'
+import { OwnResults } from '../../../src/server/node/application/own-results.ts'
+import { instanceOf, noApplication } from '../../../src/server/store/application.ts'
 import { entry } from '../../entries.ts'
 import { some } from '../some.ts'
 

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { OwnResults } from '../../../src/node/application/own-results.ts'
-import { ResultComparer } from '../../../src/node/application/result-comparer.ts'
-import type { Core } from '../../../src/node/shared/core.ts'
-import { instanceOf, noApplication } from '../../../src/store/application.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { OwnResults } from '../../../src/server/node/application/own-results.ts'
+import { ResultComparer } from '../../../src/server/node/application/result-comparer.ts'
+import type { Core } from '../../../src/server/node/shared/core.ts'
+import { instanceOf, noApplication } from '../../../src/server/store/application.ts'
 
 /** The node n3. Its store has applied entry 9, and its earlier run knew `knownCommitIndex` to be committed. */
 function start(knownCommitIndex: number, applied: Record<string, number> = {}) {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Quotes } from '../../../src/node/application/quotes.ts'
-import { forEachHash, hashChunkBytes, ResultHashes } from '../../../src/node/application/result-hashes.ts'
+import { Quotes } from '../../../src/server/node/application/quotes.ts'
+import { forEachHash, hashChunkBytes, ResultHashes } from '../../../src/server/node/application/result-hashes.ts'
 import { entry } from '../../entries.ts'
 
 /** The log of a real cluster begins far beyond 32 bits. */

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { setOf } from '../../store/store-kit.ts'
 import { leader, memberReport, type NodeKit, timeoutMs } from '../node-kit.ts'
 

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError, StorageFullError } from '../../../src/base/errors.ts'
-import { chunkBytes, windowBytes } from '../../../src/node/disk/snapshot-sender.ts'
-import type { SnapshotChunk } from '../../../src/node/peer-messages.ts'
+import { exitCodes, FatalError, StorageFullError } from '../../../src/server/base/errors.ts'
+import { chunkBytes, windowBytes } from '../../../src/server/node/disk/snapshot-sender.ts'
+import type { SnapshotChunk } from '../../../src/server/node/peer-messages.ts'
 import { Outgoing, ReceiverBench, settle } from './transfer-kit.ts'
 
 async function offered(outgoing = new Outgoing()): Promise<ReceiverBench> {

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError } from '../../../src/base/errors.ts'
-import { chunkBytes, type SnapshotSender, windowBytes } from '../../../src/node/disk/snapshot-sender.ts'
+import { exitCodes, FatalError } from '../../../src/server/base/errors.ts'
+import { chunkBytes, type SnapshotSender, windowBytes } from '../../../src/server/node/disk/snapshot-sender.ts'
 import { bodyOf, metadataAt, patienceMs, repeatAfterMs, SenderBench, settle } from './transfer-kit.ts'
 
 /** A sender with a snapshot of this many chunks, of which the last is not full. */

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeStatus, StoreComparison } from '../../../src/node/contract.ts'
-import { DigestTally } from '../../../src/node/members/digest-tally.ts'
+import type { NodeStatus, StoreComparison } from '../../../src/server/node/contract.ts'
+import { DigestTally } from '../../../src/server/node/members/digest-tally.ts'
 import { member, statusOf, store } from '../../statuses.ts'
 
 const patienceMs = 10_000

@@ -4,22 +4,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { MembershipError } from '../../../src/base/errors.ts'
-import type { ChangedMembership, MemberReport, MembershipChange } from '../../../src/node/contract.ts'
-import { MemberChanges } from '../../../src/node/members/member-changes.ts'
-import { Membership } from '../../../src/node/members/membership.ts'
-import type { MembersRequest, PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { Peer, Visited } from '../../../src/node/ports.ts'
-import type { Core } from '../../../src/node/shared/core.ts'
-import { type Configuration, type Member, nodeName } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+import { MembershipError } from '../../../src/server/base/errors.ts'
+import type { ChangedMembership, MemberReport, MembershipChange } from '../../../src/server/node/contract.ts'
+import { MemberChanges } from '../../../src/server/node/members/member-changes.ts'
+import { Membership } from '../../../src/server/node/members/membership.ts'
+import type { MembersRequest, PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { Peer, Visited } from '../../../src/server/node/ports.ts'
+import type { Core } from '../../../src/server/node/shared/core.ts'
+import { type Configuration, type Member, nodeName } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import {
   changed,
   type MembershipOutcome,
   type MembershipRefusal,
   type MembershipRequest,
-} from '../../../src/raft/membership.ts'
-import type { Raft } from '../../../src/raft/raft.ts'
+} from '../../../src/server/raft/membership.ts'
+import type { Raft } from '../../../src/server/raft/raft.ts'
 import { ManualClock, testSettings } from '../fakes.ts'
 import { memberReport } from '../node-kit.ts'
 import { some } from '../some.ts'

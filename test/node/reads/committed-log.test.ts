@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CompactedError } from '../../../src/base/errors.ts'
-import { readCommitted } from '../../../src/node/reads/reads.ts'
-import type { Core } from '../../../src/node/shared/core.ts'
-import type { Entry } from '../../../src/raft/entry.ts'
+import { CompactedError } from '../../../src/server/base/errors.ts'
+import { readCommitted } from '../../../src/server/node/reads/reads.ts'
+import type { Core } from '../../../src/server/node/shared/core.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import { entry } from '../../entries.ts'
 import { some } from '../some.ts'
 

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Reads } from '../../../src/node/reads/reads.ts'
-import type { Core } from '../../../src/node/shared/core.ts'
+import { Reads } from '../../../src/server/node/reads/reads.ts'
+import type { Core } from '../../../src/server/node/shared/core.ts'
 import { ManualClock } from '../fakes.ts'
 import { some } from '../some.ts'
 import { type Watched, watch } from '../watched.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
-import { applicationProblems } from '../../../src/node/status/problems/application.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
+import { applicationProblems } from '../../../src/server/node/status/problems/application.ts'
 import { nodeStatus, settings, withInstances } from '../../statuses.ts'
 
 const healthy = { appliedIndex: 5, lagMs: 0, unanswered: null, blocked: null, warning: null, rejected: null }

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import type { NodeStatus, OtherCluster } from '../../../src/node/contract.ts'
-import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../../src/node/status/diagnosis.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { NodeStatus, OtherCluster } from '../../../src/server/node/contract.ts'
+import { Diagnosis, findProblems, type ReadyCheck, summarize } from '../../../src/server/node/status/diagnosis.ts'
 import { application, disk, fleet, lost, member, nodeStatus, report, settings, troubledFleet } from '../../statuses.ts'
 
 const down = { reachable: false, leader: false }

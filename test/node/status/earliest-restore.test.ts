@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { PastWatch } from '../../../src/node/disk/past-watch.ts'
-import type { PastRule } from '../../../src/node/ports.ts'
-import type { Core } from '../../../src/node/shared/core.ts'
-import { describeBackups } from '../../../src/node/status/backup-status.ts'
-import { type Backups, loadBackups, noBackups, withReport } from '../../../src/store/backups.ts'
-import type { BackupReport } from '../../../src/store/commands/backup-commands.ts'
-import type { Now } from '../../../src/store/entry-context.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { PastWatch } from '../../../src/server/node/disk/past-watch.ts'
+import type { PastRule } from '../../../src/server/node/ports.ts'
+import type { Core } from '../../../src/server/node/shared/core.ts'
+import { describeBackups } from '../../../src/server/node/status/backup-status.ts'
+import { type Backups, loadBackups, noBackups, withReport } from '../../../src/server/store/backups.ts'
+import type { BackupReport } from '../../../src/server/store/commands/backup-commands.ts'
+import type { Now } from '../../../src/server/store/entry-context.ts'
 
 function saved(member: string, index: number, changes: Partial<BackupReport> = {}): BackupReport {
   const outcome = { kind: 'saved', index, sizeBytes: 1, isComplete: true } as const

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FailingCalls, NodeStatus } from '../../../src/node/contract.ts'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
+import type { FailingCalls, NodeStatus } from '../../../src/server/node/contract.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
 import { application, member, nodeStatus, queue, report, settings, store, withoutWorkers } from '../../statuses.ts'
 
 function warningsOf(failing: Readonly<Record<string, FailingCalls>>, change: Partial<NodeStatus> = {}) {

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { JobHistory } from '../../../src/node/services/jobs/job-history.ts'
-import type { JobState } from '../../../src/store/commands/job-changes.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import { jobWith, noDetails, noRuns } from '../../../src/store/jobs/job.ts'
+import { JobHistory } from '../../../src/server/node/services/jobs/job-history.ts'
+import type { JobState } from '../../../src/server/store/commands/job-changes.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import { jobWith, noDetails, noRuns } from '../../../src/server/store/jobs/job.ts'
 
 const minuteMs = 60_000
 const startMs = Date.parse('2027-01-01T00:00:00Z')

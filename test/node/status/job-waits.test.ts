@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describeQueues } from '../../../src/node/services/jobs/queue-status.ts'
-import { DueTimes } from '../../../src/node/services/schedules/due-times.ts'
-import { ScheduleWatch } from '../../../src/node/services/schedules/schedule-watch.ts'
-import { findProblems, sentencesOf } from '../../../src/node/status/diagnosis.ts'
-import type { SomeQueueSettings } from '../../../src/store/jobs/settings.ts'
-import { storeMetrics } from '../../../src/telemetry/store-metrics.ts'
+import { describeQueues } from '../../../src/server/node/services/jobs/queue-status.ts'
+import { DueTimes } from '../../../src/server/node/services/schedules/due-times.ts'
+import { ScheduleWatch } from '../../../src/server/node/services/schedules/schedule-watch.ts'
+import { findProblems, sentencesOf } from '../../../src/server/node/status/diagnosis.ts'
+import type { SomeQueueSettings } from '../../../src/server/store/jobs/settings.ts'
+import { storeMetrics } from '../../../src/server/telemetry/store-metrics.ts'
 import { nodeStatus, settings, store } from '../../statuses.ts'
 import { type DrivenStore, hourMs, newest } from '../../store/driven-store.ts'
 

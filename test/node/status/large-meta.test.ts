@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withoutErrorTexts } from '../../../src/api/cluster/error-texts.ts'
-import { describeLargestMeta } from '../../../src/node/services/jobs/meta-status.ts'
-import { limitProblems } from '../../../src/node/status/problems/limits.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
+import { withoutErrorTexts } from '../../../src/server/api/cluster/error-texts.ts'
+import { describeLargestMeta } from '../../../src/server/node/services/jobs/meta-status.ts'
+import { limitProblems } from '../../../src/server/node/status/problems/limits.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
 import { nodeStatus, store } from '../../statuses.ts'
 import { type DrivenStore, newest } from '../../store/driven-store.ts'
 

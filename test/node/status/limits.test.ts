@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeStatus, StoreStatus } from '../../../src/node/contract.ts'
-import { type ApiUsage, watchedLimits } from '../../../src/node/status/problems/limits.ts'
-import { storeProblems } from '../../../src/node/status/problems/store.ts'
-import { createMetrics } from '../../../src/telemetry/metrics.ts'
+import type { NodeStatus, StoreStatus } from '../../../src/server/node/contract.ts'
+import { type ApiUsage, watchedLimits } from '../../../src/server/node/status/problems/limits.ts'
+import { storeProblems } from '../../../src/server/node/status/problems/store.ts'
+import { createMetrics } from '../../../src/server/telemetry/metrics.ts'
 import { instance, member, nodeStatus, queue, report, settings, store } from '../../statuses.ts'
 import { counters } from '../../telemetry/fake-node.ts'
 

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describeQueues } from '../../../src/node/services/jobs/queue-status.ts'
-import { describeRoom } from '../../../src/node/services/jobs/room-status.ts'
-import { findProblems, sentencesOf } from '../../../src/node/status/diagnosis.ts'
-import { diagnoseJob } from '../../../src/node/status/queue-diagnosis.ts'
-import type { Queue } from '../../../src/store/jobs/queue.ts'
-import { storeMetrics } from '../../../src/telemetry/store-metrics.ts'
+import { describeQueues } from '../../../src/server/node/services/jobs/queue-status.ts'
+import { describeRoom } from '../../../src/server/node/services/jobs/room-status.ts'
+import { findProblems, sentencesOf } from '../../../src/server/node/status/diagnosis.ts'
+import { diagnoseJob } from '../../../src/server/node/status/queue-diagnosis.ts'
+import type { Queue } from '../../../src/server/store/jobs/queue.ts'
+import { storeMetrics } from '../../../src/server/telemetry/store-metrics.ts'
 import { store as emptyStore, nodeStatus, settings } from '../../statuses.ts'
 import { SmallStore, textWith, withSleepingLead } from '../../store/jobs/small-store.ts'
 

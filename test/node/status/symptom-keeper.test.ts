@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Clock } from '../../../src/node/ports.ts'
-import { Symptoms } from '../../../src/node/shared/symptoms.ts'
-import { SymptomKeeper } from '../../../src/node/status/symptom-keeper.ts'
-import { openSmallCaches } from '../../../src/storage/small-files/small-caches.ts'
+import type { Clock } from '../../../src/server/node/ports.ts'
+import { Symptoms } from '../../../src/server/node/shared/symptoms.ts'
+import { SymptomKeeper } from '../../../src/server/node/status/symptom-keeper.ts'
+import { openSmallCaches } from '../../../src/server/storage/small-files/small-caches.ts'
 import { MemoryDisk } from '../../storage/memory-disk.ts'
 
 const directory = '/data'

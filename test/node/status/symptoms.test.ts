@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProposalError, type ProposalErrorCode } from '../../../src/base/errors.ts'
-import { Symptoms } from '../../../src/node/shared/symptoms.ts'
+import { ProposalError, type ProposalErrorCode } from '../../../src/server/base/errors.ts'
+import { Symptoms } from '../../../src/server/node/shared/symptoms.ts'
 
 const command = { kind: 'json', payload: Buffer.from('1') } as const
 const write = { kind: 'store', payload: Buffer.from('1') } as const

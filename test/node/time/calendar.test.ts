@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nextDueMs, timingProblem } from '../../../src/node/services/schedules/calendar.ts'
+import { nextDueMs, timingProblem } from '../../../src/server/node/services/schedules/calendar.ts'
 
 const berlin = 'Europe/Berlin'
 

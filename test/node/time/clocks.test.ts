@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Clocks } from '../../../src/node/shared/clocks.ts'
+import { Clocks } from '../../../src/server/node/shared/clocks.ts'
 import { ManualClock } from '../fakes.ts'
 import { command, leader, memberReport, timeoutMs } from '../node-kit.ts'
 import { watch } from '../watched.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ambiguityOf } from '../../../src/node/services/schedules/cron-dialects.ts'
+import { ambiguityOf } from '../../../src/server/node/services/schedules/cron-dialects.ts'
 
 function reasonOf(cron: string, timezone = 'UTC'): string {
   return ambiguityOf({ kind: 'cron', cron, timezone }) ?? 'clear'

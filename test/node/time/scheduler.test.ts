@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems, sentencesOf } from '../../../src/node/status/diagnosis.ts'
-import { spokenVersions } from '../../../src/peers/handshake/protocol-version.ts'
-import { encodeStoreCommand } from '../../../src/store/command.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import { findProblems, sentencesOf } from '../../../src/server/node/status/diagnosis.ts'
+import { spokenVersions } from '../../../src/server/peers/handshake/protocol-version.ts'
+import { encodeStoreCommand } from '../../../src/server/store/command.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import { settings } from '../../statuses.ts'
 import { leader, tickMs, timeoutMs } from '../node-kit.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BatchWait } from '../../../src/node/writes/batch-wait.ts'
+import { BatchWait } from '../../../src/server/node/writes/batch-wait.ts'
 
 test('after many answers, the leader waits until two turns bring no new proposal', () => {
   const batchWait = new BatchWait()

@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RepeatedKeys } from '../../../src/node/writes/repeated-keys.ts'
-import type { Proposal } from '../../../src/raft/entry.ts'
-import { Store } from '../../../src/store/store.ts'
+import { RepeatedKeys } from '../../../src/server/node/writes/repeated-keys.ts'
+import type { Proposal } from '../../../src/server/raft/entry.ts'
+import { Store } from '../../../src/server/store/store.ts'
 import { entry } from '../../entries.ts'
 import { digest, otherOrigin } from '../node-kit.ts'
 import { some } from '../some.ts'

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { pack, unpack } from 'msgpackr'
 import { until } from '../../../scripts/harness/until.ts'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import type { Greeting } from '../../../src/peers/handshake/greeting.ts'
-import { encodeHello, encodeRefusal, type PeerIdentity } from '../../../src/peers/handshake/handshake.ts'
-import { type Frame, frame, frameBytes } from '../../../src/peers/wire/frames.ts'
-import { packHeader } from '../../../src/peers/wire/header.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import type { Greeting } from '../../../src/server/peers/handshake/greeting.ts'
+import { encodeHello, encodeRefusal, type PeerIdentity } from '../../../src/server/peers/handshake/handshake.ts'
+import { type Frame, frame, frameBytes } from '../../../src/server/peers/wire/frames.ts'
+import { packHeader } from '../../../src/server/peers/wire/header.ts'
 import {
   type Bench,
   connected,

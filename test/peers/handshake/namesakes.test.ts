@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import type { Run } from '../../../src/node/ports.ts'
-import type { Hello } from '../../../src/peers/handshake/handshake.ts'
-import { Namesakes } from '../../../src/peers/handshake/namesakes.ts'
-import type { NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
+import type { Run } from '../../../src/server/node/ports.ts'
+import type { Hello } from '../../../src/server/peers/handshake/handshake.ts'
+import { Namesakes } from '../../../src/server/peers/handshake/namesakes.ts'
+import type { NodeAnswer } from '../../../src/server/peers/introductions/introduction.ts'
 import {
   type Bench,
   connected,

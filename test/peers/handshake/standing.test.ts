@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { KnownPeers } from '../../../src/node/members/known-peers.ts'
-import type { Standing } from '../../../src/node/ports.ts'
-import { encodeHello, encodeRefusal } from '../../../src/peers/handshake/handshake.ts'
-import { versionFields } from '../../../src/peers/handshake/protocol-version.ts'
-import { encodeMessage } from '../../../src/peers/wire/codec.ts'
-import { frame, frameBytes } from '../../../src/peers/wire/frames.ts'
-import { packHeader } from '../../../src/peers/wire/header.ts'
+import { KnownPeers } from '../../../src/server/node/members/known-peers.ts'
+import type { Standing } from '../../../src/server/node/ports.ts'
+import { encodeHello, encodeRefusal } from '../../../src/server/peers/handshake/handshake.ts'
+import { versionFields } from '../../../src/server/peers/handshake/protocol-version.ts'
+import { encodeMessage } from '../../../src/server/peers/wire/codec.ts'
+import { frame, frameBytes } from '../../../src/server/peers/wire/frames.ts'
+import { packHeader } from '../../../src/server/peers/wire/header.ts'
 import {
   type Bench,
   chunksArrive,

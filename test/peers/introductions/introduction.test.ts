@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
-import { parseAddress } from '../../../src/config/address.ts'
-import { decodeGreeting } from '../../../src/peers/handshake/greeting.ts'
-import { versionFields } from '../../../src/peers/handshake/protocol-version.ts'
-import { answerTimeoutMs } from '../../../src/peers/introductions/introducing.ts'
+import { parseAddress } from '../../../src/server/config/address.ts'
+import { decodeGreeting } from '../../../src/server/peers/handshake/greeting.ts'
+import { versionFields } from '../../../src/server/peers/handshake/protocol-version.ts'
+import { answerTimeoutMs } from '../../../src/server/peers/introductions/introducing.ts'
 import {
   encodeAnswer,
   encodeIntroduction,
@@ -14,11 +14,11 @@ import {
   type MemberNode,
   type NodeAnswer,
   type WaitingNode,
-} from '../../../src/peers/introductions/introduction.ts'
-import { Reception } from '../../../src/peers/introductions/reception.ts'
-import { ProtocolError } from '../../../src/peers/wire/frames.ts'
-import { packHeader, unpackHeader } from '../../../src/peers/wire/header.ts'
-import { decodeRecords } from '../../../src/storage/log/record.ts'
+} from '../../../src/server/peers/introductions/introduction.ts'
+import { Reception } from '../../../src/server/peers/introductions/reception.ts'
+import { ProtocolError } from '../../../src/server/peers/wire/frames.ts'
+import { packHeader, unpackHeader } from '../../../src/server/peers/wire/header.ts'
+import { decodeRecords } from '../../../src/server/storage/log/record.ts'
 import {
   type Bench,
   connected,

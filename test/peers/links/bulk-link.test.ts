@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { Packr } from 'msgpackr'
 import { until } from '../../../scripts/harness/until.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { LinkChannel } from '../../../src/peers/links/channel.ts'
-import { encodeMessage, maxWireChunkBytes } from '../../../src/peers/wire/codec.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { LinkChannel } from '../../../src/server/peers/links/channel.ts'
+import { encodeMessage, maxWireChunkBytes } from '../../../src/server/peers/wire/codec.ts'
 import {
   type Bench,
   chunk,

@@ -1,8 +1,8 @@
 // Node b in a separate process. With `stay`, the test kills it. With `close`, it must exit after its transport has
 // closed.
 
-import { TcpTransport } from '../../../src/peers/transport.ts'
-import { decodeRecords } from '../../../src/storage/log/record.ts'
+import { TcpTransport } from '../../../src/server/peers/transport.ts'
+import { decodeRecords } from '../../../src/server/storage/log/record.ts'
 import { identity, members, numbered, sharedSecret, standing } from '../peer-kit.ts'
 
 const [mode, peerAddress = ''] = process.argv.slice(2)

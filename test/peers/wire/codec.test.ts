@@ -2,20 +2,20 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
-import { since } from '../../../src/base/cluster-version.ts'
-import type { ForwardedProposal, PeerMessage } from '../../../src/node/peer-messages.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { ForwardedProposal, PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import {
   decodeMessage,
   encodeMessage,
   forVersion,
   maxWireChunkBytes,
   splitMessage,
-} from '../../../src/peers/wire/codec.ts'
-import { maxProposalsPerFrame, maxRepeatsPerFrame } from '../../../src/peers/wire/forwarding-codec.ts'
-import { FrameParser, frame, frameBytes, ProtocolError } from '../../../src/peers/wire/frames.ts'
-import { maxUint48, packHeader, unpackHeader } from '../../../src/peers/wire/header.ts'
-import { maxResultsPerFrame, maxWireResultBytes } from '../../../src/peers/wire/results-codec.ts'
-import { decodeRecords } from '../../../src/storage/log/record.ts'
+} from '../../../src/server/peers/wire/codec.ts'
+import { maxProposalsPerFrame, maxRepeatsPerFrame } from '../../../src/server/peers/wire/forwarding-codec.ts'
+import { FrameParser, frame, frameBytes, ProtocolError } from '../../../src/server/peers/wire/frames.ts'
+import { maxUint48, packHeader, unpackHeader } from '../../../src/server/peers/wire/header.ts'
+import { maxResultsPerFrame, maxWireResultBytes } from '../../../src/server/peers/wire/results-codec.ts'
+import { decodeRecords } from '../../../src/server/storage/log/record.ts'
 import { entry } from '../../entries.ts'
 import { appendEntries } from '../../raft/kit/entries.ts'
 import { anyMessage, messages } from '../generated-messages.ts'

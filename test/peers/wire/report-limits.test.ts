@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeMemberReport } from '../../../src/peers/wire/members-codec.ts'
-import { shortened } from '../../../src/peers/wire/report-limits.ts'
-import { MemberReport } from '../../../src/status/member.ts'
+import { decodeMemberReport } from '../../../src/server/peers/wire/members-codec.ts'
+import { shortened } from '../../../src/server/peers/wire/report-limits.ts'
+import { MemberReport } from '../../../src/server/status/member.ts'
 import { instance, report } from '../../statuses.ts'
 
 function decode(change: object) {

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
-import { encodeMessage, forVersion } from '../../../src/peers/wire/codec.ts'
-import { winsElection } from '../../../src/raft/confirmation.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
+import { encodeMessage, forVersion } from '../../../src/server/peers/wire/codec.ts'
+import { winsElection } from '../../../src/server/raft/confirmation.ts'
 import { member, nodeStatus, report, settings } from '../../statuses.ts'
 import { appendEntries, logOf, requestPreVote, requestVote } from '../kit/entries.ts'
 import { TestNode } from '../kit/test-node.ts'

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { LostLeader } from '../../../src/raft/work.ts'
+import type { LostLeader } from '../../../src/server/raft/work.ts'
 import { Cluster } from '../kit/cluster.ts'
 import { appendEntries, logOf, requestPreVote, requestVote } from '../kit/entries.ts'
 import { follower, leader } from '../kit/roles.ts'

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Message } from '../../../src/raft/messages.ts'
-import { assertLegalTransition } from '../../../src/raft/role.ts'
-import type { RoleName } from '../../../src/raft/work.ts'
+import type { Message } from '../../../src/server/raft/messages.ts'
+import { assertLegalTransition } from '../../../src/server/raft/role.ts'
+import type { RoleName } from '../../../src/server/raft/work.ts'
 import { accepted, appendEntries, requestPreVote, requestVote } from '../kit/entries.ts'
 import { makeRole } from '../kit/roles.ts'
 import { TestNode } from '../kit/test-node.ts'

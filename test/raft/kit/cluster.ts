@@ -2,11 +2,11 @@
 // and reorders messages. The invariants are checked after every step of every node.
 
 import assert from 'node:assert/strict'
-import { voterIds } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
-import type { Received } from '../../../src/raft/messages.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
-import type { RaftOptions } from '../../../src/raft/state.ts'
+import { voterIds } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
+import type { Received } from '../../../src/server/raft/messages.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import type { RaftOptions } from '../../../src/server/raft/state.ts'
 import { Random } from '../../random.ts'
 import { proposal } from './entries.ts'
 import { Invariants } from './invariants.ts'

@@ -5,16 +5,16 @@ import {
   encodeConfiguration,
   type IndexedConfiguration,
   type Member,
-} from '../../../src/raft/configuration.ts'
-import type { Entry, EntryFields, EntryId, NodeId, Proposal } from '../../../src/raft/entry.ts'
+} from '../../../src/server/raft/configuration.ts'
+import type { Entry, EntryFields, EntryId, NodeId, Proposal } from '../../../src/server/raft/entry.ts'
 import type {
   AppendEntries,
   AppendEntriesResponse,
   InstallSnapshot,
   RequestPreVote,
   RequestVote,
-} from '../../../src/raft/messages.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
+} from '../../../src/server/raft/messages.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
 import { entryFields, type GivenFields } from '../../entries.ts'
 
 const headerBytes = 8

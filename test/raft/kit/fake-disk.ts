@@ -2,11 +2,11 @@
 // part of the oldest one: first its hard state, then its snapshot beside the old log, then the new log with some of its
 // entries.
 
-import type { IndexedConfiguration } from '../../../src/raft/configuration.ts'
-import { decodeConfiguration } from '../../../src/raft/configuration.ts'
-import type { Entry, EntryId } from '../../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
-import type { HardState, Recovered, Save } from '../../../src/raft/work.ts'
+import type { IndexedConfiguration } from '../../../src/server/raft/configuration.ts'
+import { decodeConfiguration } from '../../../src/server/raft/configuration.ts'
+import type { Entry, EntryId } from '../../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import type { HardState, Recovered, Save } from '../../../src/server/raft/work.ts'
 
 const beginning: EntryId = { term: 0, index: 0 }
 

@@ -2,10 +2,10 @@
 // disks of all nodes.
 
 import assert from 'node:assert/strict'
-import { quorum, voterIds } from '../../../src/raft/configuration.ts'
-import { type EntryId, isUpToDate, type NodeId } from '../../../src/raft/entry.ts'
-import type { AppendEntriesResponse, Message } from '../../../src/raft/messages.ts'
-import type { ReadOutcome } from '../../../src/raft/work.ts'
+import { quorum, voterIds } from '../../../src/server/raft/configuration.ts'
+import { type EntryId, isUpToDate, type NodeId } from '../../../src/server/raft/entry.ts'
+import type { AppendEntriesResponse, Message } from '../../../src/server/raft/messages.ts'
+import type { ReadOutcome } from '../../../src/server/raft/work.ts'
 import type { FakeDisk } from './fake-disk.ts'
 import type { TestNode, Watcher } from './test-node.ts'
 

@@ -2,11 +2,11 @@
 // answer reads. Each seed draws its own mix of faults.
 
 import assert from 'node:assert/strict'
-import { nodeName } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
-import type { MemberChange } from '../../../src/raft/membership.ts'
-import type { Received } from '../../../src/raft/messages.ts'
-import type { RaftOptions } from '../../../src/raft/state.ts'
+import { nodeName } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
+import type { MemberChange } from '../../../src/server/raft/membership.ts'
+import type { Received } from '../../../src/server/raft/messages.ts'
+import type { RaftOptions } from '../../../src/server/raft/state.ts'
 import { Random } from '../../random.ts'
 import { Cluster } from './cluster.ts'
 import { type TestNode, testTimings } from './test-node.ts'

@@ -1,7 +1,7 @@
 // Brings a single node into a role with the messages of its peers. Every save is complete, and no message is left to
 // send.
 
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import { appendEntries } from './entries.ts'
 import { TestNode, type TestNodeSetup, testTimings } from './test-node.ts'
 

@@ -2,14 +2,14 @@
 // would, and holds back promises until the save that they depend on is durable. A snapshot transfer is in progress
 // until the test completes it or fails it.
 
-import type { IndexedConfiguration } from '../../../src/raft/configuration.ts'
-import type { EntryId, NodeId } from '../../../src/raft/entry.ts'
-import type { MemberChange, MembershipOutcome, MembershipRefusal } from '../../../src/raft/membership.ts'
-import type { InstallSnapshot, Message, Received } from '../../../src/raft/messages.ts'
-import { Raft } from '../../../src/raft/raft.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
-import type { RaftOptions } from '../../../src/raft/state.ts'
-import type { Input, Load, ProposalRefusal, ReadOutcome } from '../../../src/raft/work.ts'
+import type { IndexedConfiguration } from '../../../src/server/raft/configuration.ts'
+import type { EntryId, NodeId } from '../../../src/server/raft/entry.ts'
+import type { MemberChange, MembershipOutcome, MembershipRefusal } from '../../../src/server/raft/membership.ts'
+import type { InstallSnapshot, Message, Received } from '../../../src/server/raft/messages.ts'
+import { Raft } from '../../../src/server/raft/raft.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import type { RaftOptions } from '../../../src/server/raft/state.ts'
+import type { Input, Load, ProposalRefusal, ReadOutcome } from '../../../src/server/raft/work.ts'
 import { Random } from '../../random.ts'
 import { encodeEntry, founding, logOf, proposal } from './entries.ts'
 import { FakeDisk } from './fake-disk.ts'

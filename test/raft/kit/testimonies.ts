@@ -1,7 +1,7 @@
 // Short ways to write histories and testimonies.
 
-import type { Testimony } from '../../../src/raft/fork.ts'
-import type { History } from '../../../src/raft/history.ts'
+import type { Testimony } from '../../../src/server/raft/fork.ts'
+import type { History } from '../../../src/server/raft/history.ts'
 
 /** In `1-@1 2b@6`, term 1 has no id. Term 2 has the id 0xb, and begins at entry 6. */
 export function history(text: string): History {

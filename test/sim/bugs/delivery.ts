@@ -1,4 +1,4 @@
-// The planted bugs of src/delivery/. See planted-bugs.ts.
+// The planted bugs of src/server/delivery/. See planted-bugs.ts.
 
 import { bug, type PlantedBug } from './bug.ts'
 
@@ -7,20 +7,25 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lost answer taken for the answer null',
-      'delivery/loop/position.ts',
+      'server/delivery/loop/position.ts',
       'this.#events.applied(position, unacknowledged, null)',
       'this.#events.applied(position, unacknowledged, unacknowledged.map(() => null))',
     ),
     directed: 'test/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
   },
   {
-    ...bug('later result replaces the first', 'delivery/results.ts', 'if (this.#results.has(index)) return false', ''),
+    ...bug(
+      'later result replaces the first',
+      'server/delivery/results.ts',
+      'if (this.#results.has(index)) return false',
+      '',
+    ),
     directed: 'test/delivery/results.test.ts: the first answer to a keyed command is kept',
   },
   {
     ...bug(
       'result learned for another command',
-      'delivery/results.ts',
+      'server/delivery/results.ts',
       'this.keep(index, resultJson)',
       'this.keep(index + 1, resultJson)',
     ),
@@ -28,14 +33,19 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'test/delivery/results.test.ts: the result of a command whose acknowledgement was lost is learned from other nodes',
   },
   {
-    ...bug('result kept for another command', 'delivery/results.ts', 'results[i] as string', 'results[0] as string'),
+    ...bug(
+      'result kept for another command',
+      'server/delivery/results.ts',
+      'results[i] as string',
+      'results[0] as string',
+    ),
     directed:
       'test/delivery/results.test.ts: a result of more than 4096 bytes is not kept, and delivery reports that it was too long',
   },
   {
     ...bug(
       'kept result of a set-aside instance given',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       "pending.kind !== 'store' && this.#core.gate.isClosed",
       'false',
     ),
@@ -45,7 +55,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'keys are kept for an absent listener',
-      'node/application/listeners.ts',
+      'server/node/application/listeners.ts',
       'return hasAbsent || store',
       'return store',
     ),
@@ -54,7 +64,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'snapshot takes a listener past its command',
-      'node/application/listeners.ts',
+      'server/node/application/listeners.ts',
       "isNew ? 'newest' : 'held'",
       "isNew ? 'newest' : 'newest'",
     ),
@@ -63,42 +73,47 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lull is taken for a gap',
-      'node/application/listeners.ts',
+      'server/node/application/listeners.ts',
       'return base <= lull.through || index >= this.#commandsEnd',
       'return false',
     ),
     directed: 'test/sim/absent-listeners.test.ts: a listener that returns before the first command',
   },
   {
-    ...bug('permanent member departs', 'node/members/voter-plan.ts', ' && !member.isPermanent', ''),
+    ...bug('permanent member departs', 'server/node/members/voter-plan.ts', ' && !member.isPermanent', ''),
     directed: 'test/sim/absent-listeners.test.ts: a permanent member stays listed',
   },
   {
-    ...bug('listener departs in silence', 'node/members/departures.ts', '[...departed, ...lost]', 'lost'),
+    ...bug('listener departs in silence', 'server/node/members/departures.ts', '[...departed, ...lost]', 'lost'),
     directed: 'test/sim/absent-listeners.test.ts: every node warns of a departed listener',
   },
   {
     ...bug(
       'absent listener forgotten in a restart',
-      'node/application/listeners.ts',
+      'server/node/application/listeners.ts',
       'reported ?? this.#recordedIndexOf(id)',
       'reported ?? Infinity',
     ),
     directed: 'test/sim/listeners.test.ts: the log stays for an absent member across restarts',
   },
   {
-    ...bug('listener not told of a gap', 'delivery/listener/listener.ts', 'isMissed: missed === 1', 'isMissed: false'),
+    ...bug(
+      'listener not told of a gap',
+      'server/delivery/listener/listener.ts',
+      'isMissed: missed === 1',
+      'isMissed: false',
+    ),
     directed: 'test/sim/listeners.test.ts: a nearly full disk frees the log',
   },
   {
-    ...bug('cut snapshot accepted', 'delivery/http/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),
+    ...bug('cut snapshot accepted', 'server/delivery/http/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),
     directed: 'test/delivery/end-mark.test.ts: the mark is removed wherever the chunks end',
   },
   // Skips
   {
     ...bug(
       'held command delivered',
-      'delivery/batches/batches.ts',
+      'server/delivery/batches/batches.ts',
       'const isHeld = source.isHeld(index)',
       'const isHeld = source.isHeld(-1)',
     ),
@@ -108,7 +123,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'skipped command delivered',
-      'delivery/batches/batches.ts',
+      'server/delivery/batches/batches.ts',
       'if (isCommand(entry) && !source.isSkipped(index)) {',
       'if (isCommand(entry)) {',
     ),
@@ -118,7 +133,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands lost after a restore',
-      'delivery/loop/position.ts',
+      'server/delivery/loop/position.ts',
       'this.#move(appliedIndex, position)',
       'this.#move(appliedIndex + 1, position)',
     ),
@@ -128,7 +143,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands repeated after a restore',
-      'delivery/loop/position.ts',
+      'server/delivery/loop/position.ts',
       'this.#move(appliedIndex, position)',
       'this.#move(position - 1, position)',
     ),
@@ -138,7 +153,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'restored to another position',
-      'delivery/snapshots/restoration.ts',
+      'server/delivery/snapshots/restoration.ts',
       'hooks.restore({\n    position: state.position,',
       'hooks.restore({\n    position: appliedIndex,',
     ),
@@ -148,7 +163,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'application restored from a snapshot that is too old for the log',
-      'delivery/snapshots/restoration.ts',
+      'server/delivery/snapshots/restoration.ts',
       'if (appliedIndex < source.firstIndex - 1) {',
       'if (appliedIndex < 0) {',
     ),
@@ -157,14 +172,14 @@ export const deliveryBugs: readonly PlantedBug[] = [
   // Delivery
   bug(
     'applied twice',
-    'delivery/batches/batches.ts',
+    'server/delivery/batches/batches.ts',
     'this.#entries = this.#entries.filter(({ index }) => index > appliedIndex)',
     '',
   ),
   {
     ...bug(
       'lost acknowledgement never corrected',
-      'delivery/loop/position.ts',
+      'server/delivery/loop/position.ts',
       'if (position <= this.#appliedIndex) return false',
       'return false',
     ),
@@ -173,7 +188,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'cursor ahead of the application',
-      'delivery/loop/position.ts',
+      'server/delivery/loop/position.ts',
       'this.#cursor.note(position)',
       'this.#cursor.note(position + 1)',
     ),
@@ -183,7 +198,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'position from before a restart taken for that of the restarted application',
-      'delivery/loop/sender.ts',
+      'server/delivery/loop/sender.ts',
       'continueAfter(outcome.position, before)',
       'continueAfter(outcome.position, state.stage)',
     ),

@@ -4,9 +4,9 @@ import { bug, type PlantedBug } from './bug.ts'
 
 const safe = 'test/sim/disks/safe.test.ts'
 const loud = 'test/sim/disks/loud.test.ts'
-const confirmation = 'raft/confirmation.ts'
-const metafile = 'storage/small-files/metafile.ts'
-const forks = 'node/members/forks.ts'
+const confirmation = 'server/raft/confirmation.ts'
+const metafile = 'server/storage/small-files/metafile.ts'
+const forks = 'server/node/members/forks.ts'
 
 export const diskBugs: readonly PlantedBug[] = [
   {
@@ -26,7 +26,7 @@ export const diskBugs: readonly PlantedBug[] = [
     directed: `${safe}: a flipped bit in the newest batch`,
   },
   {
-    ...bug('ids of terms ignored', 'raft/fork.ts', 'a.id !== b.id &&', 'false &&'),
+    ...bug('ids of terms ignored', 'server/raft/fork.ts', 'a.id !== b.id &&', 'false &&'),
     directed: `${loud}: two logs with the same terms`,
   },
   {

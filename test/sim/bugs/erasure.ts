@@ -2,8 +2,8 @@
 
 import { bug, type PlantedBug } from './bug.ts'
 
-const files = 'storage/erasure.ts'
-const holders = 'node/status/erasure-holders.ts'
+const files = 'server/storage/erasure.ts'
+const holders = 'server/node/status/erasure-holders.ts'
 
 function inScene(title: string, ...planted: PlantedBug[]): readonly PlantedBug[] {
   return planted.map((each) => ({ ...each, directed: `test/sim/erasure/holders.test.ts: ${title}` }))
@@ -12,8 +12,18 @@ function inScene(title: string, ...planted: PlantedBug[]): readonly PlantedBug[]
 export const erasureBugs: readonly PlantedBug[] = [
   ...inScene(
     'a member that was down erases too',
-    bug('erasure shares its segment', 'storage/log/log.ts', 'if (isErasure(entries[from] as Entry))', 'if (false)'),
-    bug('erasure by a snapshot keeps the segment', 'storage/storage.ts', 'this.#snapshots.isErasureClaimed', 'false'),
+    bug(
+      'erasure shares its segment',
+      'server/storage/log/log.ts',
+      'if (isErasure(entries[from] as Entry))',
+      'if (false)',
+    ),
+    bug(
+      'erasure by a snapshot keeps the segment',
+      'server/storage/storage.ts',
+      'this.#snapshots.isErasureClaimed',
+      'false',
+    ),
     bug(
       'erasure overlooks a member that is down',
       holders,
@@ -27,7 +37,7 @@ export const erasureBugs: readonly PlantedBug[] = [
     'an erasure waits for a listener',
     bug(
       'erasure passes a listener',
-      'node/disk/eraser.ts',
+      'server/node/disk/eraser.ts',
       'this.#neighbours.listeners.needing(index).length > 0',
       'false',
     ),

@@ -1,11 +1,11 @@
-// The planted bugs of src/founding/. See planted-bugs.ts.
+// The planted bugs of src/server/founding/. See planted-bugs.ts.
 
 import { bug, type PlantedBug } from './bug.ts'
 
 const [until, replay, restoration] = [
-  'founding/until.ts',
-  'delivery/loop/replay.ts',
-  'delivery/snapshots/restoration.ts',
+  'server/founding/until.ts',
+  'server/delivery/loop/replay.ts',
+  'server/delivery/snapshots/restoration.ts',
 ]
 
 function goingBack(title: string, ...planted: readonly PlantedBug[]): readonly PlantedBug[] {
@@ -21,7 +21,7 @@ export const foundingBugs: readonly PlantedBug[] = [
     bug('going back gives the state a later version', restoration, 'later?.version ?? version', 'version'),
     bug(
       'going back twice loses commands',
-      'delivery/snapshots/application-part.ts',
+      'server/delivery/snapshots/application-part.ts',
       'part.later?.commands ?? []',
       '[]',
     ),
@@ -32,12 +32,12 @@ export const foundingBugs: readonly PlantedBug[] = [
   ),
   ...goingBack(
     'an entry that no majority has',
-    bug('going back keeps uncommitted entries', 'founding/old-log.ts', 'saved.commitIndex', 'lastIndex'),
+    bug('going back keeps uncommitted entries', 'server/founding/old-log.ts', 'saved.commitIndex', 'lastIndex'),
   ),
   {
     ...bug(
       'position of another cluster counts',
-      'founding/judge.ts',
+      'server/founding/judge.ts',
       'after: beginsLater ? beginningAfter(noEntry, agreedUnixMs(clocks)) : noEntry',
       'after: noEntry',
     ),

@@ -6,10 +6,10 @@ const counts = 'test/sim/hops/counts.test.ts'
 const scenes = 'test/sim/hops/early-commit.test.ts'
 const ofRaft = 'test/raft/early-commit.test.ts'
 const ofNode = 'test/whole-node/early-commit.test.ts'
-const early = 'raft/early-commit.ts'
-const follower = 'raft/append-entries.ts'
-const notices = 'raft/notices.ts'
-const reads = 'raft/reads.ts'
+const early = 'server/raft/early-commit.ts'
+const follower = 'server/raft/append-entries.ts'
+const notices = 'server/raft/notices.ts'
+const reads = 'server/raft/reads.ts'
 
 export const hopBugs: readonly PlantedBug[] = [
   // What the leader tells
@@ -52,7 +52,12 @@ export const hopBugs: readonly PlantedBug[] = [
     directed: `${scenes}: when a disk fails, and then another node`,
   },
   {
-    ...bug('leader tells in a mixed cluster', 'node/wiring/duties.ts', 'store.version >= since.earlyCommit', 'true'),
+    ...bug(
+      'leader tells in a mixed cluster',
+      'server/node/wiring/duties.ts',
+      'store.version >= since.earlyCommit',
+      'true',
+    ),
     directed: `${scenes}: a mixed cluster works`,
   },
   // What a follower commits
@@ -74,7 +79,7 @@ export const hopBugs: readonly PlantedBug[] = [
     directed: `${ofRaft}: a follower commits early only if`,
   },
   {
-    ...bug('told index outlasts its term', 'raft/state.ts', 'toldIndex: 0', 'toldIndex: s.role.toldIndex ?? 0'),
+    ...bug('told index outlasts its term', 'server/raft/state.ts', 'toldIndex: 0', 'toldIndex: s.role.toldIndex ?? 0'),
     directed: `${ofRaft}: a follower forgets what it was told`,
   },
   // What must include the told entries
@@ -94,7 +99,7 @@ export const hopBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'repair ignores the told index',
-      'node/application/application-changes.ts',
+      'server/node/application/application-changes.ts',
       'raft.maxCommitIndex',
       'store.appliedIndex',
     ),
@@ -103,7 +108,7 @@ export const hopBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'skip refuses a told command',
-      'node/writes/skipping.ts',
+      'server/node/writes/skipping.ts',
       'if (index > store.appliedIndex) await',
       'if (false) await',
     ),

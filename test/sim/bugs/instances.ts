@@ -2,12 +2,12 @@
 
 import { bug, bugs, type PlantedBug } from './bug.ts'
 
-const duties = 'node/application/application-changes.ts'
-const comparer = 'node/application/result-comparer.ts'
-const findings = 'node/application/findings.ts'
-const gate = 'node/shared/gate.ts'
-const ownResults = 'node/application/own-results.ts'
-const loop = 'delivery/loop/loop.ts'
+const duties = 'server/node/application/application-changes.ts'
+const comparer = 'server/node/application/result-comparer.ts'
+const findings = 'server/node/application/findings.ts'
+const gate = 'server/node/shared/gate.ts'
+const ownResults = 'server/node/application/own-results.ts'
+const loop = 'server/delivery/loop/loop.ts'
 
 function shownBy(
   file: 'versions' | 'differences' | 'repairs' | 'copies' | 'replayed-digests',
@@ -27,7 +27,7 @@ const versionBugs: readonly PlantedBug[] = [
     'a replay gives each command the version of its index',
     bug(
       'replay runs under the newest version',
-      'node/application/rules.ts',
+      'server/node/application/rules.ts',
       'versionAt(core.store.application, index)',
       'versionAt(core.store.application, Infinity)',
     ),
@@ -42,7 +42,7 @@ const versionBugs: readonly PlantedBug[] = [
     'an older application and a stopped one hold the version back',
     bug(
       'version raised by a stopped application',
-      'delivery/loop/state.ts',
+      'server/delivery/loop/state.ts',
       'if (isFailure) this.#release.forget()',
       '',
     ),
@@ -52,7 +52,7 @@ const versionBugs: readonly PlantedBug[] = [
     bugs('version falls with a rollback', [
       [duties, 'if (version > this.#instances.version)', 'if (version !== this.#instances.version)'],
       [
-        'store/application.ts',
+        'server/store/application.ts',
         'command.version <= versionAt(before, index)',
         'command.version === versionAt(before, index)',
       ],
@@ -63,7 +63,7 @@ const versionBugs: readonly PlantedBug[] = [
     'an application that is rolled back gets no command and no snapshot',
     bug(
       'outdated application gets commands',
-      'delivery/release/release.ts',
+      'server/delivery/release/release.ts',
       'return this.versionInForce > (this.#machine?.version ?? 1)',
       'return false',
     ),
@@ -71,7 +71,7 @@ const versionBugs: readonly PlantedBug[] = [
   inHistories(
     bug(
       'snapshot sent without its version',
-      'delivery/snapshots/restoration.ts',
+      'server/delivery/snapshots/restoration.ts',
       '...(machine !== null && { version: later?.version ?? version }),',
       '',
     ),
@@ -91,7 +91,7 @@ const versionBugs: readonly PlantedBug[] = [
     'an application that is rolled back during a restore',
     bug(
       'rollback during a restore missed',
-      'delivery/loop/restorer.ts',
+      'server/delivery/loop/restorer.ts',
       "outcome.type === 'restored' && release.machine !== null",
       'false',
     ),
@@ -101,18 +101,23 @@ const versionBugs: readonly PlantedBug[] = [
     'an older application and a stopped one hold the version back',
     bug(
       'command admitted before its version',
-      'node/node.ts',
+      'server/node/node.ts',
       'version <= instances.version',
       'version <= instances.version + 1',
     ),
   ),
   inHistories(
-    bug('versions missing in snapshots', 'store/snapshot-rows.ts', 'if (application !== noApplication)', 'if (false)'),
+    bug(
+      'versions missing in snapshots',
+      'server/store/snapshot-rows.ts',
+      'if (application !== noApplication)',
+      'if (false)',
+    ),
   ),
   inHistories(
     bug(
       'digests requested beside older nodes',
-      'node/application/repairs.ts',
+      'server/node/application/repairs.ts',
       'if (this.#core.store.version < since.instances)',
       'if (false)',
     ),
@@ -120,7 +125,7 @@ const versionBugs: readonly PlantedBug[] = [
   inHistories(
     bug(
       'quotes asked of older nodes',
-      'node/application/inquiries.ts',
+      'server/node/application/inquiries.ts',
       'matters && report !== null && store.version >= since.instances',
       'matters',
     ),
@@ -132,7 +137,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     bug('unseen result taken for a difference', comparer, 'else if (own !== null && disputes', 'else if (disputes'),
   ),
   {
-    ...bug('repeated command compared', 'delivery/loop/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
+    ...bug('repeated command compared', 'server/delivery/loop/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
     directed: 'test/delivery/machine.test.ts: of an application without a position are compared only when',
   },
   shownBy(
@@ -140,7 +145,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     'the digest of a release that has just started',
     bug(
       'digest of a new release taken for the old one',
-      'delivery/snapshots/digest-marker.ts',
+      'server/delivery/snapshots/digest-marker.ts',
       'position && versionAfter === version',
       'position',
     ),
@@ -166,7 +171,12 @@ const comparisonBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'a finding names the first command that differs',
-    bug('dissent never reported', 'node/application/instances.ts', 'dissent: this.#comparer.dissent', 'dissent: null'),
+    bug(
+      'dissent never reported',
+      'server/node/application/instances.ts',
+      'dissent: this.#comparer.dissent',
+      'dissent: null',
+    ),
   ),
   shownBy(
     'differences',
@@ -228,7 +238,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     'a replay with another digest only warns',
     bug(
       'last digest lost in a restart',
-      'storage/small-files/past-file.ts',
+      'server/storage/small-files/past-file.ts',
       'if (this.#digest === null) return',
       'return',
     ),
@@ -236,14 +246,14 @@ const comparisonBugs: readonly PlantedBug[] = [
   shownBy(
     'replayed-digests',
     'a repair and an acceptance end',
-    bug('last digest outlasts a repair', 'node/application/own-digest.ts', 'isCleared ? null : past', 'past'),
+    bug('last digest outlasts a repair', 'server/node/application/own-digest.ts', 'isCleared ? null : past', 'past'),
   ),
   shownBy(
     'replayed-digests',
     'a replay that begins with its node',
     bug(
       'change of the last digest outvoted',
-      'delivery/snapshots/digest-marker.ts',
+      'server/delivery/snapshots/digest-marker.ts',
       'before.digest !== digest',
       'false',
     ),
@@ -256,7 +266,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     'a leader stops sending its snapshot when it is set aside',
     bug(
       'set-aside instance sends snapshots',
-      'node/disk/snapshots.ts',
+      'server/node/disk/snapshots.ts',
       'return this.#core.gate.withholdsSnapshot(to, this.#ordered.has(to))',
       'return false',
     ),
@@ -266,7 +276,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     'a leader that is set aside refuses commands',
     bug(
       'set-aside instance gives backups',
-      'node/disk/snapshots.ts',
+      'server/node/disk/snapshots.ts',
       'if (isClosedInLog || gate.isClosed) {',
       'if (false) {',
     ),
@@ -276,7 +286,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     'a node that is set aside gives its kept results to no other member',
     bug(
       'set-aside instance shares kept results',
-      'node/writes/known-results.ts',
+      'server/node/writes/known-results.ts',
       'if (this.#core.gate.isClosed) return',
       '',
     ),
@@ -286,7 +296,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     'requests that wait when their node is set aside',
     bug(
       'set-aside instance answers barriers',
-      'node/reads/reads.ts',
+      'server/node/reads/reads.ts',
       'if (this.#core.gate.isClosed) throw',
       'if (false) throw',
     ),
@@ -294,17 +304,27 @@ const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'requests that wait when their node is set aside',
-    bug('set-aside instance gives results', 'delivery/loop/sender.ts', 'rules.isSetAside ? null : results', 'results'),
+    bug(
+      'set-aside instance gives results',
+      'server/delivery/loop/sender.ts',
+      'rules.isSetAside ? null : results',
+      'results',
+    ),
   ),
   shownBy(
     'differences',
     'a node that is set aside refuses a batch with a command as a whole',
-    bug('set-aside node takes a part of a batch', 'node/writes/routing.ts', 'if (refused) throw', 'if (false) throw'),
+    bug(
+      'set-aside node takes a part of a batch',
+      'server/node/writes/routing.ts',
+      'if (refused) throw',
+      'if (false) throw',
+    ),
   ),
   shownBy(
     'differences',
     'a batch that waits when its node is set aside',
-    bug('batch keeps wrong results', 'node/writes/routing.ts', 'tickets[at] = gate.ticket', 'void at'),
+    bug('batch keeps wrong results', 'server/node/writes/routing.ts', 'tickets[at] = gate.ticket', 'void at'),
   ),
   shownBy(
     'differences',
@@ -314,14 +334,19 @@ const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
     'differences',
     'the download of a backup ends',
-    bug('set-aside instance finishes a backup', 'node/disk/snapshots.ts', 'gate.hasClosedSince(ticket)', 'false'),
+    bug(
+      'set-aside instance finishes a backup',
+      'server/node/disk/snapshots.ts',
+      'gate.hasClosedSince(ticket)',
+      'false',
+    ),
   ),
   shownBy(
     'differences',
     'a leader that is set aside refuses commands',
     bug(
       'set-aside instance keeps leading',
-      'node/application/application-watch.ts',
+      'server/node/application/application-watch.ts',
       'this.#isBlocked(nowMs) || this.#core.gate.isClosed',
       'this.#isBlocked(nowMs)',
     ),
@@ -334,7 +359,7 @@ const repairBugs: readonly PlantedBug[] = [
     'a node notices at the start of a repair that its application has lost commands',
     bug(
       'restart missed at the start of a repair',
-      'delivery/loop/restorer.ts',
+      'server/delivery/loop/restorer.ts',
       'may have lost commands.\n    release.doubt()',
       '',
     ),
@@ -344,7 +369,7 @@ const repairBugs: readonly PlantedBug[] = [
     'a repair survives a power loss of any member',
     bug(
       'repair restores its own snapshot',
-      'node/disk/snapshot-taker.ts',
+      'server/node/disk/snapshot-taker.ts',
       'this.#core.gate.orderedSnapshot !== null',
       'false',
     ),
@@ -354,7 +379,7 @@ const repairBugs: readonly PlantedBug[] = [
     'a repair replaces the state, the snapshot and the kept results',
     bug(
       'repair replaces only the snapshot',
-      'delivery/snapshots/repair.ts',
+      'server/delivery/snapshots/repair.ts',
       "{ index, step: 'restore' } : null",
       '(this.restored(), null) : null',
     ),
@@ -362,14 +387,14 @@ const repairBugs: readonly PlantedBug[] = [
   shownBy(
     'repairs',
     'a repair replaces the state, the snapshot and the kept results',
-    bug('repair saves no state', 'storage/replaced-states.ts', 'await writer.write(part)', 'void part'),
+    bug('repair saves no state', 'server/storage/replaced-states.ts', 'await writer.write(part)', 'void part'),
   ),
   shownBy(
     'repairs',
     'a repair survives a power loss of any member',
     bug(
       'repair saves the new state after a crash',
-      'storage/replaced-states.ts',
+      'server/storage/replaced-states.ts',
       '!(await disk.list(directory)).includes(name)',
       'true',
     ),
@@ -377,7 +402,7 @@ const repairBugs: readonly PlantedBug[] = [
   shownBy(
     'repairs',
     'a repair replaces the state, the snapshot and the kept results',
-    bug('repair keeps the wrong results', 'delivery/delivery.ts', 'this.#results.clear()', ''),
+    bug('repair keeps the wrong results', 'server/delivery/delivery.ts', 'this.#results.clear()', ''),
   ),
   shownBy(
     'repairs',
@@ -387,12 +412,22 @@ const repairBugs: readonly PlantedBug[] = [
   shownBy(
     'repairs',
     'a repair helps an application that refuses',
-    bug('repair refused after a failed restore', 'node/application/source-choice.ts', ' && !refusesSnapshot', ''),
+    bug(
+      'repair refused after a failed restore',
+      'server/node/application/source-choice.ts',
+      ' && !refusesSnapshot',
+      '',
+    ),
   ),
   shownBy(
     'repairs',
     'a repair helps an application that refuses',
-    bug('repair waits after a failed restore', 'delivery/loop/restorer.ts', 'index <= this.#noticedIndex', 'true'),
+    bug(
+      'repair waits after a failed restore',
+      'server/delivery/loop/restorer.ts',
+      'index <= this.#noticedIndex',
+      'true',
+    ),
   ),
 ]
 
@@ -402,7 +437,7 @@ const copyBugs: readonly PlantedBug[] = [
     'a copy of a disputed state outvotes no',
     bug(
       'copy inherits nothing',
-      'store/application.ts',
+      'server/store/application.ts',
       'findingOfCopy(own.finding, instanceOf(before, from))',
       'own.finding',
     ),
@@ -415,14 +450,14 @@ const copyBugs: readonly PlantedBug[] = [
   shownBy(
     'copies',
     'a finding follows a snapshot that is passed on',
-    bug('sender taken for the source of a copy', 'node/application/copies.ts', 'takenBy ?? ', ''),
+    bug('sender taken for the source of a copy', 'server/node/application/copies.ts', 'takenBy ?? ', ''),
   ),
   shownBy(
     'copies',
     'a node saves the state that a disputed one',
     bug(
       'copy replaces an unsaved state',
-      'delivery/snapshots/restoration.ts',
+      'server/delivery/snapshots/restoration.ts',
       'disputedAt !== null && at.position > 0',
       'false',
     ),
@@ -445,7 +480,7 @@ const copyBugs: readonly PlantedBug[] = [
   shownBy(
     'copies',
     'the first digest of a copy',
-    bug('digest of a copy counted', 'node/members/digest-tally.ts', '=> !isCopy', '=> true'),
+    bug('digest of a copy counted', 'server/node/members/digest-tally.ts', '=> !isCopy', '=> true'),
   ),
   shownBy(
     'copies',

@@ -2,8 +2,8 @@
 
 import { bug, type PlantedBug } from './bug.ts'
 
-const listener = 'delivery/listener/listener.ts'
-const named = 'delivery/listener/named-position.ts'
+const listener = 'server/delivery/listener/listener.ts'
+const named = 'server/delivery/listener/named-position.ts'
 
 function inScene(title: string, planted: PlantedBug): PlantedBug {
   return { ...planted, directed: `test/sim/listeners.test.ts: ${title}` }
@@ -12,17 +12,22 @@ function inScene(title: string, planted: PlantedBug): PlantedBug {
 export const listenerBugs: readonly PlantedBug[] = [
   bug(
     'barrier does not wait for the listener',
-    'node/reads/reads.ts',
+    'server/node/reads/reads.ts',
     'while (this.#deliveredIndex < index)',
     'while (false)',
   ),
   bug(
     'barrier hides the position of the listener',
-    'node/reads/reads.ts',
+    'server/node/reads/reads.ts',
     'position: listener.progress.position',
     'position: 0',
   ),
-  bug('proposal does not wait for the listener', 'node/writes/proposals.ts', 'if (isUndelivered && ', 'if (false && '),
+  bug(
+    'proposal does not wait for the listener',
+    'server/node/writes/proposals.ts',
+    'if (isUndelivered && ',
+    'if (false && ',
+  ),
   bug(
     'overruled redelivery reported as taken',
     listener,
@@ -37,13 +42,13 @@ export const listenerBugs: readonly PlantedBug[] = [
   ),
   bug(
     'strict skip ignores the listeners',
-    'node/writes/skipping.ts',
+    'server/node/writes/skipping.ts',
     "ofListeners = mode === 'strict'",
     'ofListeners = false',
   ),
   bug(
     'log is not kept for listeners',
-    'node/application/listeners.ts',
+    'server/node/application/listeners.ts',
     'return !options.storage.isFull &&',
     'return false &&',
   ),
@@ -53,7 +58,7 @@ export const listenerBugs: readonly PlantedBug[] = [
   ),
   inScene(
     'a command that other listeners have taken',
-    bug('redelivery forgets what was taken', 'delivery/listener/place.ts', 'taken: this.takenIndex, ', ''),
+    bug('redelivery forgets what was taken', 'server/delivery/listener/place.ts', 'taken: this.takenIndex, ', ''),
   ),
   inScene(
     'a listener that is ahead of the log',

@@ -1,30 +1,35 @@
-// The planted bugs of src/raft/. See planted-bugs.ts.
+// The planted bugs of src/server/raft/. See planted-bugs.ts.
 
 import { bug, bugs, inFleets, type PlantedBug, withSessions } from './bug.ts'
 
 export const raftBugs: readonly PlantedBug[] = [
   // Elections (§5.2, §5.4.1)
   {
-    ...bug('a second vote in one term', 'raft/election.ts', 's.votedFor === message.from ||', 'true ||'),
+    ...bug('a second vote in one term', 'server/raft/election.ts', 's.votedFor === message.from ||', 'true ||'),
     directed: 'test/raft/elections/election.test.ts: a node votes once per term, for the first candidate that asks',
   },
   {
     ...bug(
       'vote before it is saved',
-      'raft/election.ts',
+      'server/raft/election.ts',
       's.outbox.promises.push(response)',
       's.outbox.send.push(response)',
     ),
     directed: 'test/raft/elections/election.test.ts: every node can win',
   },
   {
-    ...bug('candidacy before it is saved', 'raft/election.ts', 's.outbox.promises.push({', 's.outbox.send.push({'),
+    ...bug(
+      'candidacy before it is saved',
+      'server/raft/election.ts',
+      's.outbox.promises.push({',
+      's.outbox.send.push({',
+    ),
     directed: 'test/raft/elections/election.test.ts: every node can win',
   },
   {
     ...bug(
       'candidate that steps down within its term forgets its vote',
-      'raft/state.ts',
+      'server/raft/state.ts',
       'if (term > s.currentTerm) {\n    s.currentTerm = term',
       "if (s.role.name === 'candidate') s.votedFor = null\n  if (term > s.currentTerm) {\n    s.currentTerm = term",
     ),
@@ -33,7 +38,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'up-to-date check missing',
-      'raft/entry.ts',
+      'server/raft/entry.ts',
       'if (candidate.term !== mine.term) return candidate.term > mine.term',
       'return true',
     ),
@@ -42,21 +47,21 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'up-to-date check compares the index first',
-      'raft/entry.ts',
+      'server/raft/entry.ts',
       'if (candidate.term !== mine.term) return candidate.term > mine.term',
       'if (candidate.index !== mine.index) return candidate.index > mine.index',
     ),
     directed: 'test/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
   },
   {
-    ...bug('pre-vote bumps the term', 'raft/raft.ts', "if (message.type === 'RequestPreVote') return true", ''),
+    ...bug('pre-vote bumps the term', 'server/raft/raft.ts', "if (message.type === 'RequestPreVote') return true", ''),
     directed:
       'test/raft/elections/pre-vote.test.ts: a node that comes back from a partition does not disturb the leader',
   },
   {
     ...bug(
       'quorum off by one in even clusters',
-      'raft/configuration.ts',
+      'server/raft/configuration.ts',
       'Math.floor(voters / 2) + 1',
       'Math.ceil(voters / 2)',
     ),
@@ -66,20 +71,25 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'learner counted',
-      'raft/configuration.ts',
+      'server/raft/configuration.ts',
       "configuration.members.filter((member) => member.role === 'voter')",
       'configuration.members',
     ),
     directed: 'test/raft/membership.test.ts: when it would remove the last voter',
   },
   {
-    ...bug('stickiness ignored', 'raft/raft.ts', 'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false', ''),
+    ...bug(
+      'stickiness ignored',
+      'server/raft/raft.ts',
+      'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false',
+      '',
+    ),
     directed: 'test/raft/elections/pre-vote.test.ts: a node that hears from its leader does not help to replace it',
   },
   {
     ...bug(
       'pre-vote granted while the leader is heard',
-      'raft/election.ts',
+      'server/raft/election.ts',
       'const isFree = !hearsLeader(s) && !isBound(s)',
       'const isFree = !isBound(s)',
     ),
@@ -89,7 +99,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'pre-votes of a node without a majority put off every election',
-      'raft/election.ts',
+      'server/raft/election.ts',
       'if (voteGranted && s.role.deferredFor === null) deferFor',
       'if (voteGranted) deferFor',
     ),
@@ -99,7 +109,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'survivors split the vote',
-      'raft/election.ts',
+      'server/raft/election.ts',
       "if (voteGranted && s.role.name === 'precandidate' && isPreferred(s, message)) {",
       'if (s.nowMs < 0) {',
     ),
@@ -110,7 +120,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'two changes of the members at once',
-      'raft/membership.ts',
+      'server/raft/membership.ts',
       "if (commitIndex < log.configuration.index) return 'change-in-progress'",
       '',
     ),
@@ -118,16 +128,16 @@ export const raftBugs: readonly PlantedBug[] = [
   },
   {
     ...bugs('members changed before the first commit of the term', [
-      ['raft/membership.ts', "if (commitIndex < role.noopIndex) return 'not-ready'", ''],
+      ['server/raft/membership.ts', "if (commitIndex < role.noopIndex) return 'not-ready'", ''],
       // A member counts as caught up only when it has the no-op, which hides the bug.
-      ['raft/membership.ts', 'return progress.hasCaughtUp && ', 'return '],
+      ['server/raft/membership.ts', 'return progress.hasCaughtUp && ', 'return '],
     ]),
     directed: 'test/raft/membership.test.ts: before the leader has committed an entry of its term',
   },
   {
     ...bug(
       'voters of the committed configuration counted',
-      'raft/state.ts',
+      'server/raft/state.ts',
       'return voterIds(s.log.configuration.configuration)',
       'return voterIds(s.log.configurationAt(s.commitIndex).configuration)',
     ),
@@ -136,7 +146,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'leader that is not a voter counted',
-      'raft/state.ts',
+      'server/raft/state.ts',
       'return voterIds(s.log.configuration.configuration)',
       'return [...new Set([s.options.id, ...voterIds(s.log.configuration.configuration)])]',
     ),
@@ -145,7 +155,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'replaced member still counted',
-      'raft/membership.ts',
+      'server/raft/membership.ts',
       '[...members.filter(isOther), change.member]',
       '[...members, change.member]',
     ),
@@ -153,15 +163,15 @@ export const raftBugs: readonly PlantedBug[] = [
   },
   {
     ...bugs('removed member disturbs elections', [
-      ['raft/election.ts', "if (result === 'won') startElection(", 'startElection('],
-      ['raft/raft.ts', 'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false', ''],
+      ['server/raft/election.ts', "if (result === 'won') startElection(", 'startElection('],
+      ['server/raft/raft.ts', 'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false', ''],
     ]),
     directed: 'test/raft/membership.test.ts: does not disturb the others',
   },
   {
     ...bug(
       'removed voter gives up before its removal is committed',
-      'raft/election.ts',
+      'server/raft/election.ts',
       'return isSelfVoter(s) || (s.commitIndex < index && wasVoter())',
       'return isSelfVoter(s)',
     ),
@@ -170,7 +180,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'joining member promoted before it has caught up',
-      'raft/membership.ts',
+      'server/raft/membership.ts',
       'progress.hasCaughtUp = progress.matchIndex >= role.caughtUpIndex',
       'progress.hasCaughtUp = true',
     ),
@@ -180,7 +190,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'ack before it is synced',
-      'raft/append-entries.ts',
+      'server/raft/append-entries.ts',
       's.outbox.promises.push(success(s, message.from, message.round, matchIndex, leaseMs))',
       's.outbox.send.push(success(s, message.from, message.round, matchIndex, leaseMs))',
     ),
@@ -189,7 +199,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'heartbeat acknowledges what is not synced',
-      'raft/append-entries.ts',
+      'server/raft/append-entries.ts',
       'message.round, Math.min(matchIndex, s.log.durableIndex), leaseMs)',
       'message.round, matchIndex, leaseMs)',
     ),
@@ -198,7 +208,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'prevLogTerm unchecked',
-      'raft/append-entries.ts',
+      'server/raft/append-entries.ts',
       '!s.log.matches(message.prev)',
       'message.prev.index > s.log.lastIndex',
     ),
@@ -207,7 +217,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'committed entry truncated',
-      'raft/append-entries.ts',
+      'server/raft/append-entries.ts',
       'message.entries.findIndex((entry) => entry.index > commitIndex && !s.log.matches(entry))',
       'message.entries.length > 0 ? 0 : -1',
     ),
@@ -216,7 +226,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commitIndex beyond the last new entry',
-      'raft/append-entries.ts',
+      'server/raft/append-entries.ts',
       'Math.min(message.leaderCommit, lastNew)',
       'Math.min(message.leaderCommit, s.log.lastIndex)',
     ),
@@ -226,7 +236,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'older term committed by counting',
-      'raft/replication.ts',
+      'server/raft/replication.ts',
       'if (s.log.termAt(index) !== s.currentTerm) return',
       '',
     ),
@@ -236,7 +246,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'leader counts what it has not synced',
-      'raft/replication.ts',
+      'server/raft/replication.ts',
       'id === s.options.id ? s.log.durableIndex',
       'id === s.options.id ? s.log.lastIndex',
     ),
@@ -245,7 +255,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'overwritten suffix not saved again',
-      'raft/log.ts',
+      'server/raft/log.ts',
       'this.#unsavedFrom = Math.min(this.#unsavedFrom, index)',
       '',
     ),
@@ -254,7 +264,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'stale save marks newer entries as durable',
-      'raft/log.ts',
+      'server/raft/log.ts',
       'for (const save of this.#inFlight) save.through = Math.min(save.through, index - 1)',
       '',
     ),
@@ -263,7 +273,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'durable mark kept over a truncation',
-      'raft/log.ts',
+      'server/raft/log.ts',
       'this.#durableIndex = Math.min(this.#durableIndex, index - 1)',
       '',
     ),
@@ -272,7 +282,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'entries loaded in an earlier term are sent',
-      'raft/replication.ts',
+      'server/raft/replication.ts',
       'isCurrent && last !== undefined && s.log.matches(last)',
       'isCurrent && last !== undefined',
     ),
@@ -281,7 +291,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'hard state taken for durable',
-      'raft/state.ts',
+      'server/raft/state.ts',
       'return s.durable.currentTerm === s.currentTerm && s.durable.votedFor === s.votedFor',
       'return true',
     ),
@@ -289,14 +299,19 @@ export const raftBugs: readonly PlantedBug[] = [
       'test/raft/figure-8.test.ts: (d) n5 can still win with its entry of term 3, and overwrites entry 2 on every node',
   },
   {
-    ...bug('timestamps going back', 'raft/replication.ts', 'Math.max(unixMs, s.log.lastTimes.timestampMs)', 'unixMs'),
+    ...bug(
+      'timestamps going back',
+      'server/raft/replication.ts',
+      'Math.max(unixMs, s.log.lastTimes.timestampMs)',
+      'unixMs',
+    ),
     directed:
       'test/raft/cluster-time.test.ts: timestamps never decrease along the log, even when the wall clocks of its leaders do',
   },
   {
     ...bug(
       'cluster time begins again with each leader',
-      'raft/leader.ts',
+      'server/raft/leader.ts',
       'clusterTimeOffsetMs: s.log.lastTimes.clusterTimeMs - Math.floor(s.nowMs)',
       'clusterTimeOffsetMs: 0',
     ),
@@ -305,7 +320,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'wall clock taken for cluster time',
-      'raft/replication.ts',
+      'server/raft/replication.ts',
       'Math.min(Math.floor(s.nowMs) + role.clusterTimeOffsetMs, 2 ** 48 - 1)',
       'timestampMs',
     ),
@@ -313,14 +328,14 @@ export const raftBugs: readonly PlantedBug[] = [
   },
   // Reads
   {
-    ...bug('read answered without a round', 'raft/reads.ts', 'round: needsRound ? role.round : 0', 'round: 0'),
+    ...bug('read answered without a round', 'server/raft/reads.ts', 'round: needsRound ? role.round : 0', 'round: 0'),
     directed:
       'test/raft/reads.test.ts: a leader answers a read when a quorum has answered a round that began after the read',
   },
   {
     ...bug(
       'read answered before the first commit of the term',
-      'raft/reads.ts',
+      'server/raft/reads.ts',
       'if (s.commitIndex < role.noopIndex) {',
       'if (s.commitIndex < 0) {',
     ),
@@ -330,11 +345,11 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bugs('interrupted transfer blocks proposals after the next election', [
       [
-        'raft/state.ts',
+        'server/raft/state.ts',
         'for (const read of s.role.reads) answerRead(s, read, null)',
         "for (const read of s.role.reads) answerRead(s, read, null)\n    if (s.role.transfer !== null) Reflect.set(s, 'interrupted', { ...s.role.transfer, deadlineMs: Infinity })",
       ],
-      ['raft/leader.ts', 'transfer: null,', "transfer: Reflect.get(s, 'interrupted') ?? null,"],
+      ['server/raft/leader.ts', 'transfer: null,', "transfer: Reflect.get(s, 'interrupted') ?? null,"],
     ]),
     directed:
       'test/raft/elections/transfer.test.ts: a leader that is deposed during a transfer accepts proposals when it leads again',
@@ -343,7 +358,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lease counted from the answer instead of the request',
-      'raft/lease.ts',
+      'server/raft/lease.ts',
       'sent.startedMs + leaseMs)',
       's.nowMs + leaseMs)',
     ),
@@ -351,22 +366,22 @@ export const raftBugs: readonly PlantedBug[] = [
       'test/raft/lease.test.ts: lasts from the start of an answered round for the promised time, less the drift of two clocks',
   },
   {
-    ...bug('clock drift ignored by leases', 'raft/lease.ts', '* (1 - (2 * maxClockDriftPpm) / 1_000_000)', ''),
+    ...bug('clock drift ignored by leases', 'server/raft/lease.ts', '* (1 - (2 * maxClockDriftPpm) / 1_000_000)', ''),
     directed:
       'test/raft/lease.test.ts: lasts from the start of an answered round for the promised time, less the drift of two clocks',
   },
   {
-    ...bug('lease promises ignored', 'raft/lease.ts', 'return s.nowMs < s.boundUntilMs', 'return s.nowMs < 0'),
+    ...bug('lease promises ignored', 'server/raft/lease.ts', 'return s.nowMs < s.boundUntilMs', 'return s.nowMs < 0'),
     directed: 'test/raft/lease.test.ts: does not vote for an election timeout after the last request of the leader',
   },
   {
-    ...bug('lease outlives a transfer', 'raft/transfer.ts', 'role.isLeaseGivenUp = true', ''),
+    ...bug('lease outlives a transfer', 'server/raft/transfer.ts', 'role.isLeaseGivenUp = true', ''),
     directed: 'test/raft/lease.test.ts: gives up its lease when it sends TimeoutNow, for the rest of its term',
   },
   {
     ...bug(
       'lease held before the first commit of the term',
-      'raft/lease.ts',
+      'server/raft/lease.ts',
       'if (s.commitIndex < role.noopIndex) return null',
       '',
     ),
@@ -375,7 +390,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'promises forgotten over a restart',
-      'raft/lease.ts',
+      'server/raft/lease.ts',
       'return nowMs + Math.max(promisedMs, electionTimeoutMinMs)',
       'return Number.NEGATIVE_INFINITY',
     ),
@@ -384,8 +399,12 @@ export const raftBugs: readonly PlantedBug[] = [
   // Snapshots and what leaves the log (§7)
   {
     ...bugs('compacts past the snapshot', [
-      ['raft/compaction.ts', 's.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries)', 's.commitIndex'],
-      ['storage/storage.ts', 'assert(through.index <= newest,', 'assert(through.index <= newest || true,'],
+      [
+        'server/raft/compaction.ts',
+        's.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries)',
+        's.commitIndex',
+      ],
+      ['server/storage/storage.ts', 'assert(through.index <= newest,', 'assert(through.index <= newest || true,'],
     ]),
     directed:
       'test/raft/compaction.test.ts: a snapshot through entry 8 of 10 keeps the last maxLogEntries entries that it covers',
@@ -393,20 +412,20 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'log compacted while a follower receives a snapshot',
-      'raft/compaction.ts',
+      'server/raft/compaction.ts',
       '...snapshotsInTransfer(s),',
       '',
     ),
     directed: 'test/raft/compaction.test.ts: while a follower is being sent a snapshot',
   },
   {
-    ...bug('log compacted while a follower catches up', 'raft/compaction.ts', '...recoveringFollowers(s),', ''),
+    ...bug('log compacted while a follower catches up', 'server/raft/compaction.ts', '...recoveringFollowers(s),', ''),
     directed: 'test/raft/compaction.test.ts: after a follower has received a snapshot',
   },
   {
     ...bug(
       'install acknowledged before it is durable',
-      'raft/install-snapshot.ts',
+      'server/raft/install-snapshot.ts',
       's.outbox.promises.push(success(s, from, 0, s.commitIndex, 0))',
       's.outbox.send.push(success(s, from, 0, s.commitIndex, 0))',
     ),
@@ -416,7 +435,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'snapshot taken for durable at once',
-      'raft/log.ts',
+      'server/raft/log.ts',
       'this.#durableIndex = Math.min(this.#durableIndex, commitIndex)',
       'this.#durableIndex = lastIncluded.index',
     ),
@@ -425,7 +444,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'snapshot installed although the log contains it',
-      'raft/install-snapshot.ts',
+      'server/raft/install-snapshot.ts',
       'if (!s.log.matches(lastIncluded)) {',
       'if (lastIncluded.index > 0) {',
     ),
@@ -433,15 +452,15 @@ export const raftBugs: readonly PlantedBug[] = [
   },
   {
     ...bugs('snapshot installed that is older than the log', [
-      ['raft/install-snapshot.ts', 'if (lastIncluded.index > s.commitIndex) {', 'if (lastIncluded.index > 0) {'],
-      ['raft/log.ts', 'lastIncluded.index > commitIndex,', 'lastIncluded.index > 0,'],
+      ['server/raft/install-snapshot.ts', 'if (lastIncluded.index > s.commitIndex) {', 'if (lastIncluded.index > 0) {'],
+      ['server/raft/log.ts', 'lastIncluded.index > commitIndex,', 'lastIncluded.index > 0,'],
     ]),
     directed: 'test/raft/install-snapshot.test.ts: changes nothing, and is answered with the commit index',
   },
   {
     ...bug(
       'snapshot installed over a conflicting tail is offered again and again',
-      'raft/term-runs.ts',
+      'server/raft/term-runs.ts',
       'reset(base: EntryId): void {\n    this.#base = base',
       'reset(base: EntryId): void {\n    this.#base = { index: base.index, term: this.termAt(base.index) ?? base.term }',
     ),
@@ -450,7 +469,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'snapshot ignored after a restart',
-      'raft/raft.ts',
+      'server/raft/raft.ts',
       'commitIndex: snapshot?.lastIncluded.index ?? 0',
       'commitIndex: base.index',
     ),
@@ -459,7 +478,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'cluster time of a snapshot forgotten',
-      'raft/log.ts',
+      'server/raft/log.ts',
       'this.#lastTimes = timesOf(snapshot)\n    this.#configurations = [configuration]',
       'this.#configurations = [configuration]',
     ),
@@ -468,7 +487,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'older configuration kept over a snapshot',
-      'raft/log.ts',
+      'server/raft/log.ts',
       'this.#lastTimes = timesOf(snapshot)\n    this.#configurations = [configuration]',
       'this.#lastTimes = timesOf(snapshot)',
     ),
@@ -478,7 +497,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'leader keeps leadership with a disk that hangs',
-      'raft/storage.ts',
+      'server/raft/storage.ts',
       'if (faster !== null) {',
       "if (faster === '') {",
     ),
@@ -487,7 +506,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'leader gives up leadership although the other disks are as slow',
-      'raft/storage.ts',
+      'server/raft/storage.ts',
       'appendMs * writesOfElection <= waitedMs',
       'appendMs >= 0',
     ),
@@ -496,7 +515,7 @@ export const raftBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'elections end before slow disks have answered',
-      'raft/election.ts',
+      'server/raft/election.ts',
       'role.electionDeadlineMs = s.nowMs + randomElectionTimeoutMs(options) + ',
       'void slowestMs * ',
     ),
@@ -505,25 +524,25 @@ export const raftBugs: readonly PlantedBug[] = [
   // Members without a vote
   bug(
     'even number of voters splits into two halves',
-    'raft/confirmation.ts',
+    'server/raft/confirmation.ts',
     'const majority = quorum(votes.length)',
     'const majority = Math.ceil(votes.length / 2)',
   ),
   bug(
     'voter counted twice for a commit',
-    'raft/replication.ts',
+    'server/raft/replication.ts',
     'const index = majorityReached(matched)',
     'const index = majorityReached(role.sources.size > 0 ? [...matched.slice(1), s.log.durableIndex] : matched)',
   ),
   bug(
     'member without a vote counts for a commit',
-    'raft/replication.ts',
+    'server/raft/replication.ts',
     'const matched = voters(s).map((id) =>',
     'const matched = [...new Set([...voters(s), ...role.progress.keys()])].map((id) =>',
   ),
   bug(
     'learner vouches for a read',
-    'raft/reads.ts',
+    'server/raft/reads.ts',
     'if (leader === null) answerRead(s, { readId, from: id }, null)',
     `if (leader !== null && !voters(s).includes(id)) answerRead(s, { readId, from: id }, s.commitIndex)
   else if (leader === null) answerRead(s, { readId, from: id }, null)`,
@@ -531,7 +550,7 @@ export const raftBugs: readonly PlantedBug[] = [
   ...withSessions([
     bug(
       'key expires early after an election',
-      'raft/leader.ts',
+      'server/raft/leader.ts',
       's.log.lastTimes.clusterTimeMs - Math.floor(s.nowMs)',
       's.log.lastTimes.clusterTimeMs - Math.floor(s.nowMs) + (s.log.lastTimes.clusterTimeMs > 20_000 ? 5000 : 0)',
     ),
@@ -539,7 +558,7 @@ export const raftBugs: readonly PlantedBug[] = [
   ...inFleets([
     bug(
       'voter counted twice when it returns',
-      'raft/membership.ts',
+      'server/raft/membership.ts',
       'members: [...members.filter(isOther), change.member]',
       "members: [...members.filter(isOther), ...(hasDeparted(before, change.member.id) ? [0, 1].map(() => ({ ...change.member, role: 'voter' })) : [change.member])]",
     ),

@@ -2,9 +2,9 @@
 
 import { bug, inStoreTest, type PlantedBug, withSessions } from './bug.ts'
 
-const room = 'store/jobs/room.ts'
-const starts = 'store/jobs/room-starts.ts'
-const attempts = 'store/jobs/attempts.ts'
+const room = 'server/store/jobs/room.ts'
+const starts = 'server/store/jobs/room-starts.ts'
+const attempts = 'server/store/jobs/attempts.ts'
 
 export const roomBugs: readonly PlantedBug[] = withSessions([
   ...[
@@ -14,7 +14,7 @@ export const roomBugs: readonly PlantedBug[] = withSessions([
       "(outcome === 'lost' ? isTight : isFull)",
       "(outcome !== 'snoozed' && (outcome === 'lost' ? isTight : isFull))",
     ),
-    bug('backlog: waits are not counted', 'store/jobs/job.ts', 'bytes += waitsBytes(waits)', 'void 0'),
+    bug('backlog: waits are not counted', 'server/store/jobs/job.ts', 'bytes += waitsBytes(waits)', 'void 0'),
     bug(
       'backlog: every attempt may use the whole reserve',
       room,
@@ -29,7 +29,7 @@ export const roomBugs: readonly PlantedBug[] = withSessions([
     ),
     bug(
       'backlog: begun jobs start first below the limit',
-      'store/tables.ts',
+      'server/store/tables.ts',
       'this.sizeBytes > this.maxBytes * roomLevels.short',
       'this.sizeBytes > 0',
     ),
@@ -40,7 +40,7 @@ export const roomBugs: readonly PlantedBug[] = withSessions([
   ...inStoreTest('room', 'children start before the new jobs that are held', [
     bug(
       'backlog: held job blocks its group',
-      'store/jobs/begun.ts',
+      'server/store/jobs/begun.ts',
       'this.#stopping.get(job.id) === undefined) this.#line.add(job)',
       'false) this.#line.add(job)',
     ),

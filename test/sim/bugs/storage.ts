@@ -1,4 +1,4 @@
-// The planted bugs of src/storage/. See planted-bugs.ts.
+// The planted bugs of src/server/storage/. See planted-bugs.ts.
 
 import { bug, bugs, type PlantedBug } from './bug.ts'
 
@@ -7,7 +7,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'double vote after a restart',
-      'storage/small-files/metafile.ts',
+      'server/storage/small-files/metafile.ts',
       'hardState: { currentTerm, votedFor },',
       'hardState: { currentTerm, votedFor: null },',
     ),
@@ -17,7 +17,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'append not synced',
-      'storage/log/log.ts',
+      'server/storage/log/log.ts',
       'await this.#put(bytes, position.offset)\n    await this.#file.sync()',
       'await this.#put(bytes, position.offset)',
     ),
@@ -26,7 +26,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'term and vote not synced',
-      'storage/small-files/slot-file.ts',
+      'server/storage/small-files/slot-file.ts',
       'await this.#file.sync().catch(neverAgain)\n    this.#doubled',
       'this.#doubled',
     ),
@@ -36,7 +36,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'metafile slot reused',
-      'storage/small-files/slot-file.ts',
+      'server/storage/small-files/slot-file.ts',
       'this.#newest.number === 0 ? 1 : 0',
       'this.#newest.number',
     ),
@@ -46,7 +46,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'entries saved before their term',
-      'storage/storage.ts',
+      'server/storage/storage.ts',
       'await this.#whenRoom(() => this.#metafile.save(hardState))\n',
       'await this.#log.append(group.entries, () => Math.min(...this.#pending.map((each) => each.replacesFrom)))\n      await this.#whenRoom(() => this.#metafile.save(hardState))\n      group.entries.length = 0\n',
     ),
@@ -55,21 +55,26 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'torn tail accepted',
-      'storage/log/segment.ts',
+      'server/storage/log/segment.ts',
       'return crc32(content) === header.contentChecksum ? content : null',
       'return content',
     ),
     directed: 'test/storage/directory/recovery.test.ts: is cut off durably and reported',
   },
   {
-    ...bug('torn tail left behind', 'storage/log/recover-log.ts', 'if (torn) await cut(disk, directory, torn)', ''),
+    ...bug(
+      'torn tail left behind',
+      'server/storage/log/recover-log.ts',
+      'if (torn) await cut(disk, directory, torn)',
+      '',
+    ),
     directed:
       'test/storage/directory/recovery.test.ts: a torn batch that was cut off does not return when the log continues in the next segment',
   },
   {
     ...bug(
       'corrupt record truncated as torn',
-      'storage/log/recover-log.ts',
+      'server/storage/log/recover-log.ts',
       'if (bad.mark && isBefore(log.torn.at, bad.mark)) {',
       'if (bad.mark && isBefore(bad.mark, log.torn.at)) {',
     ),
@@ -78,21 +83,21 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'last batch trusted from the page cache',
-      'storage/log/recover-log.ts',
+      'server/storage/log/recover-log.ts',
       'await makeCertain(disk, directory, log)',
       '',
     ),
     directed: 'test/storage/log/append.test.ts: every pending and later save rejects after a failed',
   },
   {
-    ...bug('name of a new file not synced', 'storage/disk/disk.ts', 'await disk.syncDirectory(directory)', ''),
+    ...bug('name of a new file not synced', 'server/storage/disk/disk.ts', 'await disk.syncDirectory(directory)', ''),
     directed:
       'test/storage/small-files/slot-file.test.ts: crashes while a slot file is being opened never lose its newest value',
   },
   {
     ...bug(
       'mark written too early',
-      'storage/log/log.ts',
+      'server/storage/log/log.ts',
       'position, mark: this.#durableEnd, records, firstIndex })',
       'position, mark: { ...position, offset: position.offset + bytes.length }, records, firstIndex })',
     ),
@@ -101,7 +106,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'new file named before its content is synced',
-      'storage/disk/disk.ts',
+      'server/storage/disk/disk.ts',
       'await fill(file)\n    await file.sync()',
       'await fill(file)',
     ),
@@ -111,7 +116,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'log reset before its snapshot is durable',
-      'storage/storage.ts',
+      'server/storage/storage.ts',
       'await this.#snapshots.install(group.snapshot.lastIncluded)\n      await this.#log.beginAfter(group.snapshot.lastIncluded)',
       'await this.#log.beginAfter(group.snapshot.lastIncluded)\n      await this.#snapshots.install(group.snapshot.lastIncluded)',
     ),
@@ -120,7 +125,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'log not reset after a snapshot is installed',
-      'storage/storage.ts',
+      'server/storage/storage.ts',
       'await this.#log.beginAfter(group.snapshot.lastIncluded)\n    }',
       '}',
     ),
@@ -129,7 +134,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'log kept after its snapshot has replaced it',
-      'storage/snapshots/recover-snapshots.ts',
+      'server/storage/snapshots/recover-snapshots.ts',
       'return snapshot === null || contents.termAt(snapshot.index) === snapshot.term',
       'return true',
     ),
@@ -138,7 +143,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'segment removed that still holds entries',
-      'storage/log/log.ts',
+      'server/storage/log/log.ts',
       'this.#wantedFrom = position.segment',
       'this.#wantedFrom = position.segment + 1',
     ),
@@ -148,7 +153,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'segments never removed',
-      'storage/log/log.ts',
+      'server/storage/log/log.ts',
       'for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {',
       'for (; this.#firstSegment < 0; this.#firstSegment++) {',
     ),
@@ -158,12 +163,12 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bugs('segments removed from the end', [
       [
-        'storage/log/log.ts',
+        'server/storage/log/log.ts',
         'for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {',
         'for (const first = this.#firstSegment; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {',
       ],
       [
-        'storage/log/log.ts',
+        'server/storage/log/log.ts',
         'number = this.#firstSegment',
         'number = first + this.#wantedFrom - 1 - this.#firstSegment',
       ],
@@ -174,7 +179,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'name of a snapshot not synced',
-      'storage/snapshots/snapshot-store.ts',
+      'server/storage/snapshots/snapshot-store.ts',
       'await disk.syncDirectory(directory).catch((error: unknown) => {\n        throw failed(error)\n      })',
       'void failed',
     ),
@@ -183,7 +188,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'newest snapshot is the one that was named last',
-      'storage/snapshots/snapshot-store.ts',
+      'server/storage/snapshots/snapshot-store.ts',
       'if (this.#stored.at(-1) === lastIncluded) this.#newest = verified',
       'this.#newest = verified',
     ),
@@ -193,17 +198,17 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bugs('corrupt snapshot accepted', [
       [
-        'storage/snapshots/snapshot-file.ts',
+        'server/storage/snapshots/snapshot-file.ts',
         'if (crc32(content, beforeContent) !== stored) throw chunkDamaged(this.#offset)',
         '',
       ],
       [
-        'storage/snapshots/snapshot-file.ts',
+        'server/storage/snapshots/snapshot-file.ts',
         'if (readU32(yield checksumBytes, 0) !== checksum)',
         'if ((yield checksumBytes).length === 0)',
       ],
       [
-        'storage/snapshots/snapshot-file.ts',
+        'server/storage/snapshots/snapshot-file.ts',
         'if (crc32(chunk.subarray(4)) !== readU32(chunk, 0)) throw chunkDamaged(offset)',
         '',
       ],
@@ -215,7 +220,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'write to a full disk taken for complete',
-      'storage/log/log.ts',
+      'server/storage/log/log.ts',
       'await this.#options.space.retry(error, bytes.length, () => this.#file.write(bytes, offset))',
       'void error',
     ),
@@ -224,7 +229,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'full disk taken for a fatal error',
-      'storage/disk/space.ts',
+      'server/storage/disk/space.ts',
       'if (!isDiskFull(error)) throw error\n    this.#needs++',
       'if (error) throw error\n    this.#needs++',
     ),
@@ -232,20 +237,20 @@ export const storageBugs: readonly PlantedBug[] = [
   },
   bug(
     'disk full in spite of past segments',
-    'storage/disk/space.ts',
+    'server/storage/disk/space.ts',
     'this.#hasPast ? await this.#dropPast() : this.#hasGivenWay',
     'false',
   ),
   bug(
     'past segments claimed across an installed snapshot',
-    'storage/log/past-keeper.ts',
+    'server/storage/log/past-keeper.ts',
     'this.#restart = restart\n',
     'void restart\n',
   ),
   {
     ...bug(
       'waiting write not repeated when there is room',
-      'storage/disk/space.ts',
+      'server/storage/disk/space.ts',
       'for (const wake of woken) wake()',
       'for (const wake of woken.slice(1)) wake()',
     ),
@@ -254,7 +259,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'failed sync of a snapshot overlooked',
-      'storage/snapshots/snapshot-store.ts',
+      'server/storage/snapshots/snapshot-store.ts',
       'throw this.#options.failed(error)',
       "throw new StorageFullError('Cannot take a snapshot', { cause: error })",
     ),
@@ -264,13 +269,17 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     ...bugs('two founders win the same members', [
       [
-        'storage/small-files/newcomer-file.ts',
+        'server/storage/small-files/newcomer-file.ts',
         'if (founder === this.#founder) return this.#incarnation',
         'return this.#incarnation',
       ],
-      ['founding/search.ts', 'if (this.#founding !== null && this.#founding.by !== founder)', 'if (founder === null)'],
+      [
+        'server/founding/search.ts',
+        'if (this.#founding !== null && this.#founding.by !== founder)',
+        'if (founder === null)',
+      ],
       // The losing cluster would give way, which hides the bug.
-      ['node/members/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
+      ['server/node/members/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
     ]),
     directed:
       'test/founding/search.test.ts: two machines with the NODE_ID of the founder found at most one cluster, whichever of them the others reach',

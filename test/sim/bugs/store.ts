@@ -1,26 +1,36 @@
-// The planted bugs of src/store/. See planted-bugs.ts.
+// The planted bugs of src/server/store/. See planted-bugs.ts.
 
 import { bug, type PlantedBug, withSessions } from './bug.ts'
 
 export const storeBugs: readonly PlantedBug[] = [
   // Exactly once
   {
-    ...bug('digest ignored', 'store/store.ts', 'return this.#digestOf(kind, payload) === first.digest', 'return true'),
+    ...bug(
+      'digest ignored',
+      'server/store/store.ts',
+      'return this.#digestOf(kind, payload) === first.digest',
+      'return true',
+    ),
     directed:
       'test/store/idempotency-table.test.ts: a key leads to its command, and a different command with the same key is recognised',
   },
   {
-    ...bug('idempotency keys not taken from the snapshot', 'store/snapshot.ts', 'table.add({', 'void ({'),
+    ...bug('idempotency keys not taken from the snapshot', 'server/store/snapshot.ts', 'table.add({', 'void ({'),
     directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
   },
   {
-    ...bug('skips not taken from the snapshot', 'store/snapshot.ts', 'this.#tables.skips.skip({ index, reason })', ''),
+    ...bug(
+      'skips not taken from the snapshot',
+      'server/store/snapshot.ts',
+      'this.#tables.skips.skip({ index, reason })',
+      '',
+    ),
     directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
   },
   {
     ...bug(
       'result of a store command forgotten',
-      'store/store.ts',
+      'server/store/store.ts',
       'resultJson: result === null ? null : JSON.stringify(result)',
       'resultJson: null',
     ),
@@ -29,24 +39,29 @@ export const storeBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'wrong clock uses up the time for which keys are kept',
-      'store/store.ts',
+      'server/store/store.ts',
       'Math.max(now.clusterTimeMs, clusterTimeMs)',
       'Math.max(now.clusterTimeMs, entry.timestampMs)',
     ),
     directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
   },
   {
-    ...bug('keys never expire by time', 'store/idempotency-table.ts', 'ageMs >= keyLifetimeMs', 'ageMs < 0'),
+    ...bug('keys never expire by time', 'server/store/idempotency-table.ts', 'ageMs >= keyLifetimeMs', 'ageMs < 0'),
     directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
   },
   {
-    ...bug('one key too many kept', 'store/idempotency-table.ts', 'count > maxKeys &&', 'count > maxKeys + 1 &&'),
+    ...bug(
+      'one key too many kept',
+      'server/store/idempotency-table.ts',
+      'count > maxKeys &&',
+      'count > maxKeys + 1 &&',
+    ),
     directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
   {
     ...bug(
       'keys expire before a client can repeat its request',
-      'store/idempotency-table.ts',
+      'server/store/idempotency-table.ts',
       'count > maxKeys && ageMs >= minKeyLifetimeMs',
       'count > maxKeys',
     ),
@@ -56,7 +71,7 @@ export const storeBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'command skipped although it was released',
-      'store/store.ts',
+      'server/store/store.ts',
       'if (this.skips.holdOf(command.index)?.at.index !== command.heldAt) return notHeld',
       '',
     ),
@@ -66,7 +81,7 @@ export const storeBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'copy of a store changes with the store',
-      'store/key-values.ts',
+      'server/store/key-values.ts',
       'if (changedIndexOf(old) <= this.#index) this',
       'if (changedIndexOf(old) < 0) this',
     ),
@@ -76,144 +91,169 @@ export const storeBugs: readonly PlantedBug[] = [
     // Locks
     bug(
       'lock token taken from the session',
-      'store/locks.ts',
+      'server/store/locks.ts',
       "state: 'held', token: now.index",
       "state: 'held', token: this.#sessions.get(next.session).number",
     ),
-    bug('lock condition ignores the token', 'store/locks.ts', 'holder.token === token && ', ''),
+    bug('lock condition ignores the token', 'server/store/locks.ts', 'holder.token === token && ', ''),
     bug(
       'lock line not taken from the snapshot',
-      'store/snapshot-rows.ts',
+      'server/store/snapshot-rows.ts',
       'locks.add(claim)',
       "if (claim.state !== 'waiting') locks.add(claim)",
     ),
     // Keys and transactions
     bug(
       'key expires early',
-      'store/tables.ts',
+      'server/store/tables.ts',
       'this.values.firstExpired(this.now.clusterTimeMs)',
       'this.values.firstExpired(this.now.clusterTimeMs + 500)',
     ),
-    bug('key shortened by an extension', 'store/key-values.ts', ' || lifetime.expiresMs >= expiresMs', ''),
+    bug('key shortened by an extension', 'server/store/key-values.ts', ' || lifetime.expiresMs >= expiresMs', ''),
     bug(
       'transaction checks only its first condition',
-      'store/transactions.ts',
+      'server/store/transactions.ts',
       'of conditions.entries()',
       'of conditions.slice(0, 1).entries()',
     ),
     bug(
       'transaction applied in part',
-      'store/transactions.ts',
+      'server/store/transactions.ts',
       "if (typeof growth === 'string') return",
       "if (typeof growth === 'string' && at > 0) carryOut(tables, changes[0])\nif (typeof growth === 'string') return",
     ),
-    bug('transaction exceeds the byte limit', 'store/transactions.ts', 'growthBytes += typeof', 'growthBytes = typeof'),
+    bug(
+      'transaction exceeds the byte limit',
+      'server/store/transactions.ts',
+      'growthBytes += typeof',
+      'growthBytes = typeof',
+    ),
     // Numbered keys
-    bug('numbered key retired at the floor', 'store/numbered-keys.ts', 'request.number < (', 'request.number <= ('),
+    bug(
+      'numbered key retired at the floor',
+      'server/store/numbered-keys.ts',
+      'request.number < (',
+      'request.number <= (',
+    ),
     bug(
       'numbered batch answered with its first line',
-      'store/numbered-keys.ts',
+      'server/store/numbered-keys.ts',
       'commands[this.#line]',
       'commands[Math.min(this.#line, 1)]',
     ),
     bug(
       'numbered key used before the version was raised',
-      'store/store.ts',
+      'server/store/store.ts',
       'this.version >= since.numberedKeys && this.#tables',
       'this.#tables',
     ),
     // Schedules
-    bug('due time follows the deletion of its schedule', 'store/command.ts', " || command?.op === 'unschedule'", ''),
-    bug('due times begin again with the same definition', 'store/schedules.ts', '= isSame ? old', '= false ? old'),
+    bug(
+      'due time follows the deletion of its schedule',
+      'server/store/command.ts',
+      " || command?.op === 'unschedule'",
+      '',
+    ),
+    bug(
+      'due times begin again with the same definition',
+      'server/store/schedules.ts',
+      '= isSame ? old',
+      '= false ? old',
+    ),
     // Jobs
     bug(
       'job lost with its worker',
-      'store/jobs/attempts.ts',
+      'server/store/jobs/attempts.ts',
       "if (isOrderly) this.#tryAgain(job, this.#stopUnspent(job, 'released'), 0, job.details)",
       "if (isOrderly) { this.stop(job, 'released'); jobs.replace(job, null) }",
     ),
     bug(
       'job result accepted twice',
-      'store/transactions.ts',
+      'server/store/transactions.ts',
       "if (typeof found === 'string') return found",
       "if (typeof found === 'string') return found === 'job-finished' ? 0 : found",
     ),
-    bug('job finished with an old token', 'store/jobs/queues.ts', ' && job.runs.token === token) return', ') return'),
+    bug(
+      'job finished with an old token',
+      'server/store/jobs/queues.ts',
+      ' && job.runs.token === token) return',
+      ') return',
+    ),
     bug(
       'job overtakes a delayed one of its group',
-      'store/jobs/groups.ts',
+      'server/store/jobs/groups.ts',
       'hasEnded(job) || job.details.isAway',
       "hasEnded(job) || job.state === 'delayed' || job.details.isAway",
     ),
     bug(
       'job starts before its delay is over',
-      'store/jobs/queue.ts',
+      'server/store/jobs/queue.ts',
       'job.atMs <= timestampMs',
       'job.atMs <= timestampMs + 500',
     ),
     bug(
       'job exceeds the slots',
-      'store/jobs/workers.ts',
+      'server/store/jobs/workers.ts',
       'slots - jobIds.size - paused',
       'slots - (jobIds.size >> 1) - paused',
     ),
     bug(
       'job exceeds the concurrency',
-      'store/jobs/assignment.ts',
+      'server/store/jobs/assignment.ts',
       'stopping.size >= concurrency',
       'stopping.size > concurrency',
     ),
-    bug('job exceeds the rate', 'store/jobs/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
-    bug('job rate not taken from the snapshot', 'store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
+    bug('job exceeds the rate', 'server/store/jobs/queue.ts', 'this.#startsMs.slice(-rate.jobs)', '[]'),
+    bug('job rate not taken from the snapshot', 'server/store/jobs/queue.ts', 'this.#startsMs = [...startsMs]', ''),
     // Blame
     bug(
       'blame: finishes have no reserve',
-      'store/transactions.ts',
+      'server/store/transactions.ts',
       'isOfBegunJob ? fitsReserve(',
       'false ? fitsReserve(',
     ),
-    bug('blame: failures fill a full store', 'store/jobs/attempts.ts', 'isTight : isFull)', 'isTight : false)'),
+    bug('blame: failures fill a full store', 'server/store/jobs/attempts.ts', 'isTight : isFull)', 'isTight : false)'),
     bug(
       'blame: maxRun counts beyond the reserve',
-      'store/jobs/queue.ts',
+      'server/store/jobs/queue.ts',
       ' && this.#store.runsCountFromMs <= latestStartMs',
       '',
     ),
     bug(
       'blame: suspects run together',
-      'store/jobs/assignment.ts',
+      'server/store/jobs/assignment.ts',
       'if (isSuspect && sessions.runsSuspect(session)) continue',
       '',
     ),
     bug(
       'blame: retry returns to the worker that failed it',
-      'store/jobs/assignment.ts',
+      'server/store/jobs/assignment.ts',
       'if (doubt === 0 && failures === 0) return',
       'return',
     ),
-    bug('blame: silent sessions get jobs', 'store/jobs/workers.ts', 'isSilent ? 0 : ', ''),
-    bug('blame: place freed at once', 'store/jobs/attempts.ts', 'clusterTimeMs + stopWithinMs', 'clusterTimeMs'),
+    bug('blame: silent sessions get jobs', 'server/store/jobs/workers.ts', 'isSilent ? 0 : ', ''),
+    bug('blame: place freed at once', 'server/store/jobs/attempts.ts', 'clusterTimeMs + stopWithinMs', 'clusterTimeMs'),
     bug(
       'blame: chosen id forgotten with its result',
-      'store/jobs/retention.ts',
+      'server/store/jobs/retention.ts',
       'isNamed && untilMs > now.clusterTimeMs',
       'false',
     ),
     bug(
       'blame: result deleted before it can be read',
-      'store/jobs/retention.ts',
+      'server/store/jobs/retention.ts',
       'Math.max(keepMs, minResultMs)',
       'keepMs',
     ),
     bug(
       'blame: wide characters counted as narrow',
-      'store/size.ts',
+      'server/store/size.ts',
       'Math.max(utf8Bytes, 2 * text.length)',
       'utf8Bytes',
     ),
     bug(
       'blame: one-time schedule runs again',
-      'store/schedules.ts',
+      'server/store/schedules.ts',
       'Math.max(timing.atMs - 1, ranMs)',
       'timing.atMs - 1',
     ),

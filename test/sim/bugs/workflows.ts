@@ -3,11 +3,11 @@
 
 import { bug, inStoreTest, type PlantedBug, withWorkflows } from './bug.ts'
 
-const waits = 'store/jobs/waits.ts'
-const messages = 'store/jobs/messages.ts'
-const meta = 'store/jobs/meta.ts'
-const expiry = 'store/jobs/expiry.ts'
-const onFailure = 'store/jobs/on-failure.ts'
+const waits = 'server/store/jobs/waits.ts'
+const messages = 'server/store/jobs/messages.ts'
+const meta = 'server/store/jobs/meta.ts'
+const expiry = 'server/store/jobs/expiry.ts'
+const onFailure = 'server/store/jobs/on-failure.ts'
 
 export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ...inStoreTest('waits', 'a job wakes for its earliest wait', [
@@ -18,7 +18,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('waits: outcomes share a number', waits, 'first + at, meta', 'first, meta'),
   ]),
   ...inStoreTest('waits', 'new data ends the waits and deletes the records', [
-    bug('waits: steps deleted in spite of keepSteps', 'store/commands/transaction.ts', ' && !keepsSteps', ''),
+    bug('waits: steps deleted in spite of keepSteps', 'server/store/commands/transaction.ts', ' && !keepsSteps', ''),
   ]),
   ...inStoreTest('waits', 'a retry runs the failed step again', [
     bug('waits: retry keeps the failed step', meta, 'prefixes.failure + failedStep, ', ''),
@@ -44,8 +44,13 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('messages: lost with replace', meta, '[signalPrefix, prefixes.message]', '[signalPrefix]'),
   ]),
 
-  bug('unread: message of a done job is not reported', 'store/jobs/life.ts', "#close('succeed'", "#move('succeed'"),
-  bug('unread: winner of waitForAny is also reported', 'store/jobs/inbox.ts', 'winners.has(name) || ', ''),
+  bug(
+    'unread: message of a done job is not reported',
+    'server/store/jobs/life.ts',
+    "#close('succeed'",
+    "#move('succeed'",
+  ),
+  bug('unread: winner of waitForAny is also reported', 'server/store/jobs/inbox.ts', 'winners.has(name) || ', ''),
   ...inStoreTest('wait-for-any', 'the message that is earlier in the log wins', [
     bug('messages: first in the list wins', waits, '.sort(order)[0]', '[0]'),
   ]),
@@ -53,7 +58,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ...inStoreTest('waits', 'the outcomes of children are fixed', [
     bug(
       'outcomes: parent sees a later change of a child',
-      'store/jobs/fixed-outcomes.ts',
+      'server/store/jobs/fixed-outcomes.ts',
       '!isFixed(parent, place.step)',
       'true',
     ),
@@ -67,16 +72,16 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ]),
 
   ...inStoreTest('holds', 'starting over deletes the pin', [
-    bug('holds: pin survives starting over', 'store/jobs/meta.ts', ', prefixes.pin])', '])'),
+    bug('holds: pin survives starting over', 'server/store/jobs/meta.ts', ', prefixes.pin])', '])'),
   ]),
   ...inStoreTest('holds', 'each old worker gives back only one job', [
-    bug('holds: job returns to an old worker after a wait', 'store/jobs/assignment.ts', 'Number(isTooOld)', '0'),
+    bug('holds: job returns to an old worker after a wait', 'server/store/jobs/assignment.ts', 'Number(isTooOld)', '0'),
   ]),
 
   ...inStoreTest('on-failure', 'adds one job in the same entry', [
     bug(
       'onFailure: no job after a lost worker or a time-out',
-      'store/jobs/queues.ts',
+      'server/store/jobs/queues.ts',
       "transition === 'fail'",
       "transition === 'fail' && next?.runs.history.at(-1)?.outcome === 'failed'",
     ),
@@ -84,7 +89,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ...inStoreTest('on-failure', 'only a failure for good adds a job', [
     bug(
       'onFailure: job for every failed attempt',
-      'store/jobs/queues.ts',
+      'server/store/jobs/queues.ts',
       "transition === 'fail'",
       "transition === 'fail' || transition === 'tryAgain'",
     ),

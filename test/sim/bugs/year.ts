@@ -2,7 +2,7 @@
 
 import { bug, type PlantedBug } from './bug.ts'
 
-const loop = 'node/wiring/loop.ts'
+const loop = 'server/node/wiring/loop.ts'
 
 function inTest(file: string, title: string, planted: PlantedBug): PlantedBug {
   return { ...planted, directed: `test/sim/year/${file}.test.ts: ${title}` }
@@ -12,17 +12,27 @@ export const yearBugs: readonly PlantedBug[] = [
   inTest(
     'year',
     'in a year, nothing keeps growing',
-    bug('history of old queues never cleaned', 'node/services/jobs/job-history.ts', 'this.#byQueue.delete(name)', ''),
+    bug(
+      'history of old queues never cleaned',
+      'server/node/services/jobs/job-history.ts',
+      'this.#byQueue.delete(name)',
+      '',
+    ),
   ),
   inTest(
     'limits',
     'is announced a tenth ahead',
-    bug('limit reached without a warning', 'node/status/problems/store.ts', '...limitProblems(status, api),', ''),
+    bug(
+      'limit reached without a warning',
+      'server/node/status/problems/store.ts',
+      '...limitProblems(status, api),',
+      '',
+    ),
   ),
   inTest(
     'quiet-time',
     'a power loss of the leader',
-    bug('quiet time lost in an election', 'raft/leader.ts', 'role.clusterTimeOffsetMs += quietMs', ''),
+    bug('quiet time lost in an election', 'server/raft/leader.ts', 'role.clusterTimeOffsetMs += quietMs', ''),
   ),
   inTest(
     'quiet-time',

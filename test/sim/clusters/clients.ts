@@ -1,7 +1,7 @@
 // Clients that write different keys and commands at any running node, and read at any other.
 
-import { ProposalError, ReadError } from '../../../src/base/errors.ts'
-import { encodeSet } from '../../../src/store/command.ts'
+import { ProposalError, ReadError } from '../../../src/server/base/errors.ts'
+import { encodeSet } from '../../../src/server/store/command.ts'
 import type { Random } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import type { Machine } from './machine.ts'

@@ -1,9 +1,9 @@
 // The application beside a node. It keeps its state when the node loses its disk, as a database on another disk does.
 // It knows only the number of its position, as applications that were written for earlier releases do.
 
-import type { ApplicationHooks, ApplicationState, HookFailure } from '../../../src/delivery/hooks.ts'
-import { undescribed } from '../../../src/delivery/release/machine.ts'
-import type { Entry } from '../../../src/raft/entry.ts'
+import type { ApplicationHooks, ApplicationState, HookFailure } from '../../../src/server/delivery/hooks.ts'
+import { undescribed } from '../../../src/server/delivery/release/machine.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { Owner, World } from '../world/world.ts'
 
 const unavailable: HookFailure = { type: 'failed', kind: 'unavailable', reason: 'it is down', retryAfterMs: null }

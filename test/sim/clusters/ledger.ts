@@ -1,7 +1,7 @@
 // An application whose state shows everything that a command came with: its index, version and time.
 
-import type { ApplicationHooks, ApplyAnswer } from '../../../src/delivery/hooks.ts'
-import type { Entry } from '../../../src/raft/entry.ts'
+import type { ApplicationHooks, ApplyAnswer } from '../../../src/server/delivery/hooks.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'
 import { Database } from './database.ts'

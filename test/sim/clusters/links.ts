@@ -1,10 +1,10 @@
 // The links of one member, behind the `Transport` interface. As in production, a node dials the address in the
 // configuration and the one that the peer has announced, sends over the link that it dialled, and judges each greeting
-// with the functions of src/peers. It dials the members that it wants, and those that want it.
+// with the functions of src/server/peers. It dials the members that it wants, and those that want it.
 
-import { messageOf } from '../../../src/base/errors.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { Peer, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
+import { messageOf } from '../../../src/server/base/errors.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { Peer, Transport, TransportEvents, Visited } from '../../../src/server/node/ports.ts'
 import {
   departedCode,
   type Hello,
@@ -15,11 +15,11 @@ import {
   type PeerRefusal,
   refuseLostData,
   refuseWaiting,
-} from '../../../src/peers/handshake/handshake.ts'
-import { LostDataCheck } from '../../../src/peers/handshake/lost-data-check.ts'
-import type { Introduction, NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
-import type { Member } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+} from '../../../src/server/peers/handshake/handshake.ts'
+import { LostDataCheck } from '../../../src/server/peers/handshake/lost-data-check.ts'
+import type { Introduction, NodeAnswer } from '../../../src/server/peers/introductions/introduction.ts'
+import type { Member } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, ScheduledEvent, World } from '../world/world.ts'
 import type { Cluster } from './truth.ts'

@@ -1,16 +1,20 @@
 // Runs `restore` and `recover` with the production code, as an operator does. Some runs use `--force` although other
 // nodes object, because an operator cannot always tell whether the other machines are lost or only unreachable.
 
-import { exitCodes, FatalError, messageOf, SnapshotError } from '../../../src/base/errors.ts'
 import { nothing } from '../../../src/cli/offline/new-cluster.ts'
-import { beginningAfter } from '../../../src/founding/beginning.ts'
-import { type Asked, considerOthers } from '../../../src/founding/others.ts'
-import { recoveryOf } from '../../../src/founding/recovery.ts'
-import type { EntryId } from '../../../src/raft/entry.ts'
-import { checkBackup, type RestoreOptions, restoreDirectory } from '../../../src/storage/directory/restore-directory.ts'
-import { openSurvivor } from '../../../src/storage/directory/survivor.ts'
-import { createDurably, type Disk } from '../../../src/storage/disk/disk.ts'
-import { OpenSnapshot } from '../../../src/storage/snapshots/stored-snapshot.ts'
+import { exitCodes, FatalError, messageOf, SnapshotError } from '../../../src/server/base/errors.ts'
+import { beginningAfter } from '../../../src/server/founding/beginning.ts'
+import { type Asked, considerOthers } from '../../../src/server/founding/others.ts'
+import { recoveryOf } from '../../../src/server/founding/recovery.ts'
+import type { EntryId } from '../../../src/server/raft/entry.ts'
+import {
+  checkBackup,
+  type RestoreOptions,
+  restoreDirectory,
+} from '../../../src/server/storage/directory/restore-directory.ts'
+import { openSurvivor } from '../../../src/server/storage/directory/survivor.ts'
+import { createDurably, type Disk } from '../../../src/server/storage/disk/disk.ts'
+import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'

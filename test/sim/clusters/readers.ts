@@ -2,8 +2,8 @@
 // number of its position, also when the node belongs to another cluster later. None of them may miss a write without
 // being told.
 
-import { CompactedError, ReadError } from '../../../src/base/errors.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
+import { CompactedError, ReadError } from '../../../src/server/base/errors.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
 import type { World } from '../world/world.ts'
 import type { Machine } from './machine.ts'
 import type { Cluster, Truth, WriteReader } from './truth.ts'

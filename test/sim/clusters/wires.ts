@@ -2,7 +2,7 @@
 // histories begins with an address, as on a real network. An address may lead to another machine than its user expects,
 // or to none.
 
-import type { Introduction, NodeAnswer } from '../../../src/peers/introductions/introduction.ts'
+import type { Introduction, NodeAnswer } from '../../../src/server/peers/introductions/introduction.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'
 import type { Links } from './links.ts'

@@ -1,7 +1,7 @@
 // The processes that hold sessions. A supervisor replaces each one that dies, or whose member has left.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import { ProposalError } from '../../../src/base/errors.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { Member } from '../member.ts'
 import type { Random } from '../world/random.ts'
 import { Owner } from '../world/world.ts'

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { backlogSituations } from '../model/findings.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import type { Random } from '../world/random.ts'

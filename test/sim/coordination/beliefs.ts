@@ -1,8 +1,8 @@
 // Compares what clients believe in true time with each other and with the committed log. It also checks the rule from
 // which their safety follows, because the margin between 7.5 s and 10 s hides some violations of that rule.
 
-import type { GrantedLock } from '../../../src/node/contract.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
+import type { GrantedLock } from '../../../src/server/node/contract.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type { Member } from '../member.ts'
 import type { Stage } from './stage.ts'
 

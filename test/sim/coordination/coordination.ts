@@ -1,8 +1,8 @@
 // The part of a history that uses sessions, locks, queues and schedules. After the faults, all their work must end
 // within a bound, and leave no session behind.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import { exceededLimit } from '../model/jobs/adding.ts'
 import { reports } from '../problems.ts'

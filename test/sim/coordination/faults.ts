@@ -1,6 +1,6 @@
 // Faults of clients, and faults of sidecars that last about as long as a session is valid. The nemesis adds the others.
 
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type { Member } from '../member.ts'
 import type { SessionFaultKind } from '../profile.ts'
 import type { Network } from '../world/network.ts'

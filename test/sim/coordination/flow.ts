@@ -1,9 +1,9 @@
 // One attempt of a handler with steps, a sleep, a snooze and children. As with the real client, the handler runs from
 // the top in every attempt, and only the meta of its job tells it what is done already.
 
-import type { SessionEvent } from '../../../src/node/contract.ts'
-import type { AddJob, FinishJob } from '../../../src/store/commands/job-changes.ts'
-import type { Transaction } from '../../../src/store/commands/transaction.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
+import type { AddJob, FinishJob } from '../../../src/server/store/commands/job-changes.ts'
+import type { Transaction } from '../../../src/server/store/commands/transaction.ts'
 import { isOpen, type Run } from '../model/jobs/job.ts'
 import type { Session } from './session.ts'
 import { type Answer, groupNames, isApplied, isRefused, queueNames } from './stage.ts'

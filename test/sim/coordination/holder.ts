@@ -1,7 +1,7 @@
 // The tasks of a session that want locks. After `lost`, a task may work on for all the time that it was promised
 // before, and may never release the lock.
 
-import type { GrantedLock, SessionEvent } from '../../../src/node/contract.ts'
+import type { GrantedLock, SessionEvent } from '../../../src/server/node/contract.ts'
 import type { Session } from './session.ts'
 import { isRefused, lockNames } from './stage.ts'
 

@@ -1,9 +1,9 @@
 // Applications and operators that use what release 0.5.0 has brought: unique keys, fair groups, jobs with steps
 // and children, changes of single jobs, and the limits of queues. Some histories have none of this.
 
-import type { AddJob } from '../../../src/store/commands/job-changes.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { AddJob } from '../../../src/server/store/commands/job-changes.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { isOpen, type Job } from '../model/jobs/job.ts'
 import type { Random } from '../world/random.ts'
 import { flowParts } from './flow.ts'

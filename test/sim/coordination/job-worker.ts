@@ -2,8 +2,8 @@
 // the handler of a cancelled job has stopped. Sometimes it sends the outcome instead, also after the session has ended,
 // so the store must refuse its old tokens.
 
-import type { SessionEvent } from '../../../src/node/contract.ts'
-import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
+import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import type { Run } from '../model/jobs/job.ts'
 import { kindOf } from './blame.ts'
 import { Flow, type Outcome } from './flow.ts'

@@ -1,6 +1,6 @@
 // An application that numbers its jobs, and sends jobs to the front or the back of their line.
 
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import type { Random } from '../world/random.ts'
 import { NumberedClient } from './numbered-client.ts'
 import { queueNames, type Stage, storeCommand } from './stage.ts'

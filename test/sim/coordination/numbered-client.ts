@@ -1,8 +1,8 @@
 // A client that numbers its requests. It has several in progress, repeats them through any node, and sometimes gives
 // up. Copies of its requests arrive long after it has raised its floor.
 
-import { ProposalError } from '../../../src/base/errors.ts'
-import type { NewCommand } from '../../../src/node/contract.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
+import type { NewCommand } from '../../../src/server/node/contract.ts'
 import type { Random } from '../world/random.ts'
 import { type Answer, isApplied, type Stage } from './stage.ts'
 

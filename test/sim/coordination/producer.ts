@@ -1,12 +1,12 @@
 // Everything that needs no session: transactions, expiring keys, new jobs, schedules, and what operators do to locks
 // and queues.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { NewCommand } from '../../../src/node/contract.ts'
-import type { AddJob } from '../../../src/store/commands/job-changes.ts'
-import type { Timing } from '../../../src/store/commands/schedule-commands.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { NewCommand } from '../../../src/server/node/contract.ts'
+import type { AddJob } from '../../../src/server/store/commands/job-changes.ts'
+import type { Timing } from '../../../src/server/store/commands/schedule-commands.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import type { Random } from '../world/random.ts'
 import type { JobKind } from './blame.ts'
 import { NumberedClient } from './numbered-client.ts'

@@ -1,9 +1,9 @@
 // The client's side of one session. It believes as much as the contract allows, so that every promise of a node counts.
 // It continues the session when its sidecar restarts or its connection breaks.
 
-import type { GrantedLock, SessionEvent, SessionListener } from '../../../src/node/contract.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import type { GrantedLock, SessionEvent, SessionListener } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner } from '../world/world.ts'

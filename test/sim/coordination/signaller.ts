@@ -1,7 +1,7 @@
 // An application whose jobs wait for signals. It also lets jobs of others wait, runs done jobs again, and publishes
 // events. Half of the histories have none of this.
 
-import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { isOpen, type Job } from '../model/jobs/job.ts'
 import { signalsOf } from '../model/jobs/signals.ts'
 import type { Random } from '../world/random.ts'

@@ -1,11 +1,11 @@
 // What the clients of locks, queues and schedules share. All their durations are in true time (World.trueMs).
 
-import { since } from '../../../src/base/cluster-version.ts'
-import { ProposalError } from '../../../src/base/errors.ts'
-import type { AppliedCommand, NewCommand } from '../../../src/node/contract.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import { encodeLines } from '../../../src/store/transaction-lines.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
+import type { AppliedCommand, NewCommand } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import { encodeLines } from '../../../src/server/store/transaction-lines.ts'
 import type { Invariants } from '../invariants/invariants.ts'
 import type { Member } from '../member.ts'
 import type { Model } from '../model/model.ts'

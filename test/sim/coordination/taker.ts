@@ -1,9 +1,9 @@
 // A worker that asks for its jobs, as far as it does that. It uses every kind of finish, and sometimes pauses its queue
 // for a time. Its takes get lost, repeated and overtaken like any other request. It runs whatever its stream brings.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { FinishJob, TakeJobs } from '../../../src/store/commands/job-changes.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { FinishJob, TakeJobs } from '../../../src/server/store/commands/job-changes.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Outcome } from './flow.ts'
 import { NumberedClient } from './numbered-client.ts'
 import type { Session } from './session.ts'

@@ -1,9 +1,9 @@
 // Applications and operators that use workflows, messages, `expires`, `onFailure` and `onUnread`.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { AddJob, UpdateJob } from '../../../src/store/commands/job-changes.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { AddJob, UpdateJob } from '../../../src/server/store/commands/job-changes.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { isOpen, type Job } from '../model/jobs/job.ts'
 import { unreadQueue } from '../model/jobs/unread.ts'
 import type { Model } from '../model/model.ts'

@@ -1,10 +1,10 @@
 // One attempt of a handler of cluster version 10: steps with their own tries, and waits in parallel. As with the real
 // client, it runs from the top in every attempt, never ends a wait itself, and knows its past only from its records.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { SessionEvent } from '../../../src/node/contract.ts'
-import type { AddJob, AskedWait } from '../../../src/store/commands/job-changes.ts'
-import type { Transaction } from '../../../src/store/commands/transaction.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
+import type { AddJob, AskedWait } from '../../../src/server/store/commands/job-changes.ts'
+import type { Transaction } from '../../../src/server/store/commands/transaction.ts'
 import { type Outcome, passedOn } from './flow.ts'
 import type { Session } from './session.ts'
 import { type Answer, groupNames, isApplied, isRefused, queueNames } from './stage.ts'

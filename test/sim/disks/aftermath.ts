@@ -1,7 +1,7 @@
 // Beyond the first promise, a loss can end the single history. The committed log of the invariants then stops growing.
 // The checks that need this log end, and all others continue. Each node is compared with its own history instead.
 
-import { type Entry, type EntryId, isCommand } from '../../../src/raft/entry.ts'
+import { type Entry, type EntryId, isCommand } from '../../../src/server/raft/entry.ts'
 import { digestOfText, ReferenceStore } from '../invariants/reference-store.ts'
 import type { World } from '../world/world.ts'
 import type { DiskPromises } from './promises.ts'

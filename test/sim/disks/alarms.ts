@@ -1,7 +1,7 @@
 // Sees each fork that a node finds. A look at the status could miss an alarm of a process that ends soon.
 
-import type { Transport } from '../../../src/node/ports.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { Transport } from '../../../src/server/node/ports.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 
 /** A node finds a fork in a greeting, or in a message, after which it disconnects. */
 export function watchAlarms(transport: Transport, onAlarm: (peer: NodeId) => void): Transport {

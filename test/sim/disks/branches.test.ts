@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Entry } from '../../../src/raft/entry.ts'
-import type { Recovered } from '../../../src/raft/work.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
+import type { Recovered } from '../../../src/server/raft/work.ts'
 import { World } from '../world/world.ts'
 import { Branches } from './branches.ts'
 

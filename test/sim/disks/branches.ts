@@ -2,10 +2,10 @@
 // history. This tree stays true after a fork, when a term may have two leaders and an index two committed entries.
 
 import { crc32 } from 'node:zlib'
-import { decodeConfiguration, hasDeparted, isMember } from '../../../src/raft/configuration.ts'
-import type { Entry, EntryId } from '../../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
-import type { Recovered, Save } from '../../../src/raft/work.ts'
+import { decodeConfiguration, hasDeparted, isMember } from '../../../src/server/raft/configuration.ts'
+import type { Entry, EntryId } from '../../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import type { Recovered, Save } from '../../../src/server/raft/work.ts'
 import type { World } from '../world/world.ts'
 
 /** The entries of one leader. */

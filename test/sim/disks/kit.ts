@@ -1,8 +1,8 @@
 // The steps of the directed histories in which a disk goes back.
 
 import assert from 'node:assert/strict'
-import { voterIds } from '../../../src/raft/configuration.ts'
-import { encodeSet } from '../../../src/store/command.ts'
+import { voterIds } from '../../../src/server/raft/configuration.ts'
+import { encodeSet } from '../../../src/server/store/command.ts'
 import type { Member } from '../member.ts'
 import { reports } from '../problems.ts'
 import type { Profile } from '../profile.ts'

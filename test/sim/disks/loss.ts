@@ -1,7 +1,7 @@
 // What one node has forgotten, and whether it has acted on that. A loss alone forks no history: the node must vote
 // without its entries, or take part in a term that it had already left. Until then, it is like a node that is slow.
 
-import { type EntryId, isUpToDate } from '../../../src/raft/entry.ts'
+import { type EntryId, isUpToDate } from '../../../src/server/raft/entry.ts'
 
 /** The limits of the first promise. With an earlier release, the second one ends too. */
 export type Limit =

@@ -1,7 +1,7 @@
 // Checks the past segments of a node from outside: they have no gap, they reach as far back as the node says, and they
 // never make its disk full.
 
-import { isPastName } from '../../../src/storage/log/past-segments.ts'
+import { isPastName } from '../../../src/server/storage/log/past-segments.ts'
 import type { SimDisk } from '../world/disk.ts'
 import { batchesOf, logIdentityOf, type SegmentFile, segmentsOf } from '../world/log-files.ts'
 import type { World } from '../world/world.ts'

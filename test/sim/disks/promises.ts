@@ -1,11 +1,11 @@
 // The two promises of docs/guarantees.md about a disk that goes back, for one cluster of either simulator.
 // First: the history does not fork. Second, beyond the limits of the first: both sides stay, and report the fork.
 
-import type { RaftNode } from '../../../src/node/node.ts'
-import { decodeConfiguration, voterIds } from '../../../src/raft/configuration.ts'
-import { isUpToDate } from '../../../src/raft/entry.ts'
-import type { HardState, Save } from '../../../src/raft/work.ts'
-import type { DurableStorage } from '../../../src/storage/storage.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import { decodeConfiguration, voterIds } from '../../../src/server/raft/configuration.ts'
+import { isUpToDate } from '../../../src/server/raft/entry.ts'
+import type { HardState, Save } from '../../../src/server/raft/work.ts'
+import type { DurableStorage } from '../../../src/server/storage/storage.ts'
 import { reports } from '../problems.ts'
 import type { Owner, World } from '../world/world.ts'
 import { Branches } from './branches.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { batches, damage } from '../world/rot.ts'
 import { play } from './kit.ts'
 

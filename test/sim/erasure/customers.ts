@@ -1,13 +1,13 @@
 // Customers that ask to be forgotten. Each has a marked value, which is written, deleted and erased. Once an erasure
 // has reported success, no file of a member may hold the mark again, whether that file is durable or not.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import { ProposalError, ReadError } from '../../../src/base/errors.ts'
-import type { AppliedCommand } from '../../../src/node/contract.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
-import { describeErasure } from '../../../src/node/status/erasure-holders.ts'
-import type { Erasure } from '../../../src/status/erasure.ts'
-import { encodeSet, encodeStoreCommand } from '../../../src/store/command.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { ProposalError, ReadError } from '../../../src/server/base/errors.ts'
+import type { AppliedCommand } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import { describeErasure } from '../../../src/server/node/status/erasure-holders.ts'
+import type { Erasure } from '../../../src/server/status/erasure.ts'
+import { encodeSet, encodeStoreCommand } from '../../../src/server/store/command.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'

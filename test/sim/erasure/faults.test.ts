@@ -1,8 +1,8 @@
 // Erasures among the clients and the faults of ordinary seeds, with all their invariants. ERASURE_SEEDS sets how many.
 
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { nodeName } from '../../../src/raft/configuration.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { nodeName } from '../../../src/server/raft/configuration.ts'
 import { Clients } from '../clients.ts'
 import { followAdvice } from '../listeners/advice.ts'
 import { Nemesis } from '../nemesis.ts'

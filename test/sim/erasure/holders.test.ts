@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeName } from '../../../src/raft/configuration.ts'
+import { nodeName } from '../../../src/server/raft/configuration.ts'
 import { play as playWithApplication, propose, restart, setAside, untilEvent } from '../instances/kit.ts'
 import type { Member } from '../member.ts'
 import type { Profile } from '../profile.ts'

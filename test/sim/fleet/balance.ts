@@ -1,7 +1,7 @@
 // What the members of a fleet must become without any operator. This is written apart from
-// src/node/members/voter-plan.ts.
+// src/server/node/members/voter-plan.ts.
 
-import type { Configuration } from '../../../src/raft/configuration.ts'
+import type { Configuration } from '../../../src/server/raft/configuration.ts'
 import type { Member } from '../member.ts'
 
 /** Says what is wrong with the configuration while these machines run, at least three. Null when nothing is. */

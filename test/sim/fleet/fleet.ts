@@ -1,7 +1,7 @@
 // The part of a history in which about 20 machines come and go. After the faults, the members must find their balance
 // without any operator. Then one more thing happens to them while the clients continue: see `finales`.
 
-import { isMember } from '../../../src/raft/configuration.ts'
+import { isMember } from '../../../src/server/raft/configuration.ts'
 import type { Clients } from '../clients.ts'
 import { watchGaining } from '../gaining.ts'
 import { followAdvice } from '../listeners/advice.ts'

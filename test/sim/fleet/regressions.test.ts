@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { isMember } from '../../../src/raft/configuration.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { isMember } from '../../../src/server/raft/configuration.ts'
 import { isApplied, Stage } from '../coordination/stage.ts'
 import { watchGaining } from '../gaining.ts'
 import type { Member } from '../member.ts'

@@ -1,9 +1,9 @@
 // Watches how the leader chooses voters. A lost voter must go before its successor comes, because it would raise the
 // majority without helping to reach it.
 
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import { hasDeparted, isMember, voterIds } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import { hasDeparted, isMember, voterIds } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { Change } from '../invariants/truth.ts'
 import type { Site, Watcher } from '../site.ts'
 

@@ -1,10 +1,10 @@
 // Measures everything that the leader sends under a steady load, in the frames of the production codec.
 
-import { loadConfig, newPeerSecret } from '../../../src/config/config.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import { encodeMessage } from '../../../src/peers/wire/codec.ts'
-import { frame } from '../../../src/peers/wire/frames.ts'
-import { controlTypes, packHeader } from '../../../src/peers/wire/header.ts'
+import { loadConfig, newPeerSecret } from '../../../src/server/config/config.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import { encodeMessage } from '../../../src/server/peers/wire/codec.ts'
+import { frame } from '../../../src/server/peers/wire/frames.ts'
+import { controlTypes, packHeader } from '../../../src/server/peers/wire/header.ts'
 import type { Member } from '../member.ts'
 import { calmProfile, Scene } from '../scene.ts'
 

@@ -1,6 +1,6 @@
 // An autoscaler and its machines, which come, leave in order, die and return, several at a time.
 
-import { isManaged, nodeName, quorum, voterIds, voterLimits } from '../../../src/raft/configuration.ts'
+import { isManaged, nodeName, quorum, voterIds, voterLimits } from '../../../src/server/raft/configuration.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { freeAfterMs } from '../../../src/node/services/sessions/local-session.ts'
-import { encodeSet } from '../../../src/store/command.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { freeAfterMs } from '../../../src/server/node/services/sessions/local-session.ts'
+import { encodeSet } from '../../../src/server/store/command.ts'
 import { Steps } from '../disks/kit.ts'
 import { restart } from '../instances/kit.ts'
 import type { Member } from '../member.ts'

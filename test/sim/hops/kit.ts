@@ -1,7 +1,7 @@
 // What the scripts about hops and early commit share: a cluster in which only hops and syncs take time.
 
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import type { SessionEvent } from '../../../src/node/contract.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
 import { untilEvent } from '../instances/kit.ts'
 import type { Member } from '../member.ts'
 import type { Profile } from '../profile.ts'

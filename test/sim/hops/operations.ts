@@ -1,8 +1,8 @@
 // The operations whose hops are counted, with the calls that the API makes for them.
 
 import assert from 'node:assert/strict'
-import type { JobAttempt } from '../../../src/node/contract.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import type { JobAttempt } from '../../../src/server/node/contract.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import { command } from '../instances/kit.ts'
 import type { Member } from '../member.ts'

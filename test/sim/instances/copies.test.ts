@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { differingInstances } from '../../../src/node/status/problems/differing-instances.ts'
+import { differingInstances } from '../../../src/server/node/status/problems/differing-instances.ts'
 import { decodeState } from '../invariants/state-text.ts'
 import type { Scene } from '../scene.ts'
 import { findingOf, type Host, play, propose, proposeTelling, restart, setAside, untilApplied } from './kit.ts'

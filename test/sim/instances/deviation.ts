@@ -1,9 +1,9 @@
 // One instance of the application goes wrong. An operator may repair it during the faults, and does so after them.
 // Before that, the cluster must have named the wrong results. Afterwards, all states are equal and no finding is left.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { ComparedStates } from '../../../src/node/shared/application-views.ts'
-import { nodeName } from '../../../src/raft/configuration.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { ComparedStates } from '../../../src/server/node/shared/application-views.ts'
+import { nodeName } from '../../../src/server/raft/configuration.ts'
 import type { Flaw } from '../invariants/state-text.ts'
 import type { Member } from '../member.ts'
 import type { AppProfile } from '../profile.ts'

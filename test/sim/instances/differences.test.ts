@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProposalError } from '../../../src/base/errors.ts'
-import { encodeSet } from '../../../src/store/command.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
+import { encodeSet } from '../../../src/server/store/command.ts'
 import type { Scene } from '../scene.ts'
 import { flawsOf, isTrueOf } from './deviation.ts'
 import {

@@ -1,8 +1,8 @@
 // What may leave a node: nothing of an instance that is set aside, and no new message for a node of an older release.
 // A node knows that its instance is set aside as soon as its store has applied the finding.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type { Member } from '../member.ts'
 import type { Site, Watcher } from '../site.ts'
 

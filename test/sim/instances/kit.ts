@@ -1,8 +1,8 @@
 // What the scripts about instances of the application share.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { AppliedCommand } from '../../../src/node/contract.ts'
-import type { Finding } from '../../../src/store/application.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { AppliedCommand } from '../../../src/server/node/contract.ts'
+import type { Finding } from '../../../src/server/store/application.ts'
 import type { Member } from '../member.ts'
 import type { AppProfile, MachineProfile, Profile } from '../profile.ts'
 import { calmProfile, Scene } from '../scene.ts'

@@ -1,6 +1,6 @@
 // What the cluster must say about a wrong result once the faults have ended.
 
-import { quorum, voterIds } from '../../../src/raft/configuration.ts'
+import { quorum, voterIds } from '../../../src/server/raft/configuration.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 

@@ -1,7 +1,7 @@
 // A simulated operator deploys releases of the application instance by instance, and rolls some of them back. A client
 // proposes commands that need a version. After the faults, every instance gets the newest release.
 
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'

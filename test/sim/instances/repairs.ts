@@ -1,7 +1,7 @@
 // What a repair promises when the log says that it is done: the replaced state is in a file, and the wrong state is
 // gone from the application and from its node's snapshot, so that no restart brings it back.
 
-import type { AppInstance } from '../../../src/store/application.ts'
+import type { AppInstance } from '../../../src/server/store/application.ts'
 import { decodeState } from '../invariants/state-text.ts'
 import type { Member } from '../member.ts'
 import type { Site, Watcher } from '../site.ts'

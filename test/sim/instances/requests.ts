@@ -1,7 +1,7 @@
 // Requests of an operator or a client to any running node. They end with null when the node refuses them, or dies.
 
-import { ProposalError, ReadError, RepairError } from '../../../src/base/errors.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
+import { ProposalError, ReadError, RepairError } from '../../../src/server/base/errors.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 import type { Random } from '../world/random.ts'

@@ -2,9 +2,9 @@
 // applies the same entries (state machine safety). Each entry is durable on a majority first, and each command commits
 // once.
 
-import { quorum, voterIds } from '../../../src/raft/configuration.ts'
-import { type Entry, type EntryId, isCommand, isUpToDate, type NodeId } from '../../../src/raft/entry.ts'
-import type { CommitState } from '../../../src/raft/state.ts'
+import { quorum, voterIds } from '../../../src/server/raft/configuration.ts'
+import { type Entry, type EntryId, isCommand, isUpToDate, type NodeId } from '../../../src/server/raft/entry.ts'
+import type { CommitState } from '../../../src/server/raft/state.ts'
 import type { Keys } from './keys.ts'
 import type { NodeRecord, Terms } from './node-record.ts'
 import { meaningOf, ReferenceItems } from './reference-items.ts'

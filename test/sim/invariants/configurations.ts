@@ -1,7 +1,7 @@
 // The members of the cluster, as the logs of the nodes say. No check has a list of members of its own.
 
-import { type Configuration, decodeConfiguration, voterIds } from '../../../src/raft/configuration.ts'
-import type { Entry, EntryId } from '../../../src/raft/entry.ts'
+import { type Configuration, decodeConfiguration, voterIds } from '../../../src/server/raft/configuration.ts'
+import type { Entry, EntryId } from '../../../src/server/raft/entry.ts'
 import type { Terms } from './node-record.ts'
 
 interface Seen extends EntryId {

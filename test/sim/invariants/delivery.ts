@@ -1,7 +1,7 @@
 // The position that delivery reports for an application. It rises with each acknowledgement, and falls only when the
 // application has lost state.
 
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { CommittedLog } from './committed-log.ts'
 import type { Truth } from './truth.ts'
 

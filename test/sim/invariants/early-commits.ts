@@ -1,9 +1,9 @@
 // A follower may commit what its leader has told, before that leader knows of it. So a told entry must be durable on
 // the leader, and it counts like a committed one when a node is confirmed after a boot.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
-import type { AppendEntries } from '../../../src/raft/messages.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
+import type { AppendEntries } from '../../../src/server/raft/messages.ts'
 import type { Model } from '../model/model.ts'
 import type { CommittedLog } from './committed-log.ts'
 import type { Truth } from './truth.ts'

@@ -2,7 +2,7 @@
 // entry after the same predecessor, so they agree on everything before it (log matching, §5.3). Times in the log never
 // go back.
 
-import type { Entry, EntryId } from '../../../src/raft/entry.ts'
+import type { Entry, EntryId } from '../../../src/server/raft/entry.ts'
 
 interface Seen {
   readonly entry: Entry

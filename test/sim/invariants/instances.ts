@@ -2,12 +2,12 @@
 // as flawed, so these checks know which side is right.
 
 import { isDeepStrictEqual } from 'node:util'
-import { since } from '../../../src/base/cluster-version.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { NodeEvent } from '../../../src/node/ports.ts'
-import { quorum, voterIds } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
-import type { AppInstance, Finding } from '../../../src/store/application.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { NodeEvent } from '../../../src/server/node/ports.ts'
+import { quorum, voterIds } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
+import type { AppInstance, Finding } from '../../../src/server/store/application.ts'
 import type { ModelApplication } from '../model/application.ts'
 import type { Flaw } from './state-text.ts'
 import type { Truth } from './truth.ts'

@@ -1,14 +1,14 @@
 // The invariants of the cluster, checked at each message, save, commit and answer. This class passes each report on to
 // the parts that check it.
 
-import type { Leadership, NewCommand } from '../../../src/node/contract.ts'
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { CommitState, SnapshotFile, Standing } from '../../../src/node/ports.ts'
-import type { Configuration, Member } from '../../../src/raft/configuration.ts'
-import { hasDeparted } from '../../../src/raft/configuration.ts'
-import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
-import type { Recovered, Save } from '../../../src/raft/work.ts'
+import type { Leadership, NewCommand } from '../../../src/server/node/contract.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { CommitState, SnapshotFile, Standing } from '../../../src/server/node/ports.ts'
+import type { Configuration, Member } from '../../../src/server/raft/configuration.ts'
+import { hasDeparted } from '../../../src/server/raft/configuration.ts'
+import type { Entry, EntryId, NodeId } from '../../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import type { Recovered, Save } from '../../../src/server/raft/work.ts'
 import type { Model } from '../model/model.ts'
 import type { AppProfile } from '../profile.ts'
 import type { World } from '../world/world.ts'

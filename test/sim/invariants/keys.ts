@@ -1,7 +1,7 @@
 // Exactly once, checked from outside. The committed log holds a live idempotency key only once, and every node answers
 // a repeated request with the entry that has the key.
 
-import type { Entry, NodeId } from '../../../src/raft/entry.ts'
+import type { Entry, NodeId } from '../../../src/server/raft/entry.ts'
 import type { World } from '../world/world.ts'
 import type { KeyedEntry, ReferenceStore } from './reference-store.ts'
 

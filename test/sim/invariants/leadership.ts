@@ -1,9 +1,9 @@
 // The leadership events of applications. Per term, one application gets `acquired`, with a rising token, after it has
 // applied everything that was committed before the election.
 
-import type { Leadership } from '../../../src/node/contract.ts'
-import { nodeName } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { Leadership } from '../../../src/server/node/contract.ts'
+import { nodeName } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { CommittedLog } from './committed-log.ts'
 import type { Truth } from './truth.ts'
 

@@ -1,9 +1,9 @@
 // A member that has lost data must be refused by every node that can notice it. A node remembers the data directory and
 // the newest run of each member permanently, and everything else until its process ends.
 
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { Run, Standing } from '../../../src/node/ports.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { Run, Standing } from '../../../src/server/node/ports.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { Truth } from './truth.ts'
 
 interface Known {

@@ -3,10 +3,10 @@
 // index identify an entry. Entries that a snapshot has replaced stay in the list, because the node still holds their
 // effects.
 
-import type { Entry, EntryId, NodeId } from '../../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
-import type { HardState, Recovered, Save } from '../../../src/raft/work.ts'
-import { isErasure } from '../../../src/storage/log/record.ts'
+import type { Entry, EntryId, NodeId } from '../../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import type { HardState, Recovered, Save } from '../../../src/server/raft/work.ts'
+import { isErasure } from '../../../src/server/storage/log/record.ts'
 
 /** Terms by index; index 0 is before the first entry. */
 export type Terms = number[]

@@ -2,15 +2,15 @@
 // promise that must survive a power loss. Also checks that each term has at most one leader (election safety), and that
 // it holds every committed entry (leader completeness). A relay passes on only committed entries.
 
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type {
   AppendEntries,
   AppendEntriesResponse,
   CommittedEntries,
   RequestVote,
   RequestVoteResponse,
-} from '../../../src/raft/messages.ts'
+} from '../../../src/server/raft/messages.ts'
 import type { CommittedLog } from './committed-log.ts'
 import type { NodeRecord } from './node-record.ts'
 import type { Truth } from './truth.ts'

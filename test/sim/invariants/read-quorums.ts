@@ -1,10 +1,10 @@
 // A leader answers the read of another member only if a majority has shown that it was still in the term after the read
 // began. A stale value would also reveal a missing quorum, but only in the rare history that has a second leader then.
 
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import { type Configuration, quorum, voterIds } from '../../../src/raft/configuration.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
-import type { ReadIndexResponse } from '../../../src/raft/messages.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import { type Configuration, quorum, voterIds } from '../../../src/server/raft/configuration.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
+import type { ReadIndexResponse } from '../../../src/server/raft/messages.ts'
 import type { Truth } from './truth.ts'
 
 interface Question {

@@ -1,8 +1,8 @@
 // Checks what nodes save: hard state never goes back, logs have no gaps, leaders only append, and committed entries
 // stay. After a restart, a node must find everything that it has saved.
 
-import type { Entry, NodeId } from '../../../src/raft/entry.ts'
-import type { Recovered, Save } from '../../../src/raft/work.ts'
+import type { Entry, NodeId } from '../../../src/server/raft/entry.ts'
+import type { Recovered, Save } from '../../../src/server/raft/work.ts'
 import type { NodeRecord } from './node-record.ts'
 import type { Truth } from './truth.ts'
 

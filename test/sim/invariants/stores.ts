@@ -1,7 +1,7 @@
 // The built-in store of every node, in memory and in snapshots. At the same index it is the same on every node, and
 // matches the log.
 
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { CommittedLog } from './committed-log.ts'
 import { differenceOf, digestOfText, ReferenceStore } from './reference-store.ts'
 import type { Truth } from './truth.ts'

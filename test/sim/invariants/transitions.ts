@@ -1,7 +1,7 @@
-// Every change of a job is a transition that the table in src/store/jobs/life.ts allows.
+// Every change of a job is a transition that the table in src/server/store/jobs/life.ts allows.
 
-import { phaseOf, type TransitionRule, transitions } from '../../../src/store/jobs/life.ts'
-import type { JobChange, Publication, Queues } from '../../../src/store/jobs/queues.ts'
+import { phaseOf, type TransitionRule, transitions } from '../../../src/server/store/jobs/life.ts'
+import type { JobChange, Publication, Queues } from '../../../src/server/store/jobs/queues.ts'
 import type { Findings } from '../model/findings.ts'
 
 export function checkingTransitions<Result>(queues: Queues, findings: Findings, apply: () => Result): Result {

@@ -1,8 +1,8 @@
 // Knowledge about the whole cluster that the invariants share.
 
-import { type Configuration, voterIds } from '../../../src/raft/configuration.ts'
-import type { Entry, NodeId } from '../../../src/raft/entry.ts'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
+import { type Configuration, voterIds } from '../../../src/server/raft/configuration.ts'
+import type { Entry, NodeId } from '../../../src/server/raft/entry.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
 import { epochMs, maxRate } from '../world/clock.ts'
 import type { World } from '../world/world.ts'
 import { Configurations } from './configurations.ts'

@@ -1,7 +1,7 @@
 // The versions of the application's rules. Each command runs under the version of its index, on every instance and on
 // every replay. The version rises only when the application of every member has reported it.
 
-import type { NodeId } from '../../../src/raft/entry.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
 import type { ModelApplication } from '../model/application.ts'
 import type { Truth } from './truth.ts'
 

@@ -1,6 +1,6 @@
 // The database of a simulated listener: the commands that it has applied, and their effect.
 
-import type { Entry } from '../../../src/raft/entry.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import { ReferenceItems } from '../invariants/reference-items.ts'
 
 export class Database {

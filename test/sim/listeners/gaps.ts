@@ -1,9 +1,9 @@
 // Which commands the listener of each member may miss. A gap needs a cause that has happened to that member, or to the
 // source of its snapshot. The cause excuses only the entries that it has taken away.
 
-import type { PeerMessage } from '../../../src/node/peer-messages.ts'
-import type { Entry, NodeId } from '../../../src/raft/entry.ts'
-import type { ListenersCommand } from '../../../src/store/listeners.ts'
+import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
+import type { Entry, NodeId } from '../../../src/server/raft/entry.ts'
+import type { ListenersCommand } from '../../../src/server/store/listeners.ts'
 import type { Site, Watcher } from '../site.ts'
 
 interface Log {

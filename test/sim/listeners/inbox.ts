@@ -1,10 +1,10 @@
 // Checks the requests to one listener: commands come in order, `after` names the previous one, and none is left out
 // without `missed` or without a cause. The reference is the history of the sending node, which exists after a fork too.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { ListenerRequest } from '../../../src/delivery/listener/listener.ts'
-import type { DeliveredBarrier } from '../../../src/node/contract.ts'
-import { type Entry, isCommand } from '../../../src/raft/entry.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
+import type { DeliveredBarrier } from '../../../src/server/node/contract.ts'
+import { type Entry, isCommand } from '../../../src/server/raft/entry.ts'
 import type { Member, Surroundings } from '../member.ts'
 import { rejectedMark } from '../world/application.ts'
 

@@ -1,9 +1,9 @@
 // The operator of the listeners deploys broken releases, restores old backups of their databases, redelivers and skips.
 // It checks that each answer of a node says what has really happened.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import { RedeliveryError, SkipError } from '../../../src/base/errors.ts'
-import { nodeName } from '../../../src/raft/configuration.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { RedeliveryError, SkipError } from '../../../src/server/base/errors.ts'
+import { nodeName } from '../../../src/server/raft/configuration.ts'
 import { Requests } from '../instances/requests.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'

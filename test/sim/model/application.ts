@@ -1,6 +1,6 @@
 // What the log says about the application: its version at each index, and the records of its instances.
 
-import type { AppInstance, ApplicationCommand } from '../../../src/store/application.ts'
+import type { AppInstance, ApplicationCommand } from '../../../src/server/store/application.ts'
 
 const done = { ok: true }
 const outdated = { ok: false, code: 'outdated' }

@@ -1,7 +1,7 @@
 // The expected locks: one list of all claims in the order of the log. The first claim of each lock holds it.
 
-import type { Now } from '../../../src/store/entry-context.ts'
-import type { StoreView } from '../../../src/store/store.ts'
+import type { Now } from '../../../src/server/store/entry-context.ts'
+import type { StoreView } from '../../../src/server/store/store.ts'
 import type { Findings } from './findings.ts'
 
 interface ClaimName {

@@ -1,10 +1,10 @@
 // A sequential model of keys, transactions, sessions, locks, queues and schedules. This folder imports only types from
 // the production code. The histories stay far below the limits of one entry, so the model does not know them.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import type { Job as StoredJob } from '../../../src/store/jobs/job.ts'
-import type { StoreResult, StoreView } from '../../../src/store/store.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import type { Job as StoredJob } from '../../../src/server/store/jobs/job.ts'
+import type { StoreResult, StoreView } from '../../../src/server/store/store.ts'
 import { ModelApplication } from './application.ts'
 import type { Findings } from './findings.ts'
 import { add } from './jobs/adding.ts'

@@ -1,8 +1,8 @@
 // The expected due times, from a calendar of its own. Each entry of a schedule must carry exactly the next one.
 
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import type { Now } from '../../../src/store/entry-context.ts'
-import type { Due } from '../../../src/store/schedules.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import type { Now } from '../../../src/server/store/entry-context.ts'
+import type { Due } from '../../../src/server/store/schedules.ts'
 import type { Findings } from './findings.ts'
 import { type Counting, jsonBytes } from './texts.ts'
 

@@ -1,10 +1,10 @@
 // A transaction takes effect completely or not at all. The production store must give the same result as the model.
 
-import { since } from '../../../src/base/cluster-version.ts'
-import type { JobCondition, SendMessage } from '../../../src/store/commands/job-changes.ts'
-import type { Condition, Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
-import type { TakeResult } from '../../../src/store/jobs/takes.ts'
-import type { ChangeResult, TransactionResult } from '../../../src/store/transactions.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { JobCondition, SendMessage } from '../../../src/server/store/commands/job-changes.ts'
+import type { Condition, Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import type { TakeResult } from '../../../src/server/store/jobs/takes.ts'
+import type { ChangeResult, TransactionResult } from '../../../src/server/store/transactions.ts'
 import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update, withData } from './jobs/editing.ts'
 import { extraBytes, isOpen, type Job } from './jobs/job.ts'

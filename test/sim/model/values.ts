@@ -1,8 +1,8 @@
 // The expected keys of the store. A key whose time is over is absent at once, but takes room until a sweep or a write.
 
-import type { Now } from '../../../src/store/entry-context.ts'
-import type { StoredValue } from '../../../src/store/key-values.ts'
-import type { StoreView } from '../../../src/store/store.ts'
+import type { Now } from '../../../src/server/store/entry-context.ts'
+import type { StoredValue } from '../../../src/server/store/key-values.ts'
+import type { StoreView } from '../../../src/server/store/store.ts'
 import type { Findings } from './findings.ts'
 import { type Counting, jsonBytes, nameBytes } from './texts.ts'
 

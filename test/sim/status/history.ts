@@ -1,7 +1,7 @@
 // A history about the status. A cluster with the default timeouts first works, then has one or two lasting faults, and
 // then heals. The faults of the other histories end too soon for the status to show them.
 
-import { newestVersion } from '../../../src/base/cluster-version.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
 import type { AppProfile, Profile } from '../profile.ts'
 import { calmProfile } from '../scene.ts'
 import { Site } from '../site.ts'

@@ -1,8 +1,8 @@
 // Users beside each node. They make every kind of call at a steady rate, with the default timeout, and tell the checker
 // what they experience.
 
-import type { AppliedCommand, NewCommand } from '../../../src/node/contract.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
+import type { AppliedCommand, NewCommand } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
 import { Progress } from '../progress.ts'

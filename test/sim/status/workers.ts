@@ -1,8 +1,8 @@
 // One plain worker beside each node. It opens a new session when its node has restarted, or its session has ended.
 
-import type { SessionEvent } from '../../../src/node/contract.ts'
-import type { RaftNode } from '../../../src/node/node.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'

@@ -14,11 +14,11 @@ import type {
   ApplyOutcome,
   HookFailure,
   RestoreOutcome,
-} from '../../../src/delivery/hooks.ts'
-import { judgeApplyAnswer } from '../../../src/delivery/http/answers.ts'
-import { withoutEndMark } from '../../../src/delivery/http/end-mark.ts'
-import { type Description, undescribed } from '../../../src/delivery/release/machine.ts'
-import type { Entry } from '../../../src/raft/entry.ts'
+} from '../../../src/server/delivery/hooks.ts'
+import { judgeApplyAnswer } from '../../../src/server/delivery/http/answers.ts'
+import { withoutEndMark } from '../../../src/server/delivery/http/end-mark.ts'
+import { type Description, undescribed } from '../../../src/server/delivery/release/machine.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { Aftermath } from '../disks/aftermath.ts'
 import type { Invariants } from '../invariants/invariants.ts'
 import { ReferenceItems, resultOf } from '../invariants/reference-items.ts'

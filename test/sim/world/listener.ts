@@ -1,9 +1,9 @@
 // A simulated listener with its database. It may be slow, down or broken, lose answers, and lose its newest commands.
 // listeners/inbox.ts checks the requests that it gets.
 
-import type { ListenerOutcome } from '../../../src/delivery/http/answers.ts'
-import type { ListenerHook, ListenerRequest } from '../../../src/delivery/listener/listener.ts'
-import type { Entry } from '../../../src/raft/entry.ts'
+import type { ListenerOutcome } from '../../../src/server/delivery/http/answers.ts'
+import type { ListenerHook, ListenerRequest } from '../../../src/server/delivery/listener/listener.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
 import { Database } from '../listeners/database.ts'
 import { Inbox, isMarked } from '../listeners/inbox.ts'
 import type { Member, Surroundings } from '../member.ts'

@@ -9,7 +9,7 @@ import {
   logIdentity,
   segmentHeaderBytes,
   segmentNumber,
-} from '../../../src/storage/log/segment.ts'
+} from '../../../src/server/storage/log/segment.ts'
 import type { SimDisk } from './disk.ts'
 import type { Inode } from './inode.ts'
 

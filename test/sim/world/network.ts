@@ -3,10 +3,22 @@
 // reordered. Reports, forwarded proposals and their answers are never duplicated, as with TCP. Snapshot chunks and
 // forwarded proposals have a bulk link. Both links have a bandwidth, so a message leaves only after all earlier ones.
 
-import type { ForwardedProposals, Newcomer, PeerMessage, SnapshotChunk } from '../../../src/node/peer-messages.ts'
-import type { ClusterState, Peer, Standing, Transport, TransportEvents, Visited } from '../../../src/node/ports.ts'
-import type { NodeId } from '../../../src/raft/entry.ts'
-import type { Testimony } from '../../../src/raft/fork.ts'
+import type {
+  ForwardedProposals,
+  Newcomer,
+  PeerMessage,
+  SnapshotChunk,
+} from '../../../src/server/node/peer-messages.ts'
+import type {
+  ClusterState,
+  Peer,
+  Standing,
+  Transport,
+  TransportEvents,
+  Visited,
+} from '../../../src/server/node/ports.ts'
+import type { NodeId } from '../../../src/server/raft/entry.ts'
+import type { Testimony } from '../../../src/server/raft/fork.ts'
 import { epochMs } from './clock.ts'
 import type { Random } from './random.ts'
 import type { Owner, World } from './world.ts'

@@ -1,7 +1,7 @@
 // Damages the log, a snapshot or the metafile of a disk: one bit flips, or a whole block becomes zeros.
 
-import { batchHeaderBytes, segmentHeaderBytes } from '../../../src/storage/log/segment.ts'
-import { snapshotHeaderBytes } from '../../../src/storage/snapshots/snapshot-file.ts'
+import { batchHeaderBytes, segmentHeaderBytes } from '../../../src/server/storage/log/segment.ts'
+import { snapshotHeaderBytes } from '../../../src/server/storage/snapshots/snapshot-file.ts'
 import type { SimDisk } from './disk.ts'
 import type { Inode } from './inode.ts'
 import { batchesOf, logIdentityOf, segmentsOf } from './log-files.ts'

@@ -1,12 +1,12 @@
 // What the scripts of long times share: days that pass in an instant, and the requests of users and operators.
 
 import assert from 'node:assert/strict'
-import type { RaftNode } from '../../../src/node/node.ts'
-import { findProblems, type Problem } from '../../../src/node/status/diagnosis.ts'
-import type { Loop } from '../../../src/node/wiring/loop.ts'
-import { ownChange } from '../../../src/node/writes/routing.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import { findProblems, type Problem } from '../../../src/server/node/status/diagnosis.ts'
+import type { Loop } from '../../../src/server/node/wiring/loop.ts'
+import { ownChange } from '../../../src/server/node/writes/routing.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
 import type { Scene } from '../scene.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProblemName } from '../../../src/node/status/diagnosis.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { ProblemName } from '../../../src/server/node/status/diagnosis.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { calmProfile, Scene } from '../scene.ts'
 import { dayMs, nodeOf, problemsOf, send, skip, transaction } from './kit.ts'
 

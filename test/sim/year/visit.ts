@@ -1,8 +1,8 @@
 // One process of a user, from its start to its end. It has a session and numbered requests, as the real clients do.
 
 import assert from 'node:assert/strict'
-import type { SessionEvent } from '../../../src/node/contract.ts'
-import type { TableCommand } from '../../../src/store/commands/table-command.ts'
+import type { SessionEvent } from '../../../src/server/node/contract.ts'
+import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { Member } from '../member.ts'
 import type { Scene } from '../scene.ts'
 import { nodeOf, send, timeoutMs, transaction } from './kit.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMetrics, type Metrics } from '../../../src/telemetry/metrics.ts'
+import { createMetrics, type Metrics } from '../../../src/server/telemetry/metrics.ts'
 import type { Member } from '../member.ts'
 import { Scene } from '../scene.ts'
 import { loopOf, nodeOf, problemsOf } from './kit.ts'

@@ -2,8 +2,8 @@
 // seconds around midnight, and the clocks jump over the rest.
 
 import assert from 'node:assert/strict'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import { signed } from '../../../src/store/audit/signature.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { signed } from '../../../src/server/store/audit/signature.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
 import type { Profile } from '../profile.ts'

@@ -7,9 +7,9 @@ import { createInterface } from 'node:readline'
 import test, { describe } from 'node:test'
 import { compiledPath } from '../../../scripts/build/compile.ts'
 import { until } from '../../../scripts/harness/until.ts'
-import { exitCodes, FatalError } from '../../../src/base/errors.ts'
-import { holderOf, lockDirectory } from '../../../src/storage/directory/directory-lock.ts'
-import { isLockName, parseOwner, startTimeOf } from '../../../src/storage/directory/lock-owner.ts'
+import { exitCodes, FatalError } from '../../../src/server/base/errors.ts'
+import { holderOf, lockDirectory } from '../../../src/server/storage/directory/directory-lock.ts'
+import { isLockName, parseOwner, startTimeOf } from '../../../src/server/storage/directory/lock-owner.ts'
 import { temporaryDirectory } from '../storage-kit.ts'
 
 const program = compiledPath('test/storage/directory/lock-holder.ts')

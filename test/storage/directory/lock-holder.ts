@@ -1,7 +1,7 @@
 // A separate process that locks the given directory, prints the outcome, and holds the lock until it is killed.
 
-import { FatalError } from '../../../src/base/errors.ts'
-import { lockDirectory } from '../../../src/storage/directory/directory-lock.ts'
+import { FatalError } from '../../../src/server/base/errors.ts'
+import { lockDirectory } from '../../../src/server/storage/directory/directory-lock.ts'
 
 const directory = process.argv[2] as string
 try {

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { exitCodes, FatalError } from '../../../src/base/errors.ts'
-import { segmentName } from '../../../src/storage/log/segment.ts'
+import { exitCodes, FatalError } from '../../../src/server/base/errors.ts'
+import { segmentName } from '../../../src/server/storage/log/segment.ts'
 import { entry } from '../../entries.ts'
 import { losesNothing, MemoryDisk, systemError } from '../memory-disk.ts'
 import { directory, entries, founding, ids, isDataError, open, readAll } from '../storage-kit.ts'

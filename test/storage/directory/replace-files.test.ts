@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
-import { StorageFullError } from '../../../src/base/errors.ts'
-import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/storage/directory/old-directories.ts'
-import { isFounded } from '../../../src/storage/directory/open-directory.ts'
+import { StorageFullError } from '../../../src/server/base/errors.ts'
+import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/server/storage/directory/old-directories.ts'
+import { isFounded } from '../../../src/server/storage/directory/open-directory.ts'
 import {
   type HeldDirectory,
   isUndone,
@@ -15,10 +15,10 @@ import {
   putBack,
   replaceFiles,
   rollBack,
-} from '../../../src/storage/directory/replace-files.ts'
-import { checkBackup, refuseUsed, restoreDirectory } from '../../../src/storage/directory/restore-directory.ts'
-import { openSurvivor } from '../../../src/storage/directory/survivor.ts'
-import { OpenSnapshot } from '../../../src/storage/snapshots/stored-snapshot.ts'
+} from '../../../src/server/storage/directory/replace-files.ts'
+import { checkBackup, refuseUsed, restoreDirectory } from '../../../src/server/storage/directory/restore-directory.ts'
+import { openSurvivor } from '../../../src/server/storage/directory/survivor.ts'
+import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { losesEverything, losesSome, MemoryDisk } from '../memory-disk.ts'
 import { directory, encodeSnapshot, entries, founding, open, seeded, snapshotMetadata } from '../storage-kit.ts'
 

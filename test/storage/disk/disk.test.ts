@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { symlink } from 'node:fs/promises'
 import test from 'node:test'
-import type { Disk } from '../../../src/storage/disk/disk.ts'
-import { createDurably } from '../../../src/storage/disk/disk.ts'
-import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
+import type { Disk } from '../../../src/server/storage/disk/disk.ts'
+import { createDurably } from '../../../src/server/storage/disk/disk.ts'
+import { nodeDisk } from '../../../src/server/storage/disk/node-disk.ts'
 import { losesEverything, losesNothing, losesSome, MemoryDisk, systemError } from '../memory-disk.ts'
 import { seeded, temporaryDirectory } from '../storage-kit.ts'
 

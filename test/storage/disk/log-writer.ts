@@ -3,10 +3,10 @@
 // afterwards is printed too.
 
 import { writeSync } from 'node:fs'
-import { FatalError } from '../../../src/base/errors.ts'
-import { systemClock } from '../../../src/node/wiring/system-clock.ts'
-import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
-import { openStorage } from '../../../src/storage/storage.ts'
+import { FatalError } from '../../../src/server/base/errors.ts'
+import { systemClock } from '../../../src/server/node/wiring/system-clock.ts'
+import { nodeDisk } from '../../../src/server/storage/disk/node-disk.ts'
+import { openStorage } from '../../../src/server/storage/storage.ts'
 import { entry } from '../../entries.ts'
 import { seeded, turn } from '../storage-kit.ts'
 

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { segmentName, segmentNumber } from '../../../src/storage/log/segment.ts'
+import { segmentName, segmentNumber } from '../../../src/server/storage/log/segment.ts'
 import { entry } from '../../entries.ts'
 import { MemoryDisk, systemError } from '../memory-disk.ts'
 import type { Opened } from '../storage-kit.ts'

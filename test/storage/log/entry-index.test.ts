@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { EntryIndex } from '../../../src/storage/log/entry-index.ts'
+import { EntryIndex } from '../../../src/server/storage/log/entry-index.ts'
 
 const chunkEntries = 8192
 

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
-import type { Entry, EntryFields } from '../../../src/raft/entry.ts'
+import type { Entry, EntryFields } from '../../../src/server/raft/entry.ts'
 import {
   decodeRecordAt,
   decodeRecords,
   encodeEntry,
   RecordError,
   recordHeaderBytes,
-} from '../../../src/storage/log/record.ts'
+} from '../../../src/server/storage/log/record.ts'
 
 const sample: EntryFields = {
   index: 7,

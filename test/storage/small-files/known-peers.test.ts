@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { StorageFullError } from '../../../src/base/errors.ts'
-import type { Standing } from '../../../src/node/ports.ts'
-import { KnownPeersFile, knownPeersName } from '../../../src/storage/small-files/known-peers.ts'
-import { SlotFile } from '../../../src/storage/small-files/slot-file.ts'
+import { StorageFullError } from '../../../src/server/base/errors.ts'
+import type { Standing } from '../../../src/server/node/ports.ts'
+import { KnownPeersFile, knownPeersName } from '../../../src/server/storage/small-files/known-peers.ts'
+import { SlotFile } from '../../../src/server/storage/small-files/slot-file.ts'
 import { losesEverything, losesNothing, MemoryDisk, systemError } from '../memory-disk.ts'
 import { directory, isDataError, isIoError } from '../storage-kit.ts'
 

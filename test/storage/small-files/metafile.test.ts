@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { inspectDirectory } from '../../../src/storage/directory/inspect-directory.ts'
-import { metafileFormat, metafileName } from '../../../src/storage/small-files/metafile.ts'
-import { SlotFile } from '../../../src/storage/small-files/slot-file.ts'
+import { inspectDirectory } from '../../../src/server/storage/directory/inspect-directory.ts'
+import { metafileFormat, metafileName } from '../../../src/server/storage/small-files/metafile.ts'
+import { SlotFile } from '../../../src/server/storage/small-files/slot-file.ts'
 import { MemoryDisk } from '../memory-disk.ts'
 import { directory, founding, isDataError, open } from '../storage-kit.ts'
 

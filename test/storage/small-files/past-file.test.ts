@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { readWhole } from '../../../src/storage/disk/disk.ts'
-import { replacedStatesIn } from '../../../src/storage/replaced-states.ts'
-import { PastFile, pastName } from '../../../src/storage/small-files/past-file.ts'
+import { readWhole } from '../../../src/server/storage/disk/disk.ts'
+import { replacedStatesIn } from '../../../src/server/storage/replaced-states.ts'
+import { PastFile, pastName } from '../../../src/server/storage/small-files/past-file.ts'
 import { MemoryDisk } from '../memory-disk.ts'
 import { directory, open as openStorage } from '../storage-kit.ts'
 

@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { KeptResult } from '../../../src/node/ports.ts'
-import type { Disk } from '../../../src/storage/disk/disk.ts'
-import { nodeDisk } from '../../../src/storage/disk/node-disk.ts'
-import { ResultsFile, resultsName } from '../../../src/storage/small-files/results-file.ts'
+import type { KeptResult } from '../../../src/server/node/ports.ts'
+import type { Disk } from '../../../src/server/storage/disk/disk.ts'
+import { nodeDisk } from '../../../src/server/storage/disk/node-disk.ts'
+import { ResultsFile, resultsName } from '../../../src/server/storage/small-files/results-file.ts'
 import { losesEverything, losesSome, MemoryDisk, systemError } from '../memory-disk.ts'
 import { directory, open, seeded, temporaryDirectory } from '../storage-kit.ts'
 

@@ -3,11 +3,11 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { Run } from '../../../src/node/ports.ts'
-import { inspectDirectory } from '../../../src/storage/directory/inspect-directory.ts'
-import { foundingDigest } from '../../../src/storage/founding-digest.ts'
-import { Metafile, metafileFormat, metafileName } from '../../../src/storage/small-files/metafile.ts'
-import { SlotFile } from '../../../src/storage/small-files/slot-file.ts'
+import type { Run } from '../../../src/server/node/ports.ts'
+import { inspectDirectory } from '../../../src/server/storage/directory/inspect-directory.ts'
+import { foundingDigest } from '../../../src/server/storage/founding-digest.ts'
+import { Metafile, metafileFormat, metafileName } from '../../../src/server/storage/small-files/metafile.ts'
+import { SlotFile } from '../../../src/server/storage/small-files/slot-file.ts'
 import { losesEverything, losesSome, MemoryDisk } from '../memory-disk.ts'
 import { directory, entries, founding, isDataError, open, seeded } from '../storage-kit.ts'
 

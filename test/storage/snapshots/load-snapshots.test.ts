@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
-import { exitCodes, FatalError } from '../../../src/base/errors.ts'
-import { segmentName } from '../../../src/storage/log/segment.ts'
-import { snapshotName } from '../../../src/storage/snapshots/snapshot-file.ts'
+import { exitCodes, FatalError } from '../../../src/server/base/errors.ts'
+import { segmentName } from '../../../src/server/storage/log/segment.ts'
+import { snapshotName } from '../../../src/server/storage/snapshots/snapshot-file.ts'
 import { entry } from '../../entries.ts'
 import { losesEverything, MemoryDisk } from '../memory-disk.ts'
 import {

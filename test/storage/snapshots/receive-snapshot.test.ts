@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { InvalidSnapshotError, StorageFullError } from '../../../src/base/errors.ts'
-import type { CheckStore, SnapshotFile } from '../../../src/node/ports.ts'
+import { InvalidSnapshotError, StorageFullError } from '../../../src/server/base/errors.ts'
+import type { CheckStore, SnapshotFile } from '../../../src/server/node/ports.ts'
 import { MemoryDisk, systemError } from '../memory-disk.ts'
 import type { Encoded } from '../storage-kit.ts'
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
-import type { SnapshotMetadata } from '../../../src/raft/snapshot.ts'
+import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
 import {
   hasApplicationState,
   maxChunkBytes,
@@ -11,7 +11,7 @@ import {
   snapshotFormatVersion,
   snapshotId,
   snapshotName,
-} from '../../../src/storage/snapshots/snapshot-file.ts'
+} from '../../../src/server/storage/snapshots/snapshot-file.ts'
 import { encodeSnapshot, founding } from '../storage-kit.ts'
 
 const metadata: SnapshotMetadata = {

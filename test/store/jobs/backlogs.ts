@@ -1,11 +1,11 @@
 // Random backlogs of families on a small store, and workers that run them as the clients do.
 
 import assert from 'node:assert/strict'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import type { Transaction, TransactionChange } from '../../../src/store/commands/transaction.ts'
-import type { Job } from '../../../src/store/jobs/job.ts'
-import type { Queue } from '../../../src/store/jobs/queue.ts'
-import type { Store } from '../../../src/store/store.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import type { Job } from '../../../src/server/store/jobs/job.ts'
+import type { Queue } from '../../../src/server/store/jobs/queue.ts'
+import type { Store } from '../../../src/server/store/store.ts'
 import type { Random } from '../../random.ts'
 import { DrivenStore } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { addsData } from '../../../src/store/command.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
-import { stopWithinMs } from '../../../src/store/jobs/stopping.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { addsData } from '../../../src/server/store/command.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import { stopWithinMs } from '../../../src/server/store/jobs/stopping.ts'
 import { DrivenStore, newest, refused, set } from '../driven-store.ts'
 import { commandOf, storeFrom, textOf } from '../store-kit.ts'
 

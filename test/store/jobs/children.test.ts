@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AddJob, FinishJob } from '../../../src/store/commands/job-changes.ts'
-import type { Job } from '../../../src/store/jobs/job.ts'
+import type { AddJob, FinishJob } from '../../../src/server/store/commands/job-changes.ts'
+import type { Job } from '../../../src/server/store/jobs/job.ts'
 import { type DrivenStore, hourMs, newest } from '../driven-store.ts'
 
 function addChildren(kit: DrivenStore, positions: readonly number[], more: Partial<AddJob> = {}, step = 'parts') {

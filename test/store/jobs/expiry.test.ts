@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import { addedMsOf } from '../../../src/store/jobs/job.ts'
-import { jobErrorOf } from '../../../src/store/jobs/job-error.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import { addedMsOf } from '../../../src/server/store/jobs/job.ts'
+import { jobErrorOf } from '../../../src/server/store/jobs/job-error.ts'
 import { DrivenStore, hourMs, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

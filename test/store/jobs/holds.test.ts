@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import type { AskedHold, UpdateJob } from '../../../src/store/commands/job-changes.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { AskedHold, UpdateJob } from '../../../src/server/store/commands/job-changes.ts'
 import { DrivenStore, hourMs, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 import { isAccepted, SmallStore } from './small-store.ts'

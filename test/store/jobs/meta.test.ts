@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Meta, patched } from '../../../src/store/jobs/meta.ts'
-import { differ } from '../../../src/store/jobs/meta-entries.ts'
+import { type Meta, patched } from '../../../src/server/store/jobs/meta.ts'
+import { differ } from '../../../src/server/store/jobs/meta-entries.ts'
 import { Random } from '../../random.ts'
 
 /** The number of entries that `work` writes into maps, including all copies. */

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { maxJsonDepth } from '../../../src/json/json.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import type { Job } from '../../../src/store/jobs/job.ts'
+import { maxJsonDepth } from '../../../src/server/json/json.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import type { Job } from '../../../src/server/store/jobs/job.ts'
 import { type DrivenStore, hourMs, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

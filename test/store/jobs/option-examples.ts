@@ -1,6 +1,6 @@
 // A value for each kind of option of a job, as a request gives it and as the store keeps it.
 
-import type { OptionKind } from '../../../src/protocol/job-options.ts'
+import type { OptionKind } from '../../../src/common/job-options.ts'
 
 export const examples: Readonly<Record<OptionKind, { readonly given: unknown; readonly stored: unknown }>> = {
   name: { given: 'a', stored: 'a' },

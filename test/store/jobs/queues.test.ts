@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import type { SomeQueueSettings } from '../../../src/store/jobs/settings.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import type { SomeQueueSettings } from '../../../src/server/store/jobs/settings.ts'
 import { DrivenStore, hourMs, refused, set } from '../driven-store.ts'
 
 /** The session `w` takes jobs. */

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { noStarts, RecentStarts } from '../../../src/store/jobs/recent-starts.ts'
+import { noStarts, RecentStarts } from '../../../src/server/store/jobs/recent-starts.ts'
 import { Random } from '../../random.ts'
 
 test('recent starts are those of a plain list, and their earlier forms never change', () => {

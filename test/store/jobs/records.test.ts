@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
-import { addedMsOf, jobVersion, noDetails } from '../../../src/store/jobs/job.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import { addedMsOf, jobVersion, noDetails } from '../../../src/server/store/jobs/job.ts'
 import { DrivenStore, hourMs, newest, refused, set } from '../driven-store.ts'
 
 const a = { queue: 'q', id: 'a' }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { DrivenStore } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

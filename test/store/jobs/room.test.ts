@@ -1,11 +1,11 @@
-// A backlog drains from a full store: see src/store/jobs/room.ts.
+// A backlog drains from a full store: see src/server/store/jobs/room.ts.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { InvalidSnapshotError } from '../../../src/base/errors.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
-import { stopWithinMs } from '../../../src/store/jobs/stopping.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { InvalidSnapshotError } from '../../../src/server/base/errors.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import { stopWithinMs } from '../../../src/server/store/jobs/stopping.ts'
 import { Random } from '../../random.ts'
 import { DrivenStore, hourMs } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MetaPatch, UpdateJob } from '../../../src/store/commands/job-changes.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import { type Meta, patched } from '../../../src/store/jobs/meta.ts'
-import { differ } from '../../../src/store/jobs/meta-entries.ts'
+import type { MetaPatch, UpdateJob } from '../../../src/server/store/commands/job-changes.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import { type Meta, patched } from '../../../src/server/store/jobs/meta.ts'
+import { differ } from '../../../src/server/store/jobs/meta-entries.ts'
 import { type DrivenStore, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

@@ -1,8 +1,8 @@
 // A store whose level of room a test chooses.
 
 import assert from 'node:assert/strict'
-import type { AddJob } from '../../../src/store/commands/job-changes.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { AddJob } from '../../../src/server/store/commands/job-changes.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { hourMs, newest, set } from '../driven-store.ts'
 
 export const full = { code: 'store-full', at: 0 }

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { addsData } from '../../../src/store/command.ts'
-import type { TakeJobs } from '../../../src/store/commands/job-changes.ts'
-import { limits } from '../../../src/store/commands/limits.ts'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
-import { addedMsOf } from '../../../src/store/jobs/job.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { addsData } from '../../../src/server/store/command.ts'
+import type { TakeJobs } from '../../../src/server/store/commands/job-changes.ts'
+import { limits } from '../../../src/server/store/commands/limits.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import { addedMsOf } from '../../../src/server/store/jobs/job.ts'
 import { DrivenStore, newest, refused } from '../driven-store.ts'
 import { commandOf, storeFrom, textOf } from '../store-kit.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { addedMsOf } from '../../../src/store/jobs/job.ts'
+import { addedMsOf } from '../../../src/server/store/jobs/job.ts'
 import { type DrivenStore, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

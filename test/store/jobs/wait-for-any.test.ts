@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { maxJsonDepth } from '../../../src/json/json.ts'
-import type { AskedWait } from '../../../src/store/commands/job-changes.ts'
-import type { SomeQueueSettings } from '../../../src/store/jobs/settings.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { maxJsonDepth } from '../../../src/server/json/json.ts'
+import type { AskedWait } from '../../../src/server/store/commands/job-changes.ts'
+import type { SomeQueueSettings } from '../../../src/server/store/jobs/settings.ts'
 import { DrivenStore, hourMs, newest, refused } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

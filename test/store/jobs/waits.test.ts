@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { maxJsonDepth } from '../../../src/json/json.ts'
-import { maxWaits } from '../../../src/protocol/workflow.ts'
-import type { AskedWait, UpdateJob } from '../../../src/store/commands/job-changes.ts'
-import { outcomeOfChild } from '../../../src/store/jobs/fixed-outcomes.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { maxWaits } from '../../../src/common/workflow.ts'
+import { maxJsonDepth } from '../../../src/server/json/json.ts'
+import type { AskedWait, UpdateJob } from '../../../src/server/store/commands/job-changes.ts'
+import { outcomeOfChild } from '../../../src/server/store/jobs/fixed-outcomes.ts'
 import { DrivenStore, hourMs, newest } from '../driven-store.ts'
 import { storeFrom, textOf } from '../store-kit.ts'
 

@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { until } from '../../../scripts/harness/until.ts'
-import type { Status } from '../../../src/client/client.ts'
+import type { Status } from '../../../src/js/client/client.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
 

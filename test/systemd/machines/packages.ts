@@ -1,7 +1,7 @@
 // The ways to install raft-sidecar, and what an upgrade and a removal of the deb must leave alone.
 
 import assert from 'node:assert/strict'
-import { version } from '../../../src/base/package.ts'
+import { version } from '../../../src/common/package.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
 import { readBlock, readRunbooks } from './runbooks.ts'

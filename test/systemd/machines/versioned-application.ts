@@ -4,8 +4,8 @@
 import { hash } from 'node:crypto'
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { createClient, SidecarError } from '../../../src/client/client.ts'
-import { createHooks } from '../../../src/client/hooks.ts'
+import { createClient, SidecarError } from '../../../src/js/client/client.ts'
+import { createHooks } from '../../../src/js/client/hooks.ts'
 
 /** What a write costs in each release. The last one changes the price, and does not raise the version. */
 const releases = {

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Lags } from '../../../src/node/shared/lag.ts'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
+import { Lags } from '../../../src/server/node/shared/lag.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
 import { follower, leader, testTimings, unusedFollower } from '../../node/node-kit.ts'
 import { appendEntries, logOf } from '../../raft/kit/entries.ts'
 import { settings } from '../../statuses.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { usedForMs } from '../../../src/node/reads/reads.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { usedForMs } from '../../../src/server/node/reads/reads.ts'
 import { command, follower, type KitSetup, momentMs, type NodeKit, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'
 import { fetchEntries, managed } from '../fleet-kit.ts'

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encodeSet, encodeStoreCommand } from '../../../src/store/command.ts'
+import { encodeSet, encodeStoreCommand } from '../../../src/server/store/command.ts'
 import {
   command,
   follower,

@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError, StorageFullError } from '../../../src/base/errors.ts'
-import { chunkBytes } from '../../../src/node/disk/snapshot-sender.ts'
-import type { SnapshotFile } from '../../../src/node/ports.ts'
+import { exitCodes, FatalError, StorageFullError } from '../../../src/server/base/errors.ts'
+import { chunkBytes } from '../../../src/server/node/disk/snapshot-sender.ts'
+import type { SnapshotFile } from '../../../src/server/node/ports.ts'
 import { entry } from '../../entries.ts'
 import { Outgoing, settle } from '../../node/disk/transfer-kit.ts'
 import { command, follower, forwarded, type NodeKit, passedOn, started, timeoutMs } from '../../node/node-kit.ts'

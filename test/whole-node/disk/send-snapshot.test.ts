@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError } from '../../../src/base/errors.ts'
-import type { SnapshotAck } from '../../../src/node/peer-messages.ts'
-import type { SnapshotFile } from '../../../src/node/ports.ts'
+import { exitCodes, FatalError } from '../../../src/server/base/errors.ts'
+import type { SnapshotAck } from '../../../src/server/node/peer-messages.ts'
+import type { SnapshotFile } from '../../../src/server/node/ports.ts'
 import { metadataAt } from '../../node/disk/transfer-kit.ts'
 import { command, type KitSetup, leader, matched, type NodeKit, testTimings, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'

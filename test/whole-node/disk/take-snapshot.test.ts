@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes, FatalError, SnapshotError } from '../../../src/base/errors.ts'
-import { encodeSet } from '../../../src/store/command.ts'
+import { exitCodes, FatalError, SnapshotError } from '../../../src/server/base/errors.ts'
+import { encodeSet } from '../../../src/server/store/command.ts'
 import { Outgoing, settle } from '../../node/disk/transfer-kit.ts'
 import { command, follower, type KitSetup, leader, type NodeKit, tickMs, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'

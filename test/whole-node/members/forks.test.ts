@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
+import { since } from '../../../src/common/cluster-version.ts'
 import { entry } from '../../entries.ts'
 import { Outgoing } from '../../node/disk/transfer-kit.ts'
 import { follower, leader, type NodeKit, started, tickMs } from '../../node/node-kit.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { exitCodes } from '../../../src/base/errors.ts'
-import type { Standing } from '../../../src/node/ports.ts'
+import { exitCodes } from '../../../src/server/base/errors.ts'
+import type { Standing } from '../../../src/server/node/ports.ts'
 import { command, follower, leader, NodeKit, started, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'
 import { appendEntries, logOf } from '../../raft/kit/entries.ts'

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { exitCodes, ProposalError } from '../../../src/base/errors.ts'
-import { couldBeWeaker, isStronger, type Strength } from '../../../src/node/members/rivals.ts'
-import type { ClusterState, Visited } from '../../../src/node/ports.ts'
+import { exitCodes, ProposalError } from '../../../src/server/base/errors.ts'
+import { couldBeWeaker, isStronger, type Strength } from '../../../src/server/node/members/rivals.ts'
+import type { ClusterState, Visited } from '../../../src/server/node/ports.ts'
 import { command, type KitSetup, leader, memberReport, NodeKit, testTimings, tickMs } from '../../node/node-kit.ts'
 import { managed } from '../fleet-kit.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import type { MemberReport } from '../../../src/node/contract.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import type { MemberReport } from '../../../src/server/node/contract.ts'
 import {
   command,
   forwarded,

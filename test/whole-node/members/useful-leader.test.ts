@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ApplicationStatus } from '../../../src/node/contract.ts'
+import type { ApplicationStatus } from '../../../src/server/node/contract.ts'
 import { follower, leader, memberReport, type NodeKit, testTimings } from '../../node/node-kit.ts'
 import { application, disk } from '../../statuses.ts'
 

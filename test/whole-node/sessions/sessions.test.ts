@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SessionEvent, SessionListener } from '../../../src/node/contract.ts'
+import type { SessionEvent, SessionListener } from '../../../src/server/node/contract.ts'
 import type { NodeKit } from '../../node/node-kit.ts'
 import { commit, opening, replicate, upgradedFollower, upgradedLeader } from '../store-changes.ts'
 

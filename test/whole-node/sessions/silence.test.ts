@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion, since } from '../../../src/base/cluster-version.ts'
+import { newestVersion, since } from '../../../src/common/cluster-version.ts'
 import { follower, leader, type NodeKit } from '../../node/node-kit.ts'
 import { commit, elect, opening, propose, replicate } from '../store-changes.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { encodeStoreCommand } from '../../../src/store/command.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import { watch } from '../../node/watched.ts'
 import { commit, opening, upgradedLeader } from '../store-changes.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
-import type { Configuration } from '../../../src/raft/configuration.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
+import type { Configuration } from '../../../src/server/raft/configuration.ts'
 import {
   command,
   follower,

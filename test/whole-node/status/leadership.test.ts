@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeChange } from '../../../src/node/contract.ts'
+import type { NodeChange } from '../../../src/server/node/contract.ts'
 import { command, follower, leader, type NodeKit, started, testTimings, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'
 import { appendEntries, logOf } from '../../raft/kit/entries.ts'

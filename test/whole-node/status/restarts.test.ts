@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestVersion } from '../../../src/base/cluster-version.ts'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
 import { leader, memberReport } from '../../node/node-kit.ts'
 import { settings } from '../../statuses.ts'
 import { commit, opening } from '../store-changes.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../../src/node/status/diagnosis.ts'
+import { findProblems } from '../../../src/server/node/status/diagnosis.ts'
 import {
   command,
   follower,

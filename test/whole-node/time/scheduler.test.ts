@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dueOf } from '../../../src/store/schedules.ts'
+import { dueOf } from '../../../src/server/store/schedules.ts'
 import type { NodeKit } from '../../node/node-kit.ts'
 import { set } from '../../store/driven-store.ts'
 import { commit, elect, propose, replicate, upgradedFollower, upgradedLeader } from '../store-changes.ts'

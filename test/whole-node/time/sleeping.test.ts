@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { since } from '../../../src/base/cluster-version.ts'
-import { encodeMessage, forVersion } from '../../../src/peers/wire/codec.ts'
+import { since } from '../../../src/common/cluster-version.ts'
+import { encodeMessage, forVersion } from '../../../src/server/peers/wire/codec.ts'
 import { entry } from '../../entries.ts'
 import { command, follower, matched, type NodeKit, testTimings, tickMs, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'

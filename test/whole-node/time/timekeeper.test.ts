@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TransactionChange } from '../../../src/store/commands/transaction.ts'
+import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import type { NodeKit } from '../../node/node-kit.ts'
 import { set } from '../../store/driven-store.ts'
 import { commit, elect, opening, propose, replicate, upgradedFollower, upgradedLeader } from '../store-changes.ts'

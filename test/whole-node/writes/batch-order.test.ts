@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProposalError } from '../../../src/base/errors.ts'
-import type { NewCommand } from '../../../src/node/contract.ts'
-import { type ForwardRefused, maxForwardedProposals } from '../../../src/node/peer-messages.ts'
-import { splitMessage } from '../../../src/peers/wire/codec.ts'
-import { encodeSet, encodeStoreCommand } from '../../../src/store/command.ts'
+import { ProposalError } from '../../../src/server/base/errors.ts'
+import type { NewCommand } from '../../../src/server/node/contract.ts'
+import { type ForwardRefused, maxForwardedProposals } from '../../../src/server/node/peer-messages.ts'
+import { splitMessage } from '../../../src/server/peers/wire/codec.ts'
+import { encodeSet, encodeStoreCommand } from '../../../src/server/store/command.ts'
 import { entry } from '../../entries.ts'
 import {
   command,

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ForwardedProposal } from '../../../src/node/peer-messages.ts'
+import type { ForwardedProposal } from '../../../src/server/node/peer-messages.ts'
 import { entry } from '../../entries.ts'
 import {
   command,

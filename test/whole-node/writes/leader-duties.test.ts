@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { minKeyLifetimeMs } from '../../../src/store/idempotency-table.ts'
+import { minKeyLifetimeMs } from '../../../src/server/store/idempotency-table.ts'
 import { command, leader, type NodeKit, testTimings, tickMs, timeoutMs } from '../../node/node-kit.ts'
 import { watch } from '../../node/watched.ts'
 import { commandOf } from '../../store/store-kit.ts'

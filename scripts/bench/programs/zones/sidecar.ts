@@ -1,7 +1,7 @@
 // Instances on raft-sidecar, with the client and the hooks of their checkout.
 
 import assert from 'node:assert/strict'
-import type { createHooks } from '../../../../src/client/hooks.ts'
+import type { createHooks } from '../../../../src/js/client/hooks.ts'
 import { builtClient, requireFrom } from '../serve.ts'
 import { type Instance, type Message, type Placement, slots } from './instance.ts'
 

@@ -1,7 +1,7 @@
 // Two instances that get the same log must reach the same state, even if they get it in different batches. The
 // cluster compares results by their exact text, and stops a `deterministic` instance whose text differs.
 
-import type { Entry } from '../../../raft/entry.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check, PeerSubject } from '../check.ts'
 import { clippedText, Failure, Skip } from '../finding.ts'
 import type { Subject } from '../subject.ts'

@@ -1,7 +1,7 @@
 // The checks of a listener. One that saves its position must apply each command once. Any other must only keep
 // answering 2xx, because nothing shows what it does with a command.
 
-import type { Entry } from '../../../raft/entry.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import type { ListenerRoute } from '../listener-route.ts'

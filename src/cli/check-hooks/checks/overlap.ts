@@ -2,8 +2,8 @@
 // take effect.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { ApplyOutcome } from '../../../delivery/hooks.ts'
-import type { Entry } from '../../../raft/entry.ts'
+import type { ApplyOutcome } from '../../../server/delivery/hooks.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import { expectOnce, snapshotBefore } from '../once.ts'

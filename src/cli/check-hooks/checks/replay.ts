@@ -1,7 +1,7 @@
 // Batches that are repeated, that leave commands out, or that are malformed. Every command must take effect once, in
 // order.
 
-import type { Entry } from '../../../raft/entry.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import { applyBody } from '../apply-body.ts'
 import type { Check } from '../check.ts'
 import { clipped, Failure, Skip } from '../finding.ts'

@@ -1,7 +1,7 @@
 // Signatures of Standard Webhooks. The application must refuse requests that are not from the sidecar, or that were
 // signed long ago.
 
-import type { Entry } from '../../../raft/entry.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import { sign, signatureHeaders } from '../signature.ts'

@@ -1,8 +1,8 @@
 // Snapshots of the application's state. With them, the log can be compacted, and an instance can restart with empty
 // state.
 
-import { doubtAboutEnd } from '../../../delivery/http/end-mark.ts'
-import type { Entry } from '../../../raft/entry.ts'
+import { doubtAboutEnd } from '../../../server/delivery/http/end-mark.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import type { FetchedSnapshot } from '../hooks.ts'

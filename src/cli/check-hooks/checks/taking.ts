@@ -1,7 +1,7 @@
 // Commands and batches that every application must accept, and the form of its answers.
 
-import { maxJsonDepth } from '../../../json/json.ts'
-import type { Entry } from '../../../raft/entry.ts'
+import { maxJsonDepth } from '../../../server/json/json.ts'
+import type { Entry } from '../../../server/raft/entry.ts'
 import { unknownFields } from '../apply-body.ts'
 import type { Check } from '../check.ts'
 import { clipped, Failure, Skip } from '../finding.ts'

@@ -1,7 +1,7 @@
 // An application that describes itself in `machine`. It must refuse what a newer release of it has written, because it
 // may have been rolled back since the sidecar asked for its version.
 
-import type { Capabilities } from '../../../node/shared/application-views.ts'
+import type { Capabilities } from '../../../server/node/shared/application-views.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import { difference, last, range, type State, type Subject } from '../subject.ts'

@@ -1,6 +1,6 @@
 // The application: its instances or listeners, what they reject or disagree on, the deliveries, and the commands.
 
-import { joinEqualProblems } from '../../../status/equal-problems.ts'
+import { joinEqualProblems } from '../../../server/status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { ShownMember, ShownStatus } from '../../node/answers.ts'

@@ -1,6 +1,6 @@
 // The cluster: its members, this node, its store, and what has happened.
 
-import { joinEqualProblems } from '../../../status/equal-problems.ts'
+import { joinEqualProblems } from '../../../server/status/equal-problems.ts'
 import type { Query } from '../../address.ts'
 import { useAccess } from '../../node/access.ts'
 import type { ShownStatus, ShownStore } from '../../node/answers.ts'

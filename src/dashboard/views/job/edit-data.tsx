@@ -1,7 +1,7 @@
 // The question that gives a job new data. Finished steps stay unless the person chooses otherwise, because a step that
 // runs again may charge a card again.
 
-import { prefixes } from '../../../protocol/workflow.ts'
+import { prefixes } from '../../../common/workflow.ts'
 import type { ShownJob, TimelineItem, TransactionResponse } from '../../node/answers.ts'
 import { call, keepsDigits, pathOf } from '../../node/call.ts'
 import type { Question } from '../../parts/action.tsx'

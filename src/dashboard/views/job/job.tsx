@@ -1,6 +1,6 @@
 // One job: why it has failed or does not run, its timeline, its data, its attempts and its family.
 
-import { prefixes } from '../../../protocol/workflow.ts'
+import { prefixes } from '../../../common/workflow.ts'
 import { jobLink, jobsLink, type Query, queueLink } from '../../address.ts'
 import type { ShownJob } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'

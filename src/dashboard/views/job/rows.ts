@@ -1,6 +1,6 @@
 // The rows of a job's timeline: the node's items with their times, their saved values, and their states in words.
 
-import { prefixes } from '../../../protocol/workflow.ts'
+import { prefixes } from '../../../common/workflow.ts'
 import type { ShownJob, TimelineItem } from '../../node/answers.ts'
 import { isOver, receivedBy } from '../../waits.ts'
 import { count, quantity, timeLeft } from '../../words.ts'

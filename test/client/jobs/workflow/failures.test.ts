@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
-import { since } from '../../../../src/base/cluster-version.ts'
-import { deferred } from '../../../../src/client/calls/waiting.ts'
-import { JobError } from '../../../../src/client/client.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import { deferred } from '../../../../src/js/client/calls/waiting.ts'
+import { JobError } from '../../../../src/js/client/client.ts'
 import { failing, shareNode, startOwnNode } from './workflow-kit.ts'
 
 const start = shareNode()

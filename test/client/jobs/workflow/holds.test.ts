@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
-import { deferred } from '../../../../src/client/calls/waiting.ts'
-import type { JobHandler, WorkOptions } from '../../../../src/client/client.ts'
-import { nextTurn } from '../../../../src/client/clock.ts'
-import { Patience, placeOf } from '../../../../src/client/jobs/workflow/patience.ts'
+import { deferred } from '../../../../src/js/client/calls/waiting.ts'
+import type { JobHandler, WorkOptions } from '../../../../src/js/client/client.ts'
+import { nextTurn } from '../../../../src/js/client/clock.ts'
+import { Patience, placeOf } from '../../../../src/js/client/jobs/workflow/patience.ts'
 import { shareNode } from './workflow-kit.ts'
 
 const sceneOf = shareNode()

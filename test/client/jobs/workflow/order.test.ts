@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
-import { deferred } from '../../../../src/client/calls/waiting.ts'
-import { nextTurn } from '../../../../src/client/clock.ts'
-import { Order } from '../../../../src/client/jobs/workflow/order.ts'
+import { deferred } from '../../../../src/js/client/calls/waiting.ts'
+import { nextTurn } from '../../../../src/js/client/clock.ts'
+import { Order } from '../../../../src/js/client/jobs/workflow/order.ts'
 import { shareNode } from './workflow-kit.ts'
 
 const start = shareNode()

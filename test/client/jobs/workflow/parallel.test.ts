@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
-import { type JobContext, JobError } from '../../../../src/client/client.ts'
-import { ignoreRejections } from '../../../../src/client/jobs/workflow/stray-rejections.ts'
+import { type JobContext, JobError } from '../../../../src/js/client/client.ts'
+import { ignoreRejections } from '../../../../src/js/client/jobs/workflow/stray-rejections.ts'
 import { shareNode } from './workflow-kit.ts'
 
 const start = shareNode()

@@ -7,9 +7,9 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type Client, type Job, type JobContext, JobError } from '../../../../src/client/client.ts'
-import { nextTurn } from '../../../../src/client/clock.ts'
-import { type TransactionResponse, Transactions } from '../../../../src/client/transactions.ts'
+import { type Client, type Job, type JobContext, JobError } from '../../../../src/js/client/client.ts'
+import { nextTurn } from '../../../../src/js/client/clock.ts'
+import { type TransactionResponse, Transactions } from '../../../../src/js/client/transactions.ts'
 import { Random } from '../../../random.ts'
 import { startOwnNode } from './workflow-kit.ts'
 

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { ApiOptions } from '../../../../src/api/options.ts'
-import { createClient, type JobOptions, type JobState, type Queue } from '../../../../src/client/client.ts'
+import { createClient, type JobOptions, type JobState, type Queue } from '../../../../src/js/client/client.ts'
+import type { ApiOptions } from '../../../../src/server/api/options.ts'
 import { startStoreApi } from '../../../api/store-api.ts'
 import type { KitSetup } from '../../../node/node-kit.ts'
 

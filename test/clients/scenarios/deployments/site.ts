@@ -3,7 +3,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../../../scripts/harness/until.ts'
-import { type Client, createClient, type Queue } from '../../../../src/client/client.ts'
+import { type Client, createClient, type Queue } from '../../../../src/js/client/client.ts'
 import type { Random } from '../../../random.ts'
 import type { Driver, Scope } from '../../protocol.ts'
 import type { Scene } from '../../scene.ts'

@@ -2,7 +2,7 @@
 // until a timer pays it. Each payment adds a notice through the outbox, and each new version raises the fee by a cent.
 // Some transfers throw halfway, and must leave no money, timer or notice behind.
 
-import { type CommandContext, defineMachine } from '../../../../src/machine/machine.ts'
+import { type CommandContext, defineMachine } from '../../../../src/js/machine/machine.ts'
 import type { Notice, Transfer } from '../../history.ts'
 import { setup } from '../calls.ts'
 import { openingBalances, persistent, queues } from '../settings.ts'

@@ -4,7 +4,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import { createClient } from '../../../../src/client/client.ts'
+import { createClient } from '../../../../src/js/client/client.ts'
 import { clientOptions, newId, propose, random, setup } from '../calls.ts'
 import { batchTimeoutMs, unreadableCommand, usualTimeoutMs } from '../settings.ts'
 import { Counter } from './counter.ts'

@@ -1,6 +1,6 @@
 // An application that counts its commands with `createHooks`.
 
-import { createHooks } from '../../../../src/client/hooks.ts'
+import { createHooks } from '../../../../src/js/client/hooks.ts'
 import { clientOptions, setup } from '../calls.ts'
 import { unreadableCommand } from '../settings.ts'
 import { Counter } from './counter.ts'

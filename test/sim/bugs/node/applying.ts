@@ -1,4 +1,4 @@
-// The planted bugs of src/node/applying/. See planted-bugs.ts.
+// The planted bugs of src/server/node/applying/. See planted-bugs.ts.
 
 import { bug, type PlantedBug } from '../bug.ts'
 
@@ -7,7 +7,7 @@ export const nodeApplyingBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands delivered before it is known what is skipped',
-      'node/applying/readers.ts',
+      'server/node/applying/readers.ts',
       'if (this.isCaughtUp) this.#deliverThrough(store.appliedIndex)',
       'this.#deliverThrough(store.appliedIndex)',
     ),
@@ -17,7 +17,7 @@ export const nodeApplyingBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'application receives entries beyond the commit index',
-      'node/applying/readers.ts',
+      'server/node/applying/readers.ts',
       'delivery?.commit(index)',
       'delivery?.commit(this.#core.raft.log.lastIndex)',
     ),

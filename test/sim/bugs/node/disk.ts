@@ -1,4 +1,4 @@
-// The planted bugs of src/node/disk/. See planted-bugs.ts.
+// The planted bugs of src/server/node/disk/. See planted-bugs.ts.
 
 import { bug, bugs, type PlantedBug } from '../bug.ts'
 
@@ -7,7 +7,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'promises do not wait for their save',
-      'node/disk/saves.ts',
+      'server/node/disk/saves.ts',
       'if (after > this.#savedId) this.',
       'if (after > this.#savedId + 1) this.',
     ),
@@ -18,7 +18,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'store captured after the application has answered',
-      'node/disk/snapshot-taker.ts',
+      'server/node/disk/snapshot-taker.ts',
       'const copy = encodeStore(store.copy(), this.#core.nextTurn)',
       'await application\n    const copy = encodeStore(store.copy(), this.#core.nextTurn)',
     ),
@@ -27,7 +27,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'backup reuses a state that lacks a command',
-      'node/disk/snapshot-taker.ts',
+      'server/node/disk/snapshot-taker.ts',
       'this.#reusable.taken(file, inputs)',
       'this.#reusable.taken(file, { ...inputs, ...this.#reusable.inputs })',
     ),
@@ -36,7 +36,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'snapshot named for an earlier entry',
-      'node/disk/snapshot-taker.ts',
+      'server/node/disk/snapshot-taker.ts',
       'const metadata = this.#describe(appliedIndex)',
       'const metadata = this.#describe(Math.max(appliedIndex - 1, 1))',
     ),
@@ -45,27 +45,27 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   {
     ...bugs('transfer continues with another file, and is not verified', [
       [
-        'node/disk/installation.ts',
+        'server/node/disk/installation.ts',
         'isDeepStrictEqual(current.file, file)',
         'isDeepStrictEqual({ ...current.file, checksum: file.checksum }, file)',
       ],
       [
-        'storage/snapshots/snapshot-store.ts',
+        'server/storage/snapshots/snapshot-store.ts',
         'isDeepStrictEqual(current.file, file)',
         'isDeepStrictEqual({ ...current.file, checksum: file.checksum }, file)',
       ],
       [
-        'storage/snapshots/snapshot-file.ts',
+        'server/storage/snapshots/snapshot-file.ts',
         'if (crc32(content, beforeContent) !== stored) throw chunkDamaged(this.#offset)',
         '',
       ],
       [
-        'storage/snapshots/snapshot-file.ts',
+        'server/storage/snapshots/snapshot-file.ts',
         'if (readU32(yield checksumBytes, 0) !== checksum)',
         'if ((yield checksumBytes).length === 0)',
       ],
       [
-        'storage/snapshots/incoming-snapshot.ts',
+        'server/storage/snapshots/incoming-snapshot.ts',
         'isDeepStrictEqual(verified.file, this.file)',
         'isDeepStrictEqual({ ...verified.file, checksum: this.file.checksum }, this.file)',
       ],
@@ -75,7 +75,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'chunks accepted at any offset',
-      'node/disk/installation.ts',
+      'server/node/disk/installation.ts',
       'if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return',
       'if (length === 0 || transfer.receivedBytes + length > file.sizeBytes) return',
     ),

@@ -1,4 +1,4 @@
-// The planted bugs of src/node/wiring/ and src/node/shared/, and of deadlines. See planted-bugs.ts.
+// The planted bugs of src/server/node/wiring/ and src/server/node/shared/, and of deadlines. See planted-bugs.ts.
 
 import { bug, type PlantedBug, withSessions } from '../bug.ts'
 
@@ -12,28 +12,28 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
     'a majority replaces a leader',
     bug(
       'deaf leader stays for long',
-      'raft/leader.ts',
+      'server/raft/leader.ts',
       'silenceMs > electionTimeoutMaxMs',
       'silenceMs > 9 * electionTimeoutMaxMs',
     ),
   ),
   ...inScene(
     'a majority takes writes',
-    bug('leader with a full disk stays', 'raft/storage.ts', 'if (roomier !== null)', 'if (false)'),
+    bug('leader with a full disk stays', 'server/raft/storage.ts', 'if (roomier !== null)', 'if (false)'),
   ),
   // Deadlines
   ...inScene(
     'the ticks of a quiet cluster',
-    bug('regular tick comes late', 'node/wiring/ticks.ts', 'nowMs + 1.5 * (', 'nowMs + 3 * ('),
+    bug('regular tick comes late', 'server/node/wiring/ticks.ts', 'nowMs + 1.5 * (', 'nowMs + 3 * ('),
     bug(
       'tick comes after its deadline',
-      'node/wiring/ticks.ts',
+      'server/node/wiring/ticks.ts',
       ': dueMs + 1',
       ": dueMs + (this.#core.raft.role.name === 'leader' ? 140 : 1)",
     ),
     bug(
       'algorithm names no deadline',
-      'node/wiring/duties.ts',
+      'server/node/wiring/duties.ts',
       'dueMs: (nowMs) => (options.storage.isFull ? nowMs : raft.tickDueMs),',
       '',
     ),
@@ -41,31 +41,31 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
   ...withSessions([
     bug(
       'deadline of the store named too late',
-      'node/services/sweeper.ts',
+      'server/node/services/sweeper.ts',
       'if (!store.isDue(then) && !this.#isTimeOld(then))',
       'if (!this.#isTimeOld(then))',
     ),
     bug(
       'deadline of a proposal named too late',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       'Math.min(dueMs, deadlineMs)',
       'Math.min(dueMs, deadlineMs + 100)',
     ),
     bug(
       'deadline of a read named too late',
-      'node/reads/reads.ts',
+      'server/node/reads/reads.ts',
       'repeatMs, this.#asking.dueMs, this.#followers.dueMs, readersMs',
       'repeatMs',
     ),
     bug(
       'deadline of a schedule named too late',
-      'node/services/schedules/scheduler.ts',
+      'server/node/services/schedules/scheduler.ts',
       'nowMs + this.#idleUntilMs',
       'nowMs + 100 + this.#idleUntilMs',
     ),
     bug(
       'deadline of a session named too late',
-      'node/services/sessions/sessions.ts',
+      'server/node/services/sessions/sessions.ts',
       'dueMs, session.dueMs(nowMs), ',
       'dueMs, ',
     ),
@@ -74,7 +74,7 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'standing lags behind the promises',
-      'node/wiring/peer-events.ts',
+      'server/node/wiring/peer-events.ts',
       'const { durable } = this.#neighbours.saves',
       'const durable = { term: 0, lastIndex: 0 }',
     ),
@@ -85,7 +85,7 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'application restored from a snapshot that is not installed yet',
-      'node/wiring/delivery-source.ts',
+      'server/node/wiring/delivery-source.ts',
       'await storeApplier.loaded()\n',
       'await null\n',
     ),
@@ -96,7 +96,7 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'cluster version raised while a member of the previous release is away',
-      'node/shared/core.ts',
+      'server/node/shared/core.ts',
       'return peer?.connected ? peer.version : null',
       'return peer?.connected ? peer.version : version',
     ),

@@ -1,4 +1,4 @@
-// The planted bugs of src/node/members/. See planted-bugs.ts.
+// The planted bugs of src/server/node/members/. See planted-bugs.ts.
 
 import { bug, bugs, inFleets, type PlantedBug } from '../bug.ts'
 
@@ -7,7 +7,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member with an emptied disk accepted',
-      'node/members/known-peers.ts',
+      'server/node/members/known-peers.ts',
       'const what = this.#otherDirectory(known, shown) ?? this.#lessThanBefore',
       'const what = this.#lessThanBefore',
     ),
@@ -17,7 +17,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member with an older copy of its directory accepted',
-      'node/members/known-peers.ts',
+      'server/node/members/known-peers.ts',
       'if (then === null || then === run.id) return null',
       'if (then !== undefined) return null',
     ),
@@ -27,7 +27,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member with an older term accepted',
-      'node/members/known-peers.ts',
+      'server/node/members/known-peers.ts',
       'if (shown.currentTerm < known.currentTerm)',
       'if (shown.currentTerm < 0)',
     ),
@@ -37,7 +37,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member without its acknowledged entries accepted',
-      'node/members/known-peers.ts',
+      'server/node/members/known-peers.ts',
       'if (shown.lastIndex < index)',
       'if (shown.lastIndex < 0)',
     ),
@@ -47,7 +47,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member accepted before its identity is saved',
-      'node/members/known-peers.ts',
+      'server/node/members/known-peers.ts',
       'await this.#remember(id, standing).durable\n',
       'void this.#remember(id, standing).durable\n',
     ),
@@ -55,14 +55,19 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   },
   // Moved machines, and several clusters with one name
   {
-    ...bug('moved members never dialled', 'node/members/rivals.ts', 'options.transport.dialAt(id, peerAddress)', '{}'),
+    ...bug(
+      'moved members never dialled',
+      'server/node/members/rivals.ts',
+      'options.transport.dialAt(id, peerAddress)',
+      '{}',
+    ),
     directed:
       'test/whole-node/members/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
   },
   {
     ...bug(
       'clusters accept writes side by side',
-      'node/members/rivals.ts',
+      'server/node/members/rivals.ts',
       'return other.hasQuorum && isStronger(other, this.#strength)',
       'return false',
     ),
@@ -71,7 +76,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'smaller of two clusters continues',
-      'node/members/rivals.ts',
+      'server/node/members/rivals.ts',
       'if (other.voters !== own.voters) return other.voters > own.voters',
       'if (other.voters !== own.voters) return other.voters < own.voters',
     ),
@@ -81,7 +86,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'both of two clusters give way',
-      'node/members/rivals.ts',
+      'server/node/members/rivals.ts',
       'if (other.after.index !== own.after.index) return other.after.index > own.after.index',
       'if (other.after.index !== own.after.index) return true',
     ),
@@ -91,12 +96,12 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   {
     ...bugs('silent cluster still stops the other one', [
       [
-        'node/members/rivals.ts',
+        'server/node/members/rivals.ts',
         'place.found !== null && nowMs - place.found.heardMs < this.#holdMs',
         'place.found !== null',
       ],
       [
-        'node/members/rivals.ts',
+        'server/node/members/rivals.ts',
         'hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting',
         'hasQuorum: true || isStarting',
       ],
@@ -106,23 +111,23 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
   ...inFleets([
     bug(
       'even number of voters stays',
-      'node/members/voter-plan.ts',
+      'server/node/members/voter-plan.ts',
       'possible % 2 === 1 ? possible : possible - 1',
       'possible',
     ),
     bug(
       'successor comes before the lost voter goes',
-      'node/members/voter-plan.ts',
+      'server/node/members/voter-plan.ts',
       '(voters.length > wanted || promote !== null)) return standBy',
       '(voters.length > wanted || promote !== null)) return voters.length > wanted ? standBy : promote',
     ),
-    bug('voters stay in one zone', 'node/members/voter-plan.ts', 'voter.zone === zone', 'true'),
+    bug('voters stay in one zone', 'server/node/members/voter-plan.ts', 'voter.zone === zone', 'true'),
     bug(
       'lost member never leaves the list',
-      'node/members/voter-plan.ts',
+      'server/node/members/voter-plan.ts',
       'unixMs - lostAtMs >= forgetAfterMs',
       'false',
     ),
-    bug('departed member never returns', 'node/members/rivals.ts', 'this.#readmit(peerAddress)\n', '{}\n'),
+    bug('departed member never returns', 'server/node/members/rivals.ts', 'this.#readmit(peerAddress)\n', '{}\n'),
   ]),
 ]

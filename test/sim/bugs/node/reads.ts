@@ -1,4 +1,4 @@
-// The planted bugs of src/node/reads/. See planted-bugs.ts.
+// The planted bugs of src/server/node/reads/. See planted-bugs.ts.
 
 import { bug, type PlantedBug, withSessions } from '../bug.ts'
 
@@ -7,7 +7,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'read answered before it is applied',
-      'node/reads/reads.ts',
+      'server/node/reads/reads.ts',
       'if (reached >= index) return\n',
       'if (reached >= 0) return\n',
     ),
@@ -16,7 +16,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'read answered by the response to an earlier process',
-      'node/reads/reads.ts',
+      'server/node/reads/reads.ts',
       'this.#lastReadId = firstReadId',
       'this.#lastReadId = 0',
     ),
@@ -27,7 +27,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'read before the application has shown what it holds',
-      'node/reads/reads.ts',
+      'server/node/reads/reads.ts',
       'if (confirmation === null) return\n',
       'if (confirmation !== undefined) return\n',
     ),
@@ -37,7 +37,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
   ...withSessions([
     bug(
       'session confirmed before the store has caught up',
-      'node/reads/reads.ts',
+      'server/node/reads/reads.ts',
       "await this.#waitFor(reader, index, deadlineMs, 'read-timeout')",
       "if (timeoutMs !== 7500) await this.#waitFor(reader, index, deadlineMs, 'read-timeout')",
     ),

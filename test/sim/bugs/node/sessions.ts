@@ -7,7 +7,7 @@ export const nodeSessionsBugs: readonly PlantedBug[] = [
     // Sessions
     bug(
       'session confirmed by a leader that was replaced',
-      'node/services/sessions/sessions.ts',
+      'server/node/services/sessions/sessions.ts',
       'this.#askedMs = askedMs',
       `this.#askedMs = askedMs
     this.hasLed = this.#core.leader()?.self ?? this.hasLed
@@ -15,51 +15,51 @@ export const nodeSessionsBugs: readonly PlantedBug[] = [
     ),
     bug(
       'session confirmed by a read lease',
-      'node/services/sessions/sessions.ts',
+      'server/node/services/sessions/sessions.ts',
       "validMs, 'read-index')",
       "validMs, 'lease')",
     ),
     bug(
       'session counted from the answer',
-      'node/services/sessions/sessions.ts',
+      'server/node/services/sessions/sessions.ts',
       '() => this.#confirm(askedMs)',
       '() => this.#confirm(this.#core.options.clock.monotonicMs())',
     ),
     bug(
       'session without a margin for wrong clocks',
-      'node/services/sessions/local-session.ts',
+      'server/node/services/sessions/local-session.ts',
       'freeAfterMs = 10_000',
       'freeAfterMs = 7600',
     ),
     bug(
       'session of a remote client ends with its connection',
-      'node/services/sessions/local-session.ts',
+      'server/node/services/sessions/local-session.ts',
       'if (this.#endMs !== Number.POSITIVE_INFINITY) return',
       '',
     ),
     bug(
       'session ended by a restart of its sidecar',
-      'node/services/sessions/local-session.ts',
+      'server/node/services/sessions/local-session.ts',
       'this.#endMs = this.#nowMs + freeAfterMs',
       'this.#endMs = this.#nowMs + 100',
     ),
     // Locks
     bug(
       'lock freed before its holder can know',
-      'node/services/sessions/local-session.ts',
+      'server/node/services/sessions/local-session.ts',
       'freeMs: this.#confirmedMs + freeAfterMs',
       'freeMs: 0',
     ),
     bug(
       'lock never freed after it was lost',
-      'node/services/sessions/local-session.ts',
+      'server/node/services/sessions/local-session.ts',
       'if (nowMs >= freeMs)',
       'if (false)',
     ),
     // Jobs
     bug(
       'job not announced after a restart or a snapshot',
-      'node/services/sessions/local-session.ts',
+      'server/node/services/sessions/local-session.ts',
       ', ...this.#runningJobs()]',
       ']',
     ),

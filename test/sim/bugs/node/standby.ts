@@ -1,15 +1,15 @@
-// The planted bugs of src/node/standby/. See planted-bugs.ts.
+// The planted bugs of src/server/node/standby/. See planted-bugs.ts.
 
 import { bug, bugs, inFleets, type PlantedBug } from '../bug.ts'
 
 const relaysItsWholeLog = [
   [
-    'node/standby/relay.ts',
+    'server/node/standby/relay.ts',
     '!needsSnapshot && index < raft.commitIndex',
     '!needsSnapshot && index < raft.log.durableIndex',
   ],
   [
-    'node/standby/relay.ts',
+    'server/node/standby/relay.ts',
     'const { currentTerm: term, commitIndex } = raft',
     'const term = raft.currentTerm, commitIndex = raft.log.durableIndex',
   ],
@@ -17,5 +17,5 @@ const relaysItsWholeLog = [
 
 export const nodeStandbyBugs: readonly PlantedBug[] = [
   bugs('relay passes on uncommitted entries', relaysItsWholeLog),
-  ...inFleets([bug('relay sends no snapshot', 'node/standby/relay.ts', 'this.#snapshots.relay(id)', '{}')]),
+  ...inFleets([bug('relay sends no snapshot', 'server/node/standby/relay.ts', 'this.#snapshots.relay(id)', '{}')]),
 ]

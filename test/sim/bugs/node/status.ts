@@ -1,26 +1,26 @@
-// The planted bugs of src/node/status/. See planted-bugs.ts.
+// The planted bugs of src/server/node/status/. See planted-bugs.ts.
 
 import { bug, type PlantedBug } from '../bug.ts'
 
 /** Each takes a problem out of the status, or keeps one for too long. */
 export const untrueStatuses: readonly PlantedBug[] = [
-  bug('failing calls not reported', 'node/status/diagnosis.ts', ', ...failingCalls(status, known)]', ']'),
+  bug('failing calls not reported', 'server/node/status/diagnosis.ts', ', ...failingCalls(status, known)]', ']'),
   bug(
     'stuck queues not reported',
-    'node/status/diagnosis.ts',
+    'server/node/status/diagnosis.ts',
     '...queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0),',
     '',
   ),
-  bug('other members not reported', 'node/status/diagnosis.ts', '...memberProblems(status),', ''),
+  bug('other members not reported', 'server/node/status/diagnosis.ts', '...memberProblems(status),', ''),
   bug(
     'failing calls reported indefinitely',
-    'node/shared/failure-tally.ts',
+    'server/node/shared/failure-tally.ts',
     ' || this.#isOver(this.#verdict, nowMs)',
     '',
   ),
   bug(
     'failing calls forgotten at a restart',
-    'node/wiring/duties.ts',
+    'server/node/wiring/duties.ts',
     'new SymptomKeeper(options, parts.symptoms),',
     '',
   ),
@@ -31,7 +31,7 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'acquired before the application has caught up',
-      'node/members/events.ts',
+      'server/node/members/events.ts',
       "this.#acquiredTerm === null && this.#core.appliedIndex('application') >= role.noopIndex",
       'this.#acquiredTerm === null',
     ),
@@ -41,7 +41,7 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'lost event not sent',
-      'node/members/events.ts',
+      'server/node/members/events.ts',
       "this.#acquiredTerm = null\n      tell('lost')",
       'this.#acquiredTerm = null',
     ),
@@ -49,7 +49,7 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
       'test/whole-node/status/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
   },
   {
-    ...bug('old report replaces a newer one', 'node/members/member-reports.ts', 'known.via !== via', 'false'),
+    ...bug('old report replaces a newer one', 'server/node/members/member-reports.ts', 'known.via !== via', 'false'),
     directed: 'test/whole-node/standby/relayed-reports.test.ts: an old report from a slow relay',
   },
 ]

@@ -6,7 +6,7 @@ export const nodeTimeBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'own clock taken for that of the quorum',
-      'node/shared/clocks.ts',
+      'server/node/shared/clocks.ts',
       'const median = offsets[Math.floor((offsets.length - 1) / 2)] ?? this.#ownOffset',
       'const median = this.#ownOffset',
     ),
@@ -17,33 +17,38 @@ export const nodeTimeBugs: readonly PlantedBug[] = [
     // Sessions
     bug(
       'session ended by a new leader that does not wait',
-      'node/services/timekeeper.ts',
+      'server/node/services/timekeeper.ts',
       'this.#heardMs.clear()',
       'this.#heardMs = new Map([...this.#core.store.sessions.members].map((member) => [member, 0]))',
     ),
     bug(
       'session confirmed while its end is uncommitted',
-      'node/services/timekeeper.ts',
+      'server/node/services/timekeeper.ts',
       'this.#endIndexes.set(member, index)',
       '',
     ),
-    bug('session of a silent member never ends', 'node/services/timekeeper.ts', 'this.#endSilentMembers(nowMs)', ''),
+    bug(
+      'session of a silent member never ends',
+      'server/node/services/timekeeper.ts',
+      'this.#endSilentMembers(nowMs)',
+      '',
+    ),
     // Schedules
     bug(
       'due time appended again before it is applied',
-      'node/services/schedules/scheduler.ts',
+      'server/node/services/schedules/scheduler.ts',
       'store.appliedIndex < this.#appended.index',
       'false',
     ),
     bug(
       'due times dropped after a short outage',
-      'node/services/schedules/scheduler.ts',
+      'server/node/services/schedules/scheduler.ts',
       'maxLateMs = 60_000',
       'maxLateMs = 1000',
     ),
     bug(
       'due times of a new schedule never found',
-      'node/services/schedules/scheduler.ts',
+      'server/node/services/schedules/scheduler.ts',
       ' && idle.changeCount === schedules.changeCount',
       '',
     ),

@@ -1,4 +1,4 @@
-// The planted bugs of src/node/writes/. See planted-bugs.ts.
+// The planted bugs of src/server/node/writes/. See planted-bugs.ts.
 
 import { bug, bugs, type PlantedBug, withSessions } from '../bug.ts'
 
@@ -6,15 +6,15 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   // Proposals
   {
     ...bugs('lines of a batch overtake each other', [
-      ['node/writes/routing.ts', 'commands.length > 1 ? new LineOrder() : null', 'null'],
-      ['node/writes/pending.ts', 'this.#isShuffled = true', ''],
+      ['server/node/writes/routing.ts', 'commands.length > 1 ? new LineOrder() : null', 'null'],
+      ['server/node/writes/pending.ts', 'this.#isShuffled = true', ''],
     ]),
     directed: 'test/whole-node/writes/batch-order.test.ts: a new leader gets the lines of a batch in order',
   },
   {
     ...bug(
       'batch goes on after a failed line',
-      'node/writes/outcomes.ts',
+      'server/node/writes/outcomes.ts',
       'if (mayCommitLater) pending',
       'if (false) pending',
     ),
@@ -23,7 +23,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'results answered to the wrong proposer',
-      'node/writes/pending.ts',
+      'server/node/writes/pending.ts',
       'return origin === this.#origin ? this.#all.get(sequence) : undefined',
       'return this.#all.get(sequence)',
     ),
@@ -33,7 +33,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'proposal that may still commit queued again',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       "stage.state === 'repeating') && stage.term < term",
       "stage.state === 'repeating') && stage.term <= term",
     ),
@@ -43,7 +43,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'refusal of an earlier term accepted',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       "pending?.stage.state === 'sent' && pending.stage.term === term ?",
       "pending?.stage.state === 'sent' ?",
     ),
@@ -52,7 +52,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'forwarded proposals accepted in another term',
-      'node/writes/routing.ts',
+      'server/node/writes/routing.ts',
       'message.term !== raft.currentTerm',
       'message.term > raft.currentTerm',
     ),
@@ -61,7 +61,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'timeout taken for a refusal',
-      'node/writes/outcomes.ts',
+      'server/node/writes/outcomes.ts',
       "'commit-timeout', 'unknown'",
       "'commit-timeout', 'not_applied'",
     ),
@@ -71,7 +71,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'proposals taken before every key of the log is known',
-      'node/writes/routing.ts',
+      'server/node/writes/routing.ts',
       'if (store.appliedIndex < role.noopIndex) return',
       '',
     ),
@@ -81,7 +81,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'uncommitted keys forgotten',
-      'node/writes/repeated-keys.ts',
+      'server/node/writes/repeated-keys.ts',
       'if (proposal.key === null) continue\n',
       "if (proposal.key !== '') continue\n",
     ),
@@ -91,7 +91,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'committed keys forgotten',
-      'node/writes/repeated-keys.ts',
+      'server/node/writes/repeated-keys.ts',
       'const committed = store.find(key)',
       "const committed = store.find('')",
     ),
@@ -101,7 +101,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'key that comes twice in a turn appended twice',
-      'node/writes/repeated-keys.ts',
+      'server/node/writes/repeated-keys.ts',
       'else if (key !== null && keys.has(key)) again.push(proposal)',
       "else if (key !== null && keys.has('')) again.push(proposal)",
     ),
@@ -111,7 +111,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'uncommitted key of an earlier term taken for a duplicate',
-      'node/writes/repeated-keys.ts',
+      'server/node/writes/repeated-keys.ts',
       'this.#uncommitted.clear()',
       '',
     ),
@@ -121,7 +121,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'another command taken for an uncommitted one with the same key',
-      'node/writes/repeated-keys.ts',
+      'server/node/writes/repeated-keys.ts',
       'kind === proposal.kind && isSame',
       'kind === proposal.kind',
     ),
@@ -131,7 +131,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'repeat answered before the first is committed',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       "this.#pending.become(pending, { state: 'repeating', term, first })\n",
       'this.#commitAsRepeat(pending, { id: first, timestampMs: 0 })\n',
     ),
@@ -141,7 +141,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'repeat not marked as a duplicate',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       'const command = { ...id, timestampMs, duplicate: true }',
       'const command = { ...id, timestampMs, duplicate: false }',
     ),
@@ -151,7 +151,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'not_applied answered for a command that may be in a snapshot',
-      'node/writes/outcomes.ts',
+      'server/node/writes/outcomes.ts',
       "if (pending.doubt === null) this.fail(pending, code, 'not_applied', sentence)",
       "if (pending.sequence > 0) this.fail(pending, code, 'not_applied', sentence)",
     ),
@@ -160,7 +160,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'commands without a key forwarded again after a reconnect',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       'if (pending.key === null) continue',
       '',
     ),
@@ -170,7 +170,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'keyed command answered by its last entry instead of the first',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       "if (pending === undefined || pending.stage.state === 'committed') continue",
       'if (pending === undefined) continue',
     ),
@@ -181,7 +181,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'command skipped that an application has applied',
-      'node/writes/skipping.ts',
+      'server/node/writes/skipping.ts',
       "const problem = mode === 'forced' ? null",
       'const problem = index >= 0 ? null',
     ),
@@ -191,7 +191,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'member answers for a command that it may still deliver',
-      'node/writes/skipping.ts',
+      'server/node/writes/skipping.ts',
       'if (store.skips.holdOf(index)?.at.index !== heldAt) return',
       '',
     ),
@@ -201,7 +201,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'proposals repeated that a snapshot may hold',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       "this.#outcomes.fail(pending, 'leadership-lost', 'unknown', sentence)",
       'void sentence\n        this.#queue(pending, nowMs)',
     ),
@@ -211,7 +211,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
   {
     ...bug(
       'results invented for commands in a snapshot',
-      'node/writes/proposals.ts',
+      'server/node/writes/proposals.ts',
       'if (key === null) this.#outcomes.resultUnknown(pending, why)',
       'if (key === null) this.#outcomes.answerResult(pending, stage.command, { ok: true, why })',
     ),
@@ -222,14 +222,14 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
     // Keys and transactions
     bug(
       'byte limit written before the version was raised',
-      'node/writes/leader-changes.ts',
+      'server/node/writes/leader-changes.ts',
       'store.version >= since.storeLimit && ',
       '',
     ),
     // Numbered keys
     bug(
       'numbered key accepted below the floor',
-      'node/writes/repeated-keys.ts',
+      'server/node/writes/repeated-keys.ts',
       'if (store.isRetired(key)) return null',
       '',
     ),

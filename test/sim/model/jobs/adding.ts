@@ -1,8 +1,8 @@
 // Adds a job, unless one stands for it already: by its id, by its position among the children of its parent, or by its
 // unique key.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { AddJob } from '../../../../src/server/store/commands/job-changes.ts'
 import { jsonBytes } from '../texts.ts'
 import { expiresMsOf } from './expiry.ts'
 import type { ModelFamilies } from './families.ts'

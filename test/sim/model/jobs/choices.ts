@@ -1,8 +1,8 @@
 // What the production store has done by its own choice in one entry: time-outs, expiry, deletions, returns to a
 // group, and starts. The model checks that each choice is allowed, and follows it. After that, all jobs must be equal.
 
-import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
-import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
+import type { Job as StoredJob } from '../../../../src/server/store/jobs/job.ts'
+import type { Queue as StoredQueue } from '../../../../src/server/store/jobs/queue.ts'
 import { nameBytes } from '../texts.ts'
 import { followExpiry } from './expiry.ts'
 import type { ModelFamilies } from './families.ts'

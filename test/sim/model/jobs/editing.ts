@@ -1,7 +1,7 @@
 // What `update-job` may change, and what follows from it.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { UpdateJob } from '../../../../src/store/commands/job-changes.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { UpdateJob } from '../../../../src/server/store/commands/job-changes.ts'
 import { jsonBytes } from '../texts.ts'
 import type { ModelFamilies } from './families.ts'
 import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'

@@ -1,6 +1,6 @@
 // `onFailure`: each job that fails for good adds one job, in the same entry.
 
-import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
+import type { Queue as StoredQueue } from '../../../../src/server/store/jobs/queue.ts'
 import type { Model } from '../model.ts'
 import { jsonBytes } from '../texts.ts'
 import { add } from './adding.ts'

@@ -1,9 +1,9 @@
 // Parents and their children, over all queues. What a command does to one of them reaches the others in the same
 // entry. What time does, and the deletion of a queue, reaches them after the next command.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { AddJob } from '../../../../src/store/commands/job-changes.ts'
-import type { StoreView } from '../../../../src/store/store.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { AddJob } from '../../../../src/server/store/commands/job-changes.ts'
+import type { StoreView } from '../../../../src/server/store/store.ts'
 import type { Findings } from '../findings.ts'
 import { nameBytes } from '../texts.ts'
 import { errorOf, isOpen, type Job } from './job.ts'

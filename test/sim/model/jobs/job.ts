@@ -1,8 +1,8 @@
 // A job as the model sees it, and the room that it takes.
 
-import type { AskedWait, JobSettings, MetaPatch } from '../../../../src/store/commands/job-changes.ts'
-import type { Now } from '../../../../src/store/entry-context.ts'
-import type { Attempt, Job as StoredJob } from '../../../../src/store/jobs/job.ts'
+import type { AskedWait, JobSettings, MetaPatch } from '../../../../src/server/store/commands/job-changes.ts'
+import type { Now } from '../../../../src/server/store/entry-context.ts'
+import type { Attempt, Job as StoredJob } from '../../../../src/server/store/jobs/job.ts'
 import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
 
 export type Meta = Readonly<Record<string, string>>

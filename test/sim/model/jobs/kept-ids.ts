@@ -1,6 +1,6 @@
 // The chosen ids of one queue that stay in use for a day after the end of their jobs, although the jobs are gone.
 
-import type { Now } from '../../../../src/store/entry-context.ts'
+import type { Now } from '../../../../src/server/store/entry-context.ts'
 import type { Findings } from '../findings.ts'
 import { nameBytes } from '../texts.ts'
 

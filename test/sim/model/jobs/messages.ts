@@ -1,7 +1,7 @@
 // Messages to jobs. The first one of a name counts, unless its wait has timed out. It stays in the meta of its job.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { SendMessage } from '../../../../src/store/commands/job-changes.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { SendMessage } from '../../../../src/server/store/commands/job-changes.ts'
 import { type Job, type Meta, metaBytes, type Wait } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 import { awaitingOf } from './signals.ts'

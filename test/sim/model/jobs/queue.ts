@@ -1,11 +1,11 @@
 // The jobs of one queue, and what commands do to them. The model carries out the commands itself. The production store
 // chooses when jobs start, time out and are deleted: choices.ts checks each such choice, and then follows it.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { FinishJob } from '../../../../src/store/commands/job-changes.ts'
-import type { Now } from '../../../../src/store/entry-context.ts'
-import type { Attempt } from '../../../../src/store/jobs/job.ts'
-import type { QueueSettings } from '../../../../src/store/jobs/settings.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { FinishJob } from '../../../../src/server/store/commands/job-changes.ts'
+import type { Now } from '../../../../src/server/store/entry-context.ts'
+import type { Attempt } from '../../../../src/server/store/jobs/job.ts'
+import type { QueueSettings } from '../../../../src/server/store/jobs/settings.ts'
 import type { Findings } from '../findings.ts'
 import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
 import { bytesOf, extraBytes, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'

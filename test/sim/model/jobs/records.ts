@@ -1,6 +1,6 @@
 // The records that a workflow keeps in the meta of its job.
 
-import type { UpdateJob } from '../../../../src/store/commands/job-changes.ts'
+import type { UpdateJob } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Meta } from './job.ts'
 
 /** Whether the entry belongs to the data of its job. Workers write only `step:` before cluster version 10. */

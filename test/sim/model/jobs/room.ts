@@ -2,8 +2,8 @@
 // chooses the order of the deletions and starts in one entry, and each changes its size. So a start is judged only if
 // room was short, or not short, in any such order.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { StoreView } from '../../../../src/store/store.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { StoreView } from '../../../../src/server/store/store.ts'
 import type { Findings } from '../findings.ts'
 import type { ModelFamilies } from './families.ts'
 import { hasBegun, isOpen, type Job, type Run, waitsBytes } from './job.ts'

@@ -1,6 +1,6 @@
 // Jobs that wait for signals: when a change blocks one, and how it continues.
 
-import type { UpdateJob } from '../../../../src/store/commands/job-changes.ts'
+import type { UpdateJob } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Awaiting, Job, Meta } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 import { restarts } from './records.ts'

@@ -1,7 +1,7 @@
 // Checks the jobs that the production store has started in one entry: the limits, their order, and their workers. It
 // cannot see the order within the entry, so each check holds for any.
 
-import type { Job as StoredJob } from '../../../../src/store/jobs/job.ts'
+import type { Job as StoredJob } from '../../../../src/server/store/jobs/job.ts'
 import { isTooLate } from './expiry.ts'
 import { hasBegun, isSuspect, type Job, type Run, rankOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'

@@ -1,8 +1,8 @@
 // The credit of the sessions that ask for jobs of one queue. The production store chooses which jobs a take gets, so
 // its result is checked at the end of the entry, against the jobs that have started.
 
-import type { TakeJobs } from '../../../../src/store/commands/job-changes.ts'
-import type { TakeResult } from '../../../../src/store/jobs/takes.ts'
+import type { TakeJobs } from '../../../../src/server/store/commands/job-changes.ts'
+import type { TakeResult } from '../../../../src/server/store/jobs/takes.ts'
 import type { Findings } from '../findings.ts'
 
 interface Take {

@@ -1,7 +1,7 @@
 // Each accepted message is received by a wait, or reported as unread, once. The store tells that from its records. The
 // model remembers what has happened to each message instead.
 
-import type { Queue as StoredQueue } from '../../../../src/store/jobs/queue.ts'
+import type { Queue as StoredQueue } from '../../../../src/server/store/jobs/queue.ts'
 import type { Model } from '../model.ts'
 import { add } from './adding.ts'
 import { bytesOf, type Job } from './job.ts'

@@ -1,8 +1,8 @@
 // The waits of a workflow. Each gets its time when it is first listed. The next start of the job ends those that are
 // over, and numbers their records in the order of their times.
 
-import { since } from '../../../../src/base/cluster-version.ts'
-import type { AskedWait, FinishJob } from '../../../../src/store/commands/job-changes.ts'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { AskedWait, FinishJob } from '../../../../src/server/store/commands/job-changes.ts'
 import { isOpen, type Job, type Wait } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 import { receivableOf } from './unread.ts'

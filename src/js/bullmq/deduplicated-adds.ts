@@ -1,0 +1,107 @@
+// Adds jobs with `deduplication`. Each needs a number, a read and a transaction of its own. So that those share their
+// requests, adds that follow each other in a queue take one turn together.
+
+import type { JobJson } from 'bullmq'
+import { maxChanges } from '../../common/transaction-limits.ts'
+import { deferred } from '../client/calls/waiting.ts'
+import { changesHolder, planDeduplication } from './deduplication.ts'
+import { awaitFlowOf } from './flows/partial-flows.ts'
+import type { ApiFields, Plan } from './plan.ts'
+import { addChangeOf } from './records.ts'
+import { type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
+
+interface Add {
+  readonly job: JobJson
+  readonly addition: ApiFields
+  /** The program's id, or the number once it is drawn. */
+  id: string | undefined
+  hasFailed: boolean
+  readonly resolve: (id: string) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** The transactions of a turn fit into one request, so they keep their order. */
+const maxLength = 128 * 1024
+
+/** The adds of each turn that has not begun, by its function. */
+const groups = new WeakMap<object, { readonly adds: Add[]; length: number }>()
+
+/** Resolves with the id of the job, or with that of the job that keeps it out. */
+export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: string | undefined): Promise<string> {
+  const { promise, resolve, reject } = deferred<string>()
+  const add = { job, addition: addChangeOf(queue.storeName, job, id), id, hasFailed: false, resolve, reject }
+  const order = queue.connection.orderOf(queue.storeName)
+  const group = order.lastWaiting && groups.get(order.lastWaiting)
+  if (group !== undefined && group.adds.length < maxChanges && group.length + job.data.length <= maxLength) {
+    group.adds.push(add)
+    group.length += job.data.length
+  } else {
+    const adds = [add]
+    const act = () => addAll(queue, adds)
+    groups.set(act, { adds, length: job.data.length })
+    order.alone(act).catch((error) => {
+      for (const one of adds) one.reject(error)
+    })
+  }
+  return await promise
+}
+
+async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> {
+  // In a new queue, each transaction would otherwise check the limits first, and those checks end in any order.
+  await queue.connection.limits.lift(queue.storeName, queue.callOptions)
+  // The key must name the job in the transaction that adds it, so its number is needed earlier.
+  const unnamed = adds.filter(({ id }) => id === undefined)
+  const numbers =
+    unnamed.length === 0 ? [] : await queue.change(...unnamed.map(() => ({ drawNumber: queue.storeName })))
+  for (const [at, add] of unnamed.entries()) add.id = numbers[at]?.id
+  const left = [...adds]
+  for (let round = 0; left.length > 0; ) {
+    const independent = left.splice(0, countIndependent(left))
+    const plans = await Promise.all(
+      independent.map((add) => planAdd(queue, add).catch((error) => void add.reject(error))),
+    )
+    await Promise.all(independent.map((add, at) => send(queue, add, plans[at])))
+    const failed = independent.filter(({ hasFailed }) => hasFailed)
+    left.unshift(...failed)
+    round = failed.length === 0 ? 0 : round + 1
+    await yieldToRivals(round)
+  }
+}
+
+/** How many of the first adds can be planned from the same state. */
+function countIndependent(adds: readonly Add[]): number {
+  const earlier = new Map<string | undefined, boolean>()
+  for (const [at, { job }] of adds.entries()) {
+    const changes = changesHolder(job.opts)
+    if (earlier.has(job.deduplicationId) && (changes || earlier.get(job.deduplicationId))) return at
+    earlier.set(job.deduplicationId, changes)
+  }
+  return adds.length
+}
+
+async function planAdd(queue: SidecarQueue, { job, addition, id = '', hasFailed }: Add) {
+  const plan: Plan = { if: [], changes: [] }
+  if (addition.id !== undefined) {
+    const record = hasFailed ? await queue.job(id) : null
+    if (record !== null && !(await awaitFlowOf(queue, record)))
+      return { id, plan: { if: [], changes: [queue.event('duplicated', { jobId: id })] } }
+    plan.if.push({ job: id, queue: queue.storeName, missing: true })
+  }
+  const holder = await planDeduplication(queue, job, id, plan)
+  if (holder === undefined) plan.changes.push({ ...addition, id, numbered: undefined })
+  // If that removes the holder, a condition of the plan fails.
+  else await awaitFlowOf(queue, holder.record)
+  return { id: holder?.id ?? id, plan }
+}
+
+/** Settles the add, unless a condition fails. Without a plan, it has been rejected. */
+async function send(queue: SidecarQueue, add: Add, planned: { id: string; plan: Plan } | undefined): Promise<void> {
+  add.hasFailed = false
+  if (!planned) return
+  try {
+    add.hasFailed = !(await queue.transact(planned.plan)).succeeded
+    if (!add.hasFailed) add.resolve(planned.id)
+  } catch (error) {
+    add.reject(error)
+  }
+}

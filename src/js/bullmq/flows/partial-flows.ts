@@ -1,0 +1,204 @@
+// A flow that needs several transactions runs wholly or not at all, also when its producer dies.
+//
+// Each of its jobs is held: it has one more signal, whose value names the key of the flow. That key decides:
+//
+//   adding   Each part is sent on the condition that the key is unchanged, and renews a lease.
+//   added    All jobs exist. The signals are sent, and then the key is deleted.
+//   lost     The held jobs are removed, and then the key is deleted.
+//
+// Any process may settle a flow, which means to finish one of the last two steps. When the lease has expired, it first
+// changes `adding` to `lost`. Workers look for such flows, and so does an add that meets a held job.
+
+import { randomUUID } from 'node:crypto'
+import { maxChanges } from '../../../common/transaction-limits.ts'
+import { pause } from '../../client/calls/waiting.ts'
+import { inBackgroundAfter } from '../../client/clock.ts'
+import { apiDuration, type Plan, type PlanResult } from '../plan.ts'
+import { pagesOf } from '../reading/sections.ts'
+import type { JobRecord } from '../records.ts'
+import type { SidecarQueue } from '../sidecar-queue.ts'
+import { conditionOn, inGroups, type JobName, jobUpdateOf, keyOf, parentNamed } from './dependencies.ts'
+import { type Found, removeTreeWhere } from './flow-removal.ts'
+
+interface Flow {
+  /** No later state is longer than the first, so a full store takes the change. */
+  readonly state: 'adding' | 'added' | 'lost'
+  /** The qualified names of the queues of its jobs. */
+  readonly queues: readonly string[]
+}
+
+export const restOfFlow = 'awaits:the rest of its flow'
+/** A part has this many changes for the key and the lease. */
+export const changesOfFlow = 2
+
+const folder = 'flow/'
+const leaseSuffix = '/lease'
+const leaseMs = 15_000
+const checkEveryMs = 30_000
+const pollMs = 200
+/** Release 0.5 holds jobs without a key. Its producer counts as dead after this time. */
+const keylessForMs = 10 * 60_000
+
+/** The producer's side. */
+export class PartialFlow {
+  readonly key: string
+  readonly #queue: SidecarQueue
+  readonly #queues: readonly string[]
+  /** The version of the key. 0 before the first part. */
+  #version = 0
+
+  /** The key belongs to the queue of the first job, so the workers of that queue find it. */
+  constructor(jobs: readonly JobName[]) {
+    this.#queue = (jobs[0] as JobName).queue
+    this.#queues = [...new Set(jobs.map(({ queue }) => queue.qualifiedName))]
+    this.key = this.#queue.key(folder + randomUUID())
+  }
+
+  /** Call it for an empty plan. */
+  async planPart(plan: Plan, round: number): Promise<void> {
+    if (round > 0 && ((await read(this.#queue, this.key))?.modifiedIndex ?? 0) !== this.#version) throw givenUp()
+    plan.if.push({ key: this.key, modifiedIndex: this.#version })
+    if (this.#version === 0) plan.changes.push({ set: this.key, value: { state: 'adding', queues: this.#queues } })
+    plan.changes.push({ set: this.key + leaseSuffix, value: true, ttl: apiDuration(leaseMs) })
+  }
+
+  notePart(results: readonly PlanResult[]): void {
+    this.#version ||= results[0]?.modifiedIndex as number
+  }
+
+  async complete(held: readonly JobName[]): Promise<void> {
+    const { succeeded } = await this.#queue.transact({
+      if: [{ key: this.key, modifiedIndex: this.#version }],
+      changes: [{ set: this.key, value: { state: 'added', queues: this.#queues } }],
+    })
+    if (!succeeded) throw givenUp()
+    await release(held)
+    await forget(this.#queue, this.key)
+  }
+
+  async abandon(): Promise<void> {
+    await settle(this.#queue, this.key, 'now')
+  }
+}
+
+function givenUp(): Error {
+  return new Error(
+    `Cannot add the flow: it was removed, because its queue was obliterated or because adding it paused for more than ${leaseMs / 1000} s. Add it again.`,
+  )
+}
+
+/** Sends the signals. The transactions are sent together, and so share requests. */
+export async function release(jobs: readonly JobName[]): Promise<void> {
+  async function send(some: readonly JobName[]): Promise<void> {
+    const changes = some.map((job) => jobUpdateOf(job, { deleteMeta: [restOfFlow] }))
+    const { failed } = await (some[0] as JobName).queue.transact({ if: some.map((job) => conditionOn(job)), changes })
+    // That job was removed meanwhile.
+    if (failed !== undefined && some.length > 1) await send(some.toSpliced(failed.condition, 1))
+  }
+  const unique = [...new Map(jobs.map((job) => [keyOf(job), job])).values()]
+  const starts = Array.from({ length: Math.ceil(unique.length / maxChanges) }, (_, at) => at * maxChanges)
+  await Promise.all(starts.map((start) => send(unique.slice(start, start + maxChanges))))
+}
+
+/**
+ * A held job may yet be removed, so it must not stand for a new one. This waits until its flow is settled, unless the
+ * flow is the caller's own. Resolves with true if the record is outdated.
+ */
+export async function awaitFlowOf(queue: SidecarQueue, record?: JobRecord | null, own?: PartialFlow): Promise<boolean> {
+  const key = flowOf(record)
+  if (!record || key === undefined || key === own?.key) return false
+  if (key === true) return await removeKeyless({ queue, id: record.id, record })
+  while (!(await settle(queue, key, 'after its lease'))) await pause(pollMs)
+  return true
+}
+
+/** Settles the flows whose keys belong to this queue. */
+export async function settleFlows(queue: SidecarQueue, when: When): Promise<void> {
+  for await (const { key } of queue.connection.kv.list({ ...queue.callOptions, prefix: queue.key(folder) }))
+    if (!key.endsWith(leaseSuffix)) await settle(queue, key, when)
+}
+
+/** Until the worker closes. */
+export function watchFlows(queue: SidecarQueue): void {
+  // An error leaves the flows to the next check, or to the next worker.
+  const check = () => {
+    cancel = inBackgroundAfter(checkEveryMs, check)
+    settleFlows(queue, 'after its lease').catch(() => {})
+  }
+  let cancel = () => {}
+  queue.atClose.push(() => cancel())
+  check()
+  // Held jobs never leave, so they become the oldest. One page keeps the start of a worker cheap.
+  removeKeylessFlows(queue, 1).catch(() => {})
+}
+
+/** Removes the flows that producers of release 0.5 have left. */
+export async function removeKeylessFlows(queue: SidecarQueue, maxPages = Number.POSITIVE_INFINITY): Promise<void> {
+  const section = { state: 'blocked', to: new Date(Date.now() - keylessForMs).toISOString() }
+  let pages = 0
+  for await (const records of pagesOf(queue, [section])) {
+    for (const found of topsOf(heldBy(true, queue, records))) await removeKeyless(found)
+    if (++pages === maxPages) break
+  }
+}
+
+type When = 'now' | 'after its lease'
+
+/** Resolves with false when the producer is still adding. */
+async function settle(queue: SidecarQueue, key: string, when: When): Promise<boolean> {
+  const { value: flow } = await queue.optimistically(async (plan): Promise<Flow> => {
+    const item = await read(queue, key)
+    if (item === null) return { state: 'lost', queues: [queue.qualifiedName] }
+    if (item.value.state !== 'adding') return item.value
+    if (when !== 'now' && (await read(queue, key + leaseSuffix)) !== null) return item.value
+    const lost: Flow = { ...item.value, state: 'lost' }
+    plan.if.push({ key, modifiedIndex: item.modifiedIndex })
+    plan.changes.push({ set: key, value: lost })
+    return lost
+  })
+  if (flow.state === 'adding') return false
+  const held: Found[] = []
+  for (const each of flow.queues.map((name) => queue.sibling(name)))
+    for await (const records of pagesOf(each, [{ state: 'blocked' }])) held.push(...heldBy(key, each, records))
+  if (flow.state === 'added') await release(held)
+  else await inGroups(topsOf(held), (top) => removeTreeWhere(top, ({ record }) => flowOf(record) === key))
+  await forget(queue, key)
+  return true
+}
+
+/**
+ * Release 0.5 sends the signal of a parent first. So a held job below a parent that has never started may belong to a
+ * flow that is partly running. It stays until the flow is added again. Resolves with whether the job was removed.
+ */
+async function removeKeyless(top: Found): Promise<boolean> {
+  const name = top.record.meta?.parent && parentNamed(top.queue, top.record.meta.parent)
+  const parent = name ? await name.queue.job(name.id) : null
+  if (parent?.state === 'blocked' && parent.history.length === 0) return false
+  await removeTreeWhere(top, ({ record }) => flowOf(record) === true)
+  return true
+}
+
+/** The key of the flow that holds the job. True for a flow of release 0.5. */
+function flowOf(record: JobRecord | null | undefined): string | true | undefined {
+  return record?.state === 'blocked' ? (record.meta?.[restOfFlow] as string | true | undefined) : undefined
+}
+
+function heldBy(key: string | true, queue: SidecarQueue, records: readonly JobRecord[]): Found[] {
+  return records.filter((record) => flowOf(record) === key).map((record) => ({ queue, id: record.id, record }))
+}
+
+/** The jobs whose parents are not among them. */
+function topsOf(jobs: readonly Found[]): Found[] {
+  const keys = new Set(jobs.map(keyOf))
+  return jobs.filter(
+    ({ queue, record: { meta } }) => !meta?.parent || !keys.has(keyOf(parentNamed(queue, meta.parent))),
+  )
+}
+
+function read(queue: SidecarQueue, key: string) {
+  return queue.connection.kv.get<Flow>(key, queue.callOptions)
+}
+
+async function forget(queue: SidecarQueue, key: string): Promise<void> {
+  await queue.change({ delete: key }, { delete: key + leaseSuffix })
+}

@@ -1,0 +1,71 @@
+// A backup as a stream from the sidecar. It is complete, or reading it ends with an error.
+
+import type { SnapshotResponse } from '../../server/api/http/schemas.ts'
+import type { Caller } from './calls/caller.ts'
+import { once, requestOf } from './calls/request.ts'
+import { malformed, SidecarError } from './error.ts'
+
+export interface SnapshotOptions {
+  /** How long the node may take to create the snapshot. Default: 600,000. */
+  readonly timeoutMs?: number
+  readonly signal?: AbortSignal
+}
+
+export type Snapshot = SnapshotResponse & {
+  /**
+   * What the snapshot lacks, such as the state of an application without a snapshot hook. Null when it lacks nothing.
+   */
+  readonly warning: string | null
+}
+
+export interface Backup extends Snapshot {
+  /** Suggested name for the file, with cluster and index. */
+  readonly filename: string
+  /**
+   * Read it to its end, or leave the loop with `break`. Reading fails when the connection ends early, or when no data
+   * arrives for a minute.
+   */
+  readonly body: AsyncIterable<Uint8Array>
+}
+
+export const snapshotTimeoutMs = 600_000
+
+export async function openBackup(caller: Caller, options: SnapshotOptions = {}): Promise<Backup> {
+  const { timeoutMs = snapshotTimeoutMs, signal } = options
+  let about!: Omit<Backup, 'body'>
+  const request = requestOf('openBackup', 'GET /v1/snapshot', options, once)
+  // Half a backup cannot continue on another node.
+  const node = await caller.nodes.choose()
+  const body = caller.stream({ ...request, node }, timeoutMs, signal, ({ status, headers }) => {
+    const number = (name: string) => {
+      const value = headers.get(name)
+      if (value !== null) return Number(value)
+      throw malformed(`The snapshot came without the header ${name}`, status, false)
+    }
+    const index = number('raft-snapshot-index')
+    const disposition = headers.get('content-disposition') ?? ''
+    const warning = headers.get('raft-snapshot-warning')
+    const filename = /filename="([^"/\\]+)"/.exec(disposition)?.[1] ?? `${index}.snapshot`
+    about = { index, term: number('raft-snapshot-term'), sizeBytes: number('content-length'), filename, warning }
+  })
+  await body.next()
+  return { ...about, body: whole(body, about.sizeBytes) }
+}
+
+async function* whole(body: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
+  let received = 0
+  function truncated(cause?: SidecarError): SidecarError {
+    const message = `The connection ended after ${received} of the snapshot's ${sizeBytes} bytes`
+    return new SidecarError(message, { code: 'no-answer', outcome: null, status: 0, ...cause, cause })
+  }
+  try {
+    for await (const part of body) {
+      received += part.length
+      yield part
+    }
+  } catch (cause) {
+    throw cause instanceof SidecarError ? truncated(cause) : cause
+  }
+  // The client's own connections report a truncated body, but a given `fetch` may not.
+  if (received !== sizeBytes) throw truncated()
+}

@@ -1,0 +1,156 @@
+// A request with one write on each line. It is always repeated whole and with the same key, so the sidecar recognizes
+// the lines that have taken effect.
+
+import type { ProblemResponse } from '../../../server/api/http/problem.ts'
+import { afterEarlier, errorOf, malformed, SidecarError } from '../error.ts'
+import type { Caller, CallOptions } from './caller.ts'
+import type { Call, Together } from './gathering.ts'
+import { type ApiRequest, requestOf } from './request.ts'
+import { isTransient } from './retries.ts'
+import type { Endpoint } from './send.ts'
+
+export interface BatchEnd {
+  /** For each line without an answer: its error, with the outcome of all attempts. */
+  readonly errors: ReadonlyMap<number, SidecarError>
+  /** Why the sidecar has not looked at the lines. Null when it has. */
+  readonly failure: SidecarError | null
+}
+
+/**
+ * Calls `answered` as soon as a line has its answer, or an error that no repeat can change. `givesUp` sees the errors
+ * of whole requests that certainly had no effect.
+ */
+export async function sendBatch(
+  caller: Caller,
+  request: ApiRequest,
+  count: number,
+  options: CallOptions | undefined,
+  answered: (at: number, answer: unknown) => void,
+  givesUp: (error: SidecarError) => boolean = () => false,
+): Promise<BatchEnd> {
+  const errors = new Map<number, SidecarError>()
+  const isDone = new Uint8Array(count)
+  let hasResults = false
+  /** Whether an error of the whole request has said that its lines may have taken effect. */
+  let wasAccepted = false
+  const note = (at: number, error: SidecarError) => errors.set(at, afterEarlier(errors.get(at) ?? null, error))
+
+  async function attempt(attemptMs: number): Promise<void> {
+    const node = request.node ?? caller.nodes.current
+    let results: readonly object[]
+    try {
+      results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
+    } catch (error) {
+      if (!(error instanceof SidecarError)) throw error
+      // An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
+      if (!hasResults && !wasAccepted && isInvalid(error)) errors.clear()
+      wasAccepted ||= error.status !== 0 && error.outcome !== 'not_applied'
+      for (let at = 0; at < count; at++) if (!isDone[at]) note(at, error)
+      if (!hasResults && errors.get(0)?.outcome === 'not_applied' && givesUp(error)) return
+      throw error
+    }
+    hasResults = true
+    for (let at = 0; at < count; at++) {
+      if (isDone[at]) continue
+      const result = results[at] as object
+      const error = 'code' in result ? errorOf(result as ProblemResponse, 200, true) : null
+      if (error !== null && !isFinal(error)) note(at, error)
+      else {
+        isDone[at] = 1
+        errors.delete(at)
+        answered(at, error ?? result)
+      }
+    }
+    for (const error of errors.values()) {
+      if (!isTransient(error) && !caller.nodes.mayHelp(error)) continue
+      caller.nodes.noteFailure(node, error)
+      throw error
+    }
+  }
+
+  try {
+    await caller.repeat(options, attempt, request.node)
+    return { errors, failure: null }
+  } catch (error) {
+    if (!(error instanceof SidecarError)) throw error
+    return { errors, failure: hasResults ? null : error }
+  }
+}
+
+function isInvalid({ code }: SidecarError): boolean {
+  return code === 'invalid-command' || code === 'invalid-parameter'
+}
+
+/** A refused line is not final, because it may take effect when the request is repeated for another line. */
+function isFinal(error: SidecarError): boolean {
+  return error.code === 'command-skipped' || (error.outcome === 'committed' && !isTransient(error))
+}
+
+function resultsOf(answer: unknown, count: number): readonly object[] {
+  const results = (answer as { readonly results?: readonly object[] } | null)?.results
+  if (results?.length === count) return results
+  throw malformed(`The sidecar did not answer with one result for each of ${count} commands`, 200, true)
+}
+
+/** Sends gathered writes to a route that takes lines. With `node`, only that node gets them. */
+export function writeTogether(
+  caller: Caller,
+  target: string,
+  query: ApiRequest['query'] = {},
+  node?: Endpoint,
+): Together {
+  const { method, path } = requestOf('', target, {}, {})
+  return (calls, timeoutMs) =>
+    caller.keys.use(calls.length, async (key) => {
+      const body = calls.map(({ line }) => line).join('\n')
+      const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
+      const request = { method, path, query, headers, body, node }
+      const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
+      // The sidecar may take fewer commands at a time than the request has. A finish may have an earlier form.
+      const mayPassAlone = ({ status, code }: SidecarError) =>
+        status === 429 || (code === 'upgrade-pending' && calls.some(({ isOfAttempt }) => isOfAttempt))
+      const { errors } = await sendBatch(caller, request, calls.length, { timeoutMs }, answered, mayPassAlone)
+      return [...errors].flatMap(([at, error]) => {
+        if (error.outcome === 'not_applied' && (mayPassAlone(error) || mayBeAboutAnotherLine(error)))
+          return calls[at] ?? []
+        answered(at, isInvalid(error) || error.status === 413 ? refusedRepeat(error) : error)
+        return []
+      })
+    })
+}
+
+function mayBeAboutAnotherLine(refusal: SidecarError): boolean {
+  return !isTransient(refusal) && refusal.code !== 'set-aside'
+}
+
+/** The refusal may be about another call, so it must not tell this call that it is invalid. */
+function refusedRepeat(refusal: SidecarError): SidecarError {
+  const message = 'The call got no result, and the sidecar refused the repeat of the request that it shared with others'
+  return new SidecarError(message, { ...refusal, code: 'no-answer', status: 0, cause: refusal })
+}
+
+/**
+ * The errors in a batch of commands have no status. A call gets the one that it would have had alone. All others
+ * have 503.
+ */
+const statuses: Readonly<Record<string, number>> = {
+  'command-skipped': 422,
+  'idempotency-key-reused': 422,
+  'too-many-proposals': 429,
+  'too-many-keys': 429,
+  'commit-timeout': 504,
+  'apply-pending': 504,
+  'result-unknown': 504,
+  'storage-full': 507,
+  'malformed-answer': 200,
+}
+
+function settle({ resolve, reject }: Call, answer: unknown): void {
+  if (!(answer instanceof SidecarError)) resolve(answer)
+  else
+    reject(
+      answer.status === 200
+        ? new SidecarError(answer.message, { ...answer, status: statuses[answer.code] ?? 503 })
+        : answer,
+    )
+}

@@ -1,0 +1,145 @@
+// The calls for locks, queues and schedules, around the one session of a client.
+
+import type { ScheduleRequest } from '../../server/api/jobs/schedules.ts'
+import type { LockInfo, QueueInfo, ScheduleInfo, SessionInfo } from './answers.ts'
+import { type Caller, type CallOptions, type ClientOptions, nowTimeoutMs, type OnceOptions } from './calls/caller.ts'
+import { itemsOf, type PageOptions, paged, read } from './calls/pages.ts'
+import { refuseNonNumbers } from './calls/refuse-non-numbers.ts'
+import { refuseUnknown } from './calls/refuse-unknown.ts'
+import { jsonOf, once, retried } from './calls/request.ts'
+import { within } from './calls/waiting.ts'
+import { type Duration, durationText, type JobSettings, withTexts } from './changes.ts'
+import { SidecarError } from './error.ts'
+import { createQueues, type Queue } from './jobs/queue.ts'
+import { Workers } from './jobs/workers.ts'
+import type { ReadOptions } from './key-value.ts'
+import { type HeldLock, type LockOptions, lockPath, SessionLocks } from './session/locks.ts'
+import { type CurrentSession, Session } from './session/session.ts'
+import type { Transactions } from './transactions.ts'
+
+/** Give one of `cron`, `every` and `at`, and one of `command` and `job`. */
+export type Schedule = Omit<ScheduleRequest, 'every' | 'at' | 'job'> & {
+  /**
+   * The job to add at each due time. Its id is `NAME@DUE`: the name of the schedule, and the due time in Unix
+   * milliseconds. With `unique`, runs do not pile up.
+   */
+  readonly job?: Omit<NonNullable<ScheduleRequest['job']>, keyof JobSettings> & JobSettings
+  /** Runs at this interval, which is at least 100 ms. The first run is one interval from now. */
+  readonly every?: Duration
+  /** Runs once, at this time. The schedule stays until you delete it. */
+  readonly at?: Date | string
+}
+
+export interface JobAndLockCalls {
+  /** A queue needs no declaration, and this call sends nothing. */
+  queue<Data = unknown, Result = unknown>(name: string): Queue<Data, Result>
+  queues(options?: ReadOptions): Promise<readonly QueueInfo[]>
+  /**
+   * Waits in line, runs the work while no other holder has the lock, and releases it. Resolves with the result of the
+   * work. Work that asks for its own lock again waits indefinitely.
+   */
+  lock<Result>(name: string, work: (held: HeldLock) => Result | Promise<Result>, options?: LockOptions): Promise<Result>
+  /** The locks that are held, by name. */
+  locks(options?: PageOptions & { readonly prefix?: string }): AsyncIterable<LockInfo>
+  /** Takes the lock from its holder, whose signal aborts. */
+  revokeLock(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  /** With the same timing as before, the due times stay. So every instance can set its schedules at each start. */
+  schedule(
+    name: string,
+    schedule: Schedule,
+    options?: CallOptions,
+  ): Promise<{ readonly name: string; readonly existed: boolean; readonly next: string | null }>
+  /**
+   * Sets each schedule under the prefix plus its name. Then it deletes all others whose names begin with the prefix,
+   * and resolves with their names. It deletes none if a schedule is refused.
+   */
+  setSchedules(
+    prefix: string,
+    schedules: Readonly<Record<string, Schedule>>,
+    options?: CallOptions,
+  ): Promise<{ readonly removed: readonly string[] }>
+  unschedule(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  schedules(options?: PageOptions): AsyncIterable<ScheduleInfo>
+  /** The session of this client. Opens one if necessary. */
+  session(options?: OnceOptions): Promise<CurrentSession>
+  /** The sessions of the cluster, oldest first. */
+  sessions(options?: ReadOptions): Promise<readonly SessionInfo[]>
+  /**
+   * Releases running jobs, aborts the work under locks, and ends the session when that work has stopped. Ends calls in
+   * progress with the SidecarError `client-closed`. To let jobs finish, call `stop` of their workers first.
+   */
+  close(): Promise<void>
+}
+
+export function createJobAndLockCalls(
+  caller: Caller,
+  transactions: Transactions,
+  options: ClientOptions,
+): { readonly session: Session; readonly calls: JobAndLockCalls } {
+  const { report } = caller
+  const session = new Session(caller, options, report)
+  const locks = new SessionLocks(session, report)
+  const workers = new Workers(session, transactions, caller)
+  const schedulePath = (name: string) => `/v1/schedules/${encodeURIComponent(name)}`
+  let closed: Promise<void> | undefined
+
+  async function list<Item>(name: 'queues' | 'sessions', options?: ReadOptions): Promise<readonly Item[]> {
+    const answer: Record<typeof name, readonly Item[]> = await caller.call(name, `GET /v1/${name}`, options, read)
+    return answer[name]
+  }
+
+  async function close(): Promise<void> {
+    if (session.isIdle) caller.close()
+    // Workers come first, because a job within its grace may need a lock.
+    await workers.close()
+    const ended = locks.close().then(async () => {
+      await session.close()
+      caller.close()
+    })
+    // Work that ignores its signal, or that waits for this call, keeps its lock until it returns.
+    await within(ended, nowTimeoutMs)
+  }
+
+  const calls: JobAndLockCalls = {
+    queue: createQueues(caller, transactions, workers) as JobAndLockCalls['queue'],
+    queues: (options) => list('queues', options),
+    lock: (name, work, options) => locks.run(name, work, options),
+    locks: (options) => itemsOf(caller, 'locks', 'locks', 'GET /v1/locks', options, { ...paged, prefix: '?prefix' }),
+    revokeLock: (name, options) => caller.write('revokeLock', `DELETE ${lockPath(name)}`, options, retried),
+    async schedule(name, { every, ...schedule }, options) {
+      refuseNonNumbers('schedule', { every, ...schedule, ...schedule.job })
+      const job = schedule.job && withTexts(schedule.job)
+      const body = jsonOf(caller.json, { ...schedule, job, every: every === undefined ? every : durationText(every) })
+      return await caller.write('schedule', `PUT ${schedulePath(name)}`, options, retried, body)
+    },
+    async setSchedules(prefix, schedules, options) {
+      refuseUnknown('setSchedules', options, retried)
+      // A Map or a promise has no entries, so all schedules would be deleted.
+      if (typeof prefix !== 'string' || Object.prototype.toString.call(schedules) !== '[object Object]')
+        throw new TypeError(
+          'Cannot call setSchedules like this: give a prefix, and an object with a schedule for each name',
+        )
+      const wanted = new Map(Object.entries(schedules).map(([name, schedule]) => [prefix + name, schedule]))
+      for (const [name, schedule] of wanted) {
+        await calls.schedule(name, schedule, options).catch((error) => {
+          if (!(error instanceof SidecarError)) throw error
+          throw new SidecarError(`Cannot set the schedule ${name}: ${error.message}`, { ...error, cause: error.cause })
+        })
+      }
+      const removed: string[] = []
+      for await (const { name } of calls.schedules(options))
+        if (name.startsWith(prefix) && !wanted.has(name)) removed.push(name)
+      for (const name of removed) await calls.unschedule(name, options)
+      return { removed }
+    },
+    unschedule: (name, options) => caller.write('unschedule', `DELETE ${schedulePath(name)}`, options, retried),
+    schedules: (options) => itemsOf(caller, 'schedules', 'schedules', 'GET /v1/schedules', options, paged),
+    session: async (options) => await session.current(refuseUnknown('session', options, once)),
+    sessions: (options) => list('sessions', options),
+    close() {
+      closed ??= close()
+      return closed
+    },
+  }
+  return { session, calls }
+}

@@ -1,0 +1,289 @@
+// One attempt of a job: what its handler sees, and how its outcome reaches the cluster. A handler that has succeeded
+// never gets another attempt from here: its outcome is kept until it is accepted, or it fails the job for good.
+
+import type { SessionEvents } from '../../../server/api/sessions/session-stream.ts'
+import type { OnError } from '../calls/reports.ts'
+import { jsonOf } from '../calls/request.ts'
+import type { TransactionChange } from '../changes.ts'
+import { failedWith, ownError, type SidecarError } from '../error.ts'
+import { exactJson } from '../exact-json.ts'
+import type { Transactions } from '../transactions.ts'
+import type { JobContext, JobHandler, WaitOptions } from './context.ts'
+import { errorTextOf, stepErrorOf } from './error-text.ts'
+import {
+  type FailedOutcome,
+  FinishChanges,
+  failureOf,
+  finishJson,
+  forOlderCluster,
+  isFinal,
+  type JobToken,
+  type RunResult,
+  replacementOf,
+  unstorable,
+} from './outcomes.ts'
+import { Resends } from './resends.ts'
+import { hasTracer, inTrace, type SpanError } from './trace.ts'
+import { forNewerWorker } from './workflow/hold.ts'
+import type { StopPoint } from './workflow/missing-calls.ts'
+import type { WorkerParts } from './workflow/owner.ts'
+import { hasSaved, hasSavedAny, jobVersionOf } from './workflow/version.ts'
+import { Workflow } from './workflow/workflow.ts'
+
+/** The handler of a worker that is stopping throws it to release its job, which costs no attempt. */
+export class GiveBack extends Error {}
+
+/** A handler may also throw undefined. */
+interface Thrown {
+  readonly error: unknown
+}
+
+export class RunningAttempt implements JobContext {
+  readonly job: SessionEvents['job']
+  /**
+   * `aborted`: the worker stops, and releases the job when the handler has returned. `finishing`: the outcome is on its
+   * way. `cancelled`: the cluster wants no outcome, but keeps the place of the job until `freePlace`. `over`: nothing
+   * is left to send.
+   */
+  state: 'open' | 'aborted' | 'finishing' | 'cancelled' | 'over' = 'open'
+  version = 1
+  readonly #text: string
+  #parts: WorkerParts | undefined
+  #hasReturned = false
+  /** The error that has failed the attempt. */
+  #error: unknown
+  #changes: FinishChanges | undefined
+  #workflow: Workflow | undefined
+  /** Writes the marks of a changed path, which must arrive before the finish. */
+  #marking: Promise<void> | undefined
+  #abort: AbortController | undefined
+
+  constructor(job: SessionEvents['job'], text: string) {
+    this.job = job
+    this.#text = text
+  }
+
+  /** Creating a signal costs more than all else that a job needs, and most handlers do not read it. */
+  get signal(): AbortSignal {
+    this.#abort ??= new AbortController()
+    return this.#abort.signal
+  }
+
+  get saved(): JobContext['saved'] {
+    return (name) => hasSaved(this.job, name)
+  }
+
+  get onFinish(): JobContext['onFinish'] {
+    return this.#addChanges.bind(this)
+  }
+
+  get progress(): JobContext['progress'] {
+    return (value) => handled(this.#ownWorkflow().progress(value))
+  }
+
+  get snooze(): JobContext['snooze'] {
+    return (duration) => handled(this.#ownWorkflow().snooze(duration))
+  }
+
+  get step(): JobContext['step'] {
+    return (name, work, options) => handled(this.#ownWorkflow().step(name, work, options)) as Promise<never>
+  }
+
+  get sleep(): JobContext['sleep'] {
+    return (name, duration) => handled(this.#ownWorkflow().sleep(name, duration))
+  }
+
+  get waitFor(): JobContext['waitFor'] {
+    return (name, options) => handled(this.#ownWorkflow().waitFor(name, options)) as Promise<never>
+  }
+
+  get waitForAny(): JobContext['waitForAny'] {
+    return (name: string, messages: readonly string[], options: WaitOptions) =>
+      handled(this.#ownWorkflow().waitForAny(name, messages, options)) as Promise<never>
+  }
+
+  get children(): JobContext['children'] {
+    return (name, jobs) => handled(this.#ownWorkflow().children(name, jobs)) as Promise<never>
+  }
+
+  abort(reason: SidecarError): void {
+    this.#abort ??= new AbortController()
+    this.#abort.abort(reason)
+  }
+
+  /** For `around`, which may continue after the application's handler has returned. */
+  handlerReturned(): void {
+    this.#workflow?.handlerReturned()
+  }
+
+  /** Resolves with null when the handler gives the job back. Never rejects. */
+  run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
+    this.#parts = parts
+    const ofWorker = parts.version ?? 1
+    this.version = jobVersionOf(this.job, ofWorker)
+    const hold =
+      this.version > ofWorker ? forNewerWorker({ ofJob: this.version, ofWorker }) : parts.spoiledJobs.holdOf(this.#text)
+    if (hold !== undefined) return Promise.resolve(hold)
+    if (!hasTracer()) return this.#run(handler, parts)
+    const errorOf = (outcome: RunResult | null) => this.#spanErrorOf(outcome)
+    return inTrace(this.job, () => this.#run(handler, parts), errorOf)
+  }
+
+  /** A timeout fails the attempt too, although the handler's outcome no longer counts. */
+  #spanErrorOf(outcome: RunResult | null): SpanError | undefined {
+    const reason: SidecarError | undefined = this.#abort?.signal.reason
+    if (reason?.code === 'job-timed-out') return { type: reason.code, message: reason.message }
+    if (outcome?.kind !== 'failed') return undefined
+    const { code, name } = stepErrorOf(this.#error)
+    return { type: String(code ?? name), message: outcome.error }
+  }
+
+  async #run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
+    const { json } = parts.caller
+    let result: unknown
+    let thrown: Thrown | undefined
+    try {
+      if (json !== exactJson) {
+        const { data, meta } = json.parse(this.#text) as SessionEvents['job']
+        Object.assign(this.job, { data }, meta && { meta })
+      }
+      result = await handler(this.job, this)
+    } catch (error) {
+      thrown = { error }
+    }
+    // A handler that has made no call may have left its path too.
+    const workflow = this.#workflow ?? (hasSavedAny(this.job) ? this.#ownWorkflow() : undefined)
+    this.#hasReturned = true
+    if (workflow !== undefined) await workflow.close(this.#endOf(workflow, thrown))
+    if (workflow?.hasSpoiledWork && workflow.suspension) parts.spoiledJobs.add(this.#text, workflow.suspension)
+    if (this.state !== 'open') return null
+    const outcome = this.#outcomeOf(result, thrown, parts)
+    if (outcome !== null) this.#marking = this.#workflow?.reportChangedPath(outcome)
+    return outcome
+  }
+
+  /** Undefined if the job continues in any case. */
+  #endOf(workflow: Workflow, thrown: Thrown | undefined): StopPoint | undefined {
+    if (thrown === undefined) return { action: 'returned' }
+    if (workflow.suspension !== null || thrown.error instanceof GiveBack) return undefined
+    const { retryIn, error } = workflow.failureOf(thrown.error)
+    return retryIn === 'never' || this.job.lastAttempt ? { action: 'failed', detail: ` (${error})` } : undefined
+  }
+
+  #outcomeOf(result: unknown, thrown: Thrown | undefined, { caller: { json }, report }: WorkerParts): RunResult | null {
+    if (this.#workflow?.suspension) return this.#workflow.suspension
+    if (thrown !== undefined) {
+      if (thrown.error instanceof GiveBack) return null
+      this.#error = thrown.error
+      if (!this.#workflow?.hasReported(thrown.error)) report(thrown.error, this.job)
+      return this.#workflow?.failureOf(thrown.error) ?? failureOf(thrown.error)
+    }
+    this.#workflow?.handlerSucceeded()
+    try {
+      const fields = result === undefined ? '' : `,"result":${jsonOf(json, result)}`
+      return { kind: 'done', line: finishJson(this.job, fields, this.#changes?.text(json)) }
+    } catch (error) {
+      const failure = unstorable(`its result or a change of onFinish is not JSON: ${errorTextOf(error).error}`)
+      this.#error = new TypeError(failure.error, { cause: error })
+      report(this.#error, this.job)
+      return failure
+    }
+  }
+
+  #ownWorkflow(): Workflow {
+    if (this.#workflow !== undefined) return this.#workflow
+    this.#workflow = new Workflow(this, this.#parts as WorkerParts)
+    if (this.#hasReturned) void this.#workflow.close()
+    return this.#workflow
+  }
+
+  /** Sends the outcome until the cluster has it, or no longer wants it. Never rejects. */
+  async finish(transactions: Transactions, report: OnError, outcome: RunResult = { kind: 'released' }): Promise<void> {
+    this.state = 'finishing'
+    if (this.#marking !== undefined) await this.#marking
+    const resends = new Resends('the outcome', (error) => report(error, this.job))
+    // An attempt that waits for room may have to give up its slot. That is not a further error.
+    let lacksRoom = false
+    while (this.state === 'finishing') {
+      try {
+        await transactions.sendFinish(this.#transactionOf(outcome))
+        return this.#accepted(outcome, report)
+      } catch (error) {
+        if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
+          // The failure is refused too if the refusal was about this job.
+          outcome = replacementOf(outcome, error) as FailedOutcome
+          continue
+        }
+        // An earlier copy has arrived.
+        if (failedWith(error, 'job-finished')) return this.#accepted(outcome, report)
+        if (failedWith(error, 'job-passed-on') || failedWith(error, 'client-closed')) {
+          if (failedWith(error, 'job-passed-on') && outcome.kind !== 'released' && !lacksRoom) report(error, this.job)
+          this.state = 'over'
+          return
+        }
+        const earlierForm = forOlderCluster(outcome, error)
+        if (earlierForm !== null) {
+          if (earlierForm.kind !== outcome.kind) report(error, this.job)
+          outcome = earlierForm
+          continue
+        }
+        const replacement = isFinal(error) ? replacementOf(outcome, error) : null
+        if (replacement !== null) {
+          report(error, this.job)
+          outcome = replacement
+          continue
+        }
+        lacksRoom ||= failedWith(error, 'store-full')
+        await resends.pauseAfter(error)
+      }
+    }
+  }
+
+  #accepted({ kind }: RunResult, report: OnError): void {
+    this.state = 'over'
+    const { queue, id } = this.job
+    if (kind !== 'done' || !this.#changes?.list.some((one) => 'addJob' in one && one.addJob === queue && one.id === id))
+      return
+    const message = 'The follow-up job was not added, because it has the id of this job: give it another id, or none'
+    report(ownError('follow-up-dropped', message), this.job)
+  }
+
+  #mayBeAboutOtherJob(error: unknown): boolean {
+    const isAboutJob = failedWith(error, 'job-finished') || failedWith(error, 'job-passed-on')
+    return isAboutJob && this.#changes?.list.some((change) => 'finishJob' in change) === true
+  }
+
+  #addChanges(...changes: readonly TransactionChange[]): void {
+    const ofStep = this.#workflow?.changesOfStep
+    if (ofStep === undefined && this.#hasReturned && !this.signal.aborted)
+      throw new TypeError('Cannot add changes to a job that is finished: call onFinish before the handler returns')
+    this.#changes ??= new FinishChanges()
+    const collected = ofStep ?? this.#changes
+    collected.add(changes)
+  }
+
+  #transactionOf(outcome: RunResult): string {
+    if (outcome.kind === 'done') return outcome.line
+    if (outcome.kind === 'released') return finishJson(this.job, releaseField)
+    if (outcome.kind === 'suspended') return finishJson(this.job, `,${JSON.stringify(outcome.fields).slice(1, -1)}`)
+    const { error, stack, retryIn, step, failedStep, undone = [] } = outcome
+    const fields = { error, stack, retryIn, step, failedStep, deleteMeta: undone.length > 0 ? undone : undefined }
+    return finishJson(this.job, `,${JSON.stringify(fields).slice(1, -1)}`)
+  }
+}
+
+const releaseField = ',"release":true'
+
+/**
+ * Tells the cluster that the work of a cancelled attempt has stopped, so that the next job of its group may start. The
+ * answer is always a refusal. Without this call, the cluster frees the place after 10 s.
+ */
+export async function freePlace(transactions: Transactions, job: JobToken): Promise<void> {
+  await transactions.sendForAttempt(finishJson(job, releaseField)).catch(() => {})
+}
+
+/** A handler may never await the promise, because another has rejected first. That must not end the process. */
+function handled<Value>(promise: Promise<Value>): Promise<Value> {
+  promise.catch(() => {})
+  return promise
+}

@@ -1,0 +1,143 @@
+// The calls of a queue that take a filter: finding jobs, and changing all that match.
+
+import type { JobCount } from '../../../server/api/jobs/job-count.ts'
+import type { JobResponse } from '../../../server/api/jobs/job-response.ts'
+import { type Caller, type CallOptions, defaultTimeoutMs } from '../calls/caller.ts'
+import { type PageOptions, paged, read } from '../calls/pages.ts'
+import { type ApiRequest, requestOf, retried } from '../calls/request.ts'
+import { SidecarError } from '../error.ts'
+import type { ReadOptions } from '../key-value.ts'
+
+export type { JobCount }
+export type JobState = JobResponse['state']
+export type JobInfo<Data = unknown, Result = unknown> = JobResponse & { readonly data?: Data; readonly result?: Result }
+
+/** A job must match all that is given. */
+export interface JobFilter {
+  readonly state?: JobState
+  readonly name?: string
+  readonly group?: string | number
+  readonly unique?: string | number
+  /** The job's `at` is this time or later. */
+  readonly from?: Date | string
+  /** The job's `at` is before this time. */
+  readonly to?: Date | string
+  /** A text in its data, result or error. Case, accents and the escapes of JSON do not matter. */
+  readonly search?: string
+  /** Whether it has an open wait for a message. With `false`, `runAllNow` times out no such wait. */
+  readonly waitsForMessage?: boolean
+  /**
+   * Whether it has failed, and `onFailure` has added a job for it. Those of its children do not count. For a failure
+   * before release 0.8, the present setting decides.
+   */
+  readonly hasFailureJob?: boolean
+}
+
+export interface ListJobsOptions extends JobFilter, PageOptions {
+  /** By `at`, over all states. Default: one state after the other, each oldest first. */
+  readonly order?: 'oldest' | 'newest'
+}
+
+export interface ChangeJobsOptions extends JobFilter, CallOptions {}
+
+/** A change of many jobs is not repeated when its outcome is unknown. A job that stops matching is `skipped`. */
+export interface ManyJobs<Data, Result> {
+  list(options?: ListJobsOptions): AsyncIterable<JobInfo<Data, Result>>
+  count(options?: JobFilter & ReadOptions): Promise<number>
+  /**
+   * Retries the failed jobs that match, and ends the backoffs of jobs and steps. It skips a child whose parent has
+   * ended or has read its failure. A retry does not undo the job that `onFailure` has added, such as a refund.
+   * `withFailureJob` counts such retries, and `hasFailureJob: false` leaves them out.
+   */
+  retryAll(options?: ChangeJobsOptions): Promise<JobCount>
+  /** Cancels the jobs that match and have not ended. It needs a filter. */
+  cancelAll(options: ChangeJobsOptions): Promise<JobCount>
+  /** Makes the delayed jobs that match due now, which ends their earliest wait. It needs a filter. */
+  runAllNow(options: ChangeJobsOptions): Promise<JobCount>
+  /** Like `remove`, for all jobs in this state, or for those that match. */
+  removeAll(which: JobState | ChangeJobsOptions, options?: CallOptions): Promise<JobCount>
+}
+
+interface Page {
+  readonly jobs: readonly never[]
+  readonly next: string | null
+  readonly count: number
+}
+
+const filters = {
+  state: '?state',
+  name: '?name',
+  group: '?group',
+  unique: '?unique',
+  from: '?from',
+  to: '?to',
+  search: '?search',
+  waitsForMessage: '?waitsForMessage',
+  hasFailureJob: '?hasFailureJob',
+} as const
+
+/** `path` is that of the queue's jobs. */
+export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs<Data, Result> {
+  /** A search may take longer than an ordinary attempt, and a repeat would begin it again. So it gets all the time. */
+  function attempt(request: ApiRequest, options?: CallOptions) {
+    const attemptMs = Math.min(Math.max(Math.round(options?.timeoutMs ?? defaultTimeoutMs), 100), 60_000)
+    return caller.attempt(request, attemptMs, options?.signal)
+  }
+
+  async function readPage(request: ApiRequest, more: ApiRequest['query'], options?: CallOptions): Promise<Page> {
+    const whole = { ...request, query: { ...request.query, ...more } }
+    return (await caller.repeat(options, () => attempt(whole, options))) as Page
+  }
+
+  /** These requests take no idempotency key. A repeat could hit jobs that came after the first one. */
+  async function change(name: string, target: string, options: ChangeJobsOptions | undefined): Promise<JobCount> {
+    refuseMissingValues(name, options)
+    const request = requestOf(name, target, withTimeTexts(options), { ...retried, ...filters })
+    const answer = await caller.repeat(options, () =>
+      attempt(request, options).catch((error) => {
+        if (error instanceof SidecarError && (error.outcome ?? 'not_applied') !== 'not_applied') return error
+        throw error
+      }),
+    )
+    if (answer instanceof SidecarError) throw answer
+    return answer as JobCount
+  }
+
+  return {
+    async *list(options) {
+      const request = requestOf('list', `GET ${path}`, withTimeTexts(options), {
+        ...paged,
+        ...filters,
+        order: '?order',
+      })
+      for (let more = {}; ; ) {
+        const { jobs, next } = await readPage(request, more, options)
+        yield* jobs
+        if (typeof next !== 'string') return
+        more = { after: next }
+      }
+    },
+    async count(options) {
+      const request = requestOf('count', `GET ${path}`, withTimeTexts(options), { ...read, ...filters })
+      return (await readPage(request, { count: 'true', limit: '1' }, options)).count
+    },
+    retryAll: (options) => change('retryAll', `POST ${path}/retry`, options),
+    cancelAll: (options) => change('cancelAll', `POST ${path}/cancel`, options),
+    runAllNow: (options) => change('runAllNow', `POST ${path}/run`, options),
+    removeAll: (which, options) =>
+      change('removeAll', `DELETE ${path}`, { ...options, ...(typeof which === 'string' ? { state: which } : which) }),
+  }
+}
+
+/** `{ state: 'waiting', group: user.tenant }` without a tenant would reach the jobs of all tenants. */
+function refuseMissingValues(name: string, options: JobFilter = {}): void {
+  for (const [filter, value] of Object.entries(options ?? {})) {
+    if (Object.hasOwn(filters, filter) && (value === undefined || value === null))
+      throw new TypeError(`Cannot call ${name} with \`${filter}: ${value}\`: give a value, or leave the option out`)
+  }
+}
+
+function withTimeTexts<Options extends JobFilter>(options: Options | undefined): Options {
+  const textOf = (time?: Date | string) => (time instanceof Date ? (time.toJSON() ?? String(time)) : time)
+  return { ...(options as Options), from: textOf(options?.from), to: textOf(options?.to) }
+}

@@ -1,0 +1,155 @@
+// What an attempt sends to the cluster, and what it does when the sidecar refuses that.
+
+import { prefixes } from '../../../common/workflow.ts'
+import type { Job } from '../answers.ts'
+import { jsonOf } from '../calls/request.ts'
+import { changeOf, durationText, type TransactionChange } from '../changes.ts'
+import { failedWith, JobError, SidecarError } from '../error.ts'
+import type { Json } from '../exact-json.ts'
+import { type ErrorText, errorTextOf, maxErrorLength } from './error-text.ts'
+import { currentTrace, type Trace } from './trace.ts'
+
+export type JobToken = Pick<Job, 'id' | 'queue' | 'token'>
+
+export type FailedOutcome = ErrorText & {
+  readonly kind: 'failed'
+  readonly retryIn: string | undefined
+  /** The step whose error is the cause. */
+  readonly step?: string | undefined
+  /** No attempt follows, and a retry runs this step or these children again. */
+  readonly failedStep?: string | undefined
+  /** The entries of other saved failures, whose steps the retry should run again too. */
+  readonly undone?: readonly string[]
+}
+
+/** The attempt ends without being spent. `fields` belong to the finish, and `what` names the call in messages. */
+export interface Suspension {
+  readonly kind: 'suspended'
+  readonly what: string
+  readonly fields: object
+  /** What to send to a cluster that does not know these fields. */
+  readonly forOlderCluster?: () => Suspension | FailedOutcome
+  /** What to send if the sidecar refuses these fields for another reason. Without it, the job fails. */
+  readonly plain?: Suspension
+}
+
+/** `line` is the transaction. */
+export type RunResult =
+  | { readonly kind: 'done'; readonly line: string }
+  | FailedOutcome
+  | Suspension
+  | { readonly kind: 'released' }
+
+/** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
+export const shortErrorLength = 100
+
+/** Release 0.6 has other words for an unknown field within a wait. */
+const unknownField = /unknown field|`waits\/\d+\/messages`: it schema is false/
+
+/** Refusals that no repeat of the same transaction can change. */
+const finalCodes: ReadonlySet<string> = new Set([
+  'invalid-command',
+  'invalid-parameter',
+  'key-not-found',
+  'session-ended',
+  'meta-too-large',
+  // These may pass, but `maxRun` would run the job again meanwhile.
+  'too-many-queues',
+  'job-ambiguous',
+  'job-not-found',
+  'job-not-failed',
+  'job-not-waiting',
+  'job-running',
+  'job-ended',
+  'unique-in-use',
+])
+
+/** The changes that `onFinish` has collected for a job or a step. */
+export class FinishChanges {
+  readonly list: TransactionChange[] = []
+  /** For each change: the trace in which it was made. */
+  readonly #traces: (Trace | undefined)[] = []
+
+  add(changes: readonly TransactionChange[]): void {
+    const trace = currentTrace()
+    for (const change of changes) {
+      this.list.push(change)
+      this.#traces.push('addJob' in Object(change) ? trace : undefined)
+    }
+  }
+
+  /** Each change follows a comma. */
+  text(json: Json): string {
+    return this.list.map((change, at) => `,${jsonOf(json, changeOf(change, this.#traces[at]))}`).join('')
+  }
+}
+
+/** The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed. */
+export function finishJson({ id, queue, token }: JobToken, fields: string, changes = ''): string {
+  return `{"then":[{"finishJob":${JSON.stringify(id)},"queue":"${queue}","token":${token}${fields}}${changes}]}`
+}
+
+/** The condition that the attempt still runs. */
+export function runningText({ id, queue, token }: JobToken): string {
+  return JSON.stringify({ job: id, queue, token })
+}
+
+/** A transaction that sets one entry of the meta. */
+export function metaLineOf(job: JobToken, name: string, value: string): string {
+  const update = `{"updateJob":${JSON.stringify(job.id)},"queue":"${job.queue}","meta":{${JSON.stringify(name)}:${value}}}`
+  return `{"if":[${runningText(job)}],"then":[${update}]}`
+}
+
+export function failureOf(error: unknown): FailedOutcome {
+  return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error) }
+}
+
+/** The sidecar checks the text. */
+function retryInOf(error: unknown): string | undefined {
+  const retryIn = error instanceof JobError ? (error.retryIn ?? undefined) : undefined
+  if (retryIn === undefined) return undefined
+  return typeof retryIn === 'number' ? durationText(retryIn) : errorTextOf(retryIn).error
+}
+
+/** A proxy also answers with 413. */
+export function isFinal(error: unknown): error is SidecarError {
+  return error instanceof SidecarError && (finalCodes.has(error.code) || error.status === 413)
+}
+
+/** The outcome in the form of an earlier release, if the refusal shows that the cluster needs it. Otherwise null. */
+export function forOlderCluster(outcome: RunResult, refusal: unknown): RunResult | null {
+  const isUnknown = failedWith(refusal, 'invalid-command') && unknownField.test((refusal as SidecarError).message)
+  if (!isUnknown && !failedWith(refusal, 'upgrade-pending')) return null
+  if (outcome.kind === 'suspended') return outcome.forOlderCluster?.() ?? null
+  if (outcome.kind !== 'failed' || outcome.step === undefined) return null
+  const { failedStep, undone = [] } = outcome
+  // The retry of such a cluster does not delete the saved failure.
+  const all = failedStep === undefined ? undone : [...undone, prefixes.failure + failedStep]
+  return { ...outcome, step: undefined, undone: all }
+}
+
+/** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
+export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutcome | Suspension | null {
+  const { message } = refusal as SidecarError
+  if (outcome.kind === 'released') return null
+  if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
+  if (outcome.kind === 'suspended') return outcome.plain ?? forGood(`The sidecar refused ${outcome.what}: ${message}`)
+  if (outcome.retryIn !== undefined && message.includes('`retryIn`')) {
+    const note = `\nThe pause that the handler asked for was ignored: ${message}`.slice(0, maxErrorLength / 2)
+    return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }
+  }
+  if (outcome.stack !== undefined) return { ...outcome, stack: undefined }
+  if (outcome.undone?.length) return { ...outcome, undone: [] }
+  return outcome.error.length > shortErrorLength
+    ? { ...outcome, error: outcome.error.slice(0, shortErrorLength) }
+    : null
+}
+
+/** Another attempt would repeat work that has succeeded, and most likely end the same way. */
+export function unstorable(reason: string): FailedOutcome {
+  return forGood(`The handler has succeeded, but ${reason}`)
+}
+
+function forGood(error: string): FailedOutcome {
+  return { kind: 'failed', error: error.slice(0, maxErrorLength), stack: undefined, retryIn: 'never' }
+}

@@ -1,0 +1,279 @@
+// The calls for one queue of jobs.
+
+import type { MessageStatus } from '../../../common/workflow.ts'
+import type { JobResponse } from '../../../server/api/jobs/job-response.ts'
+import type { QueueSettingsRequest } from '../../../server/api/jobs/queue-settings.ts'
+import type { QueueResponse } from '../../../server/api/jobs/queues.ts'
+import type { Caller, CallOptions, OnceOptions } from '../calls/caller.ts'
+import { read } from '../calls/pages.ts'
+import { refuseNonNumbers } from '../calls/refuse-non-numbers.ts'
+import { refuseUnknown } from '../calls/refuse-unknown.ts'
+import { jsonOf, once, requestOf, retried } from '../calls/request.ts'
+import { Retries } from '../calls/retries.ts'
+import { changeOf, type Duration, type JobOptions, type JobUpdate, jobOptions, partsOf, withTexts } from '../changes.ts'
+import { nowMs } from '../clock.ts'
+import { failedWith, ownError } from '../error.ts'
+import type { ReadOptions } from '../key-value.ts'
+import type { TransactionResponse, Transactions } from '../transactions.ts'
+import { type ChildInfo, type ChildrenOptions, listChildren } from './children.ts'
+import type { JobHandler, JobHandlers } from './context.ts'
+import type { Handlers } from './handlers.ts'
+import { type JobEvent, type JobEventsOptions, jobEvents } from './job-events.ts'
+import { JobWaits } from './job-waits.ts'
+import { type JobInfo, type JobState, type ManyJobs, manyJobsOf } from './many-jobs.ts'
+import { currentTrace, type Trace } from './trace.ts'
+import type { Worker, Workers, WorkOptions } from './workers.ts'
+
+export type { JobInfo, JobState }
+
+type DurationSetting = 'minBackoff' | 'maxBackoff' | 'maxRun' | 'keepResults' | 'pauseFor'
+export type QueueSettings = Omit<QueueSettingsRequest, DurationSetting | 'expires'> & {
+  [Name in DurationSetting]?: Duration
+} & { expires?: Duration | null }
+
+export interface AddOptions extends JobOptions, CallOptions {}
+
+export interface AddManyOptions<Data = unknown> extends Omit<AddOptions, 'id'> {
+  /** Returns the options of one job, such as its `id`. They override the options that you give for all jobs. */
+  each?(data: Data, index: number): JobOptions | undefined
+}
+
+/** Without it, a function of the wrong type would pass as an object without handlers. */
+type NoFunction = object & { readonly [Symbol.hasInstance]?: never }
+
+export interface AddedJob {
+  readonly id: string
+  /** The id or the unique key had a job, so nothing was added. `id` is that job. */
+  readonly existed: boolean
+}
+
+export interface SentMessage {
+  /**
+   * `accepted`: the job has the message. `duplicate`: an earlier message with this name counts instead. `late`: the
+   * wait has timed out, or the job is done or cancelled.
+   */
+  readonly status: MessageStatus
+  /** With `duplicate`: the job has ended, and no wait has received the earlier message. */
+  readonly unread?: true
+}
+
+export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, Result> {
+  readonly name: string
+  /** Adds the job exactly once, however often the request is sent. */
+  add(data: Data, options?: AddOptions): Promise<AddedJob>
+  /** Adds the jobs in this order, up to 128 in each step. After an error, the jobs of earlier steps stay. */
+  addMany(data: readonly Data[], options?: AddManyOptions<Data>): Promise<readonly AddedJob[]>
+  /**
+   * Runs the handler for each job. What it returns is the result, and what it throws fails the attempt.
+   *
+   * An object has a handler for each name. A job with another name is snoozed for 30 s, because a newer release may
+   * know it. From an hour after its add, it spends attempts.
+   */
+  work<Jobs = Record<string, unknown>>(
+    handler: JobHandler<Data, Result> | (JobHandlers<Jobs, Result, Data> & NoFunction),
+    options?: WorkOptions<Data>,
+  ): Worker
+  /** Null when the queue has no such job. */
+  get(id: string, options?: ReadOptions): Promise<JobInfo<Data, Result> | null>
+  /**
+   * Waits until the job is done. Rejects with `job-failed`, `job-cancelled` or `job-not-found`, and with `job-pending`
+   * after `timeoutMs`. By default, the wait has no end.
+   */
+  result(id: string, options?: OnceOptions): Promise<Result>
+  /** Continues over restarts of the sidecar. After `reset`, events may be missing, and the stream begins again. */
+  events(options?: JobEventsOptions): AsyncGenerator<JobEvent<Result>, void, undefined>
+  /** The children of a job, by step and position, until that job is done. */
+  children(id: string, options?: ChildrenOptions): AsyncIterable<ChildInfo>
+  /**
+   * Sends a message to the waits of the job. The job keeps the message, even if it has not begun to wait or has
+   * failed. Only the first message with a name counts. Rejects with `job-not-found`.
+   */
+  send(id: string, name: string, value?: unknown, options?: CallOptions): Promise<SentMessage>
+  /** Changes what is given. Rejects with `job-not-found`, or with a code that names the state that forbids it. */
+  update(id: string, update: JobUpdate<Data>, options?: CallOptions): Promise<void>
+  /** Cancels the job, or deletes it if it has ended. */
+  remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  /** Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. */
+  retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
+  info(options?: ReadOptions): Promise<QueueResponse>
+  /** Settings that are not named stay as they are. */
+  configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse>
+  /** No job starts until `resume`. Running jobs continue. */
+  pause(options?: CallOptions): Promise<QueueResponse>
+  resume(options?: CallOptions): Promise<QueueResponse>
+  /** Deletes the queue with its jobs, ids and settings. Running jobs are cancelled. Workers and schedules stay. */
+  delete(options?: CallOptions): Promise<{ readonly existed: boolean }>
+}
+
+/**
+ * A queue whose jobs have a type for each name:
+ * `const hooks: NamedQueue<{ paid: Payment; refunded: Refund }> = raft.queue('hooks')`.
+ */
+export interface NamedQueue<Jobs, Result = unknown>
+  extends Omit<Queue<Jobs[keyof Jobs], Result>, 'add' | 'addMany' | 'work'> {
+  add<Name extends keyof Jobs & string>(
+    data: Jobs[Name],
+    options: AddOptions & { readonly name: Name },
+  ): Promise<AddedJob>
+  addMany<Name extends keyof Jobs & string>(
+    data: readonly Jobs[Name][],
+    options: AddManyOptions<Jobs[Name]> & { readonly name: Name },
+  ): Promise<readonly AddedJob[]>
+  work(
+    handlers: JobHandlers<Jobs, Result, Jobs[keyof Jobs]> & NoFunction,
+    options?: WorkOptions<Jobs[keyof Jobs]>,
+  ): Worker
+}
+
+const forOne = { ...retried, ...jobOptions } as const
+const { id: _id, ...forMany } = { ...forOne, each: '' } as const
+const updateFields = {
+  data: '',
+  keepSteps: '',
+  meta: '',
+  deleteMeta: '',
+  priority: '',
+  delay: '',
+  at: '',
+  retry: '',
+  unblock: '',
+  keepState: '',
+} as const
+/** Without a stream of waits, further calls of `result` poll. Otherwise they would take every connection. */
+const maxWaitingRequests = 32
+
+/** Returns the function `queue` of a client. */
+export function createQueues(caller: Caller, transactions: Transactions, workers: Workers): (name: string) => Queue {
+  const waits = new JobWaits(caller)
+  let waitingRequests = 0
+
+  async function result(queue: string, id: string, target: string, options?: OnceOptions): Promise<unknown> {
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options ?? {}
+    const request = requestOf('result', target, options, once)
+    const deadlineMs = nowMs() + timeoutMs
+    const retries = new Retries(timeoutMs, signal)
+    async function ask(attemptMs: number): Promise<JobResponse> {
+      if (waitingRequests >= maxWaitingRequests) return (await caller.attempt(request, attemptMs, signal)) as never
+      waitingRequests++
+      retries.reset()
+      const waiting = { ...request, query: { wait: `${attemptMs}ms` } }
+      return (await caller.attempt(waiting, attemptMs, signal).finally(() => waitingRequests--)) as never
+    }
+    for (;;) {
+      const answer = await waits.wait(queue, id, deadlineMs - nowMs(), signal)
+      const subject = `The job ${JSON.stringify(id)}`
+      if (answer === 'pending') throw ownError('job-pending', `${subject} has not ended yet: wait longer`)
+      const job =
+        answer === 'unknown' ? await caller.repeat({ ...options, timeoutMs: deadlineMs - nowMs() }, ask) : answer
+      if (job.state === 'done') return job.result
+      if (job.state === 'failed') throw ownError('job-failed', `${subject} has failed: ${job.error}`)
+      if (job.expired) throw ownError('job-cancelled', `${subject} expired before its first start`)
+      if (job.state === 'cancelled') throw ownError('job-cancelled', `${subject} was cancelled`)
+      if (!(await retries.again(null))) throw ownError('job-pending', `${subject} is still ${job.state}: wait longer`)
+    }
+  }
+
+  function add(changes: string, options: CallOptions | undefined): Promise<TransactionResponse> {
+    const own = options && { timeoutMs: options.timeoutMs, signal: options.signal, minIndex: options.minIndex }
+    return transactions.send(`{"then":[${changes}]}`, own as CallOptions)
+  }
+
+  /** The JSON of a change that adds a job, up to its data. */
+  function headOf(addJob: string, options: AddManyOptions<never> = {}, trace?: Trace): string {
+    const { timeoutMs: _timeoutMs, signal: _signal, minIndex: _minIndex, each: _each, ...own } = options
+    const text = jsonOf(caller.json, changeOf({ addJob, data: undefined, ...own }, trace))
+    return `${text.trimEnd().slice(0, -1)},"data":`
+  }
+
+  return (name) => {
+    const jobs = `/v1/jobs/${segmentOf('name of a queue', name)}`
+    const settingsPath = `/v1/queues/${encodeURIComponent(name)}`
+    const pathOf = (id: string) => `${jobs}/${segmentOf('id of a job', id)}`
+    const plainHead = `{"addJob":${JSON.stringify(name)},"data":`
+
+    async function configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse> {
+      refuseNonNumbers('configure', settings)
+      const body = JSON.stringify(withTexts({ ...settings }))
+      return await caller.write('configure', `PUT ${settingsPath}`, options, retried, body)
+    }
+
+    return {
+      name,
+      async add(data, options) {
+        if (options !== undefined) refuseUnknown('add', options, forOne)
+        const text = jsonOf(caller.json, data ?? null)
+        const trace = currentTrace()
+        const head = (options ?? trace) === undefined ? plainHead : headOf(name, options ?? {}, trace)
+        return (await add(`${head}${text}}`, options)).results[0] as AddedJob
+      },
+      async addMany(data, options) {
+        const shared = refuseUnknown('addMany', options, forMany)
+        const jobs = data.map((one, index) => {
+          const own = shared.each && refuseUnknown('addMany', eachOf(shared.each(one, index)), jobOptions)
+          return { own, text: jsonOf(caller.json, one ?? null) }
+        })
+        const trace = currentTrace()
+        const head = headOf(name, shared, trace)
+        const adds = jobs.map(({ own, text }) => ({
+          id: own?.id,
+          text: `${own === undefined ? head : headOf(name, { ...shared, ...own }, trace)}${text}}`,
+        }))
+        const added: AddedJob[] = []
+        for (const part of partsOf(adds)) {
+          const { results } = await add(part.map(({ text }) => text).join(','), options)
+          added.push(...(results as AddedJob[]))
+        }
+        return added
+      },
+      work: (handlers, options) => workers.start(name, handlers as Handlers, options),
+      async *children(id, options) {
+        yield* listChildren(caller, pathOf(id), options)
+      },
+      async send(id, message, value, options) {
+        const head = JSON.stringify({
+          sendMessage: typeof id === 'number' ? `${id}` : id,
+          queue: name,
+          name: message,
+        }).slice(0, -1)
+        const line = `{"then":[${head},"value":${jsonOf(caller.json, value ?? null)}}]}`
+        const { results } = await transactions.send(line, refuseUnknown('send', options, retried))
+        const { status, unread } = results[0] as SentMessage
+        return unread ? { status, unread } : { status }
+      },
+      async update(id, update, options) {
+        const change = { updateJob: id, queue: name, ...refuseUnknown('update', update, updateFields) }
+        await transactions.run({ then: [change] }, refuseUnknown('update', options, retried))
+      },
+      delete: (options) => caller.write('delete', `DELETE ${settingsPath}`, options, retried),
+      async get(id, options) {
+        try {
+          return await caller.call('get', `GET ${pathOf(id)}`, options, read)
+        } catch (error) {
+          if (failedWith(error, 'job-not-found')) return null
+          throw error
+        }
+      },
+      result: async (id, options) => await result(name, id, `GET ${pathOf(id)}`, options),
+      ...manyJobsOf(caller, jobs),
+      events: (options) => jobEvents(caller, settingsPath, options),
+      remove: async (id, options) => await caller.write('remove', `DELETE ${pathOf(id)}`, options, retried),
+      retry: async (id, options) => await caller.write('retry', `POST ${pathOf(id)}/retry`, options, retried),
+      info: (options) => caller.call('info', `GET ${settingsPath}`, options, read),
+      configure,
+      pause: (options) => configure({ paused: true }, options),
+      resume: (options) => configure({ paused: false }, options),
+    }
+  }
+}
+
+/** An empty part of a path would name another route. */
+function segmentOf(what: string, text: string): string {
+  if (typeof text === 'string' && text !== '') return encodeURIComponent(text)
+  throw new TypeError(`Cannot use ${JSON.stringify(text)} as the ${what}: give a string that is not empty`)
+}
+
+/** A promise or a text would otherwise pass as no options. */
+function eachOf(options: JobOptions | undefined): JobOptions | undefined {
+  if (options === undefined || (typeof options === 'object' && !(options instanceof Promise))) return options
+  throw new TypeError('Cannot call addMany with this `each`: let it return an object of options, without a promise')
+}

@@ -1,0 +1,84 @@
+// Remembers where the errors of one run came from, and decides what they mean for the job if they end the handler.
+//
+// The hard case is a step that has failed finally. An operator's retry should run it again, but not here:
+//
+//     try { await step('ship', ship, { attempts: 5 }) } catch (error) { await step('refund', refund); throw error }
+//
+// The refund relies on the failure, and a retry would ship a refunded order. So a saved failure may be undone only if
+// the code that got it has begun no step or wait since.
+
+import { prefixes } from '../../../../common/workflow.ts'
+import { causesOf, maxErrorLength } from '../error-text.ts'
+import { type FailedOutcome, failureOf } from '../outcomes.ts'
+
+/** The code that makes a call: the handler, or the work of a step. It knows the errors since its last call. */
+export class Scope {
+  /** Steps whose saved failures no later call relies on. */
+  readonly undoable = new Set<string>()
+  /** A step whose error was not saved. */
+  unsaved: string | undefined
+  /** The error with which a mistaken call in this work has held the job. The work's outcome is not saved then. */
+  holdError: Error | undefined
+
+  /** The entries that must be deleted so that those steps run again. */
+  get undoableEntries(): string[] {
+    return [...this.undoable].slice(0, maxUndone).map((step) => prefixes.failure + step)
+  }
+}
+
+export type ErrorOrigin =
+  /** `stack` is that of the error that the work threw. */
+  | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
+  /** `inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step. */
+  | { readonly kind: 'unsaved' | 'inner' | 'children'; readonly step: string }
+  /** A wrong call, which no other attempt can get right. */
+  | { readonly kind: 'mistake'; readonly step: string | undefined }
+
+/** One change takes a limited number of entries. */
+const maxUndone = 1000
+
+export class Errors {
+  readonly #origins = new Map<unknown, ErrorOrigin>()
+  #areAllFinal = true
+
+  /** False once the handler has met an error that a later run may not meet. */
+  get areAllFinal(): boolean {
+    return this.#areAllFinal
+  }
+
+  /** Returns the error. One that passes through several steps belongs to the innermost. */
+  note<Thrown>(error: Thrown, origin: ErrorOrigin): Thrown {
+    if (origin.kind !== 'final' && origin.kind !== 'inner') this.#areAllFinal = false
+    if (error !== undefined && !this.#origins.has(error)) this.#origins.set(error, origin)
+    return error
+  }
+
+  /** The origins of the error and of its causes. */
+  originsOf(error: unknown): readonly ErrorOrigin[] {
+    return causesOf(error).flatMap((cause) => this.#origins.get(cause) ?? [])
+  }
+
+  /** For an error that has ended the handler, whose scope is given. */
+  failureOf(error: unknown, handler: Scope): FailedOutcome {
+    const origins = this.originsOf(error)
+    const own = this.#origins.get(error)
+    const plain = failureOf(error)
+    const failure = own?.kind === 'final' ? { ...plain, stack: own.stack } : plain
+    const step = origins.find(
+      ({ kind, step = '' }) => kind === 'children' || (kind === 'final' && handler.undoable.has(step)),
+    )?.step
+    // The neighbours in a `Promise.all` often fail for the same reason. Each would otherwise need its own retry.
+    if (step !== undefined) {
+      const undone = handler.undoableEntries.filter((entry) => entry !== prefixes.failure + step)
+      return { ...failure, retryIn: 'never', step, failedStep: step, undone }
+    }
+    const final = origins.find(({ kind }) => kind === 'final')
+    if (final !== undefined) {
+      const note = `\nA retry does not run the step ${JSON.stringify(final.step)} again, because later steps rely on its failure.`
+      const text = failure.error.slice(0, maxErrorLength - note.length) + note
+      return { ...failure, error: text, retryIn: 'never', step: final.step }
+    }
+    const isMistake = origins.some(({ kind }) => kind === 'mistake')
+    return { ...failure, retryIn: isMistake ? 'never' : failure.retryIn, step: origins[0]?.step }
+  }
+}

@@ -1,0 +1,165 @@
+// One call of `step`: it replays the saved outcome, or runs the work once and saves what came of it.
+// The first run gets its result or error from the record too, so the handler cannot tell the runs apart.
+
+import { prefixes, type StepError } from '../../../../common/workflow.ts'
+import { jsonOf } from '../../calls/request.ts'
+import { failedWith, JobError } from '../../error.ts'
+import { findLostCollection } from '../../hooks/lost-collection.ts'
+import type { StepContext } from '../context.ts'
+import { errorTextOf, stepErrorOf } from '../error-text.ts'
+import { shortErrorLength } from '../outcomes.ts'
+import type { Scope } from './errors.ts'
+import { numberOf, SaveError } from './records.ts'
+import type { HandlerRun } from './run.ts'
+import { stepBackoffMs, type Tries } from './tries.ts'
+import { isOpen, type Next } from './waits.ts'
+import { warnOfLostCollection, warnOfUnsavedError } from './warnings.ts'
+import { StepWork } from './work.ts'
+
+export interface StepCall {
+  /** The name of its records. */
+  readonly name: string
+  readonly act: (context: StepContext) => unknown
+  readonly tries: Tries | null
+  readonly scope: Scope
+  /** Every later run of the same code makes this call too. */
+  readonly isSure: boolean
+}
+
+/** What the record says about all tries so far. */
+interface Tried {
+  readonly ms: readonly [startMs: number, endMs: number]
+  readonly attempts: number
+}
+
+export class Step {
+  readonly #run: HandlerRun
+  readonly #call: StepCall
+  readonly #what: string
+
+  constructor(run: HandlerRun, call: StepCall) {
+    this.#run = run
+    this.#call = call
+    this.#what = `the step ${JSON.stringify(call.name)}`
+  }
+
+  async next(): Promise<Next<unknown>> {
+    const { records, order, owner } = this.#run
+    const { name } = this.#call
+    const success = records.get('success', name)
+    if (success !== undefined) return { value: await order.add(numberOf(success), Promise.resolve(success.result)) }
+    const failure = records.get('failure', name)
+    if (failure !== undefined) throw this.#final(await order.add(numberOf(failure), Promise.resolve(failure.error)))
+    // Another wait has woken the job. The store knows when this one ends, and ignores the duration.
+    if (isOpen(owner.job, 'backoff', name)) return { wait: { kind: 'backoff', name, durationMs: 0 } }
+    const admission = this.#call.scope instanceof StepWork ? undefined : this.#run.admit(name)
+    if (admission !== undefined) await admission
+    return await this.#try()
+  }
+
+  async #try(): Promise<Next<unknown>> {
+    const { records, order, owner } = this.#run
+    const { name, act } = this.#call
+    const earlier = records.get('tries', name)
+    const startMs = Number(earlier?.ms?.[0] ?? Date.now())
+    const tried = (): Tried => ({ ms: [startMs, Date.now()], attempts: Number(earlier?.attempts ?? 0) + 1 })
+    const work = new StepWork(owner, name)
+    let result: unknown
+    try {
+      result = await work.run(act)
+    } catch (error) {
+      if (work.holdError === undefined) return await this.#afterError(error, work, tried())
+    }
+    if (work.holdError !== undefined) {
+      this.#call.scope.holdError = work.holdError
+      throw work.holdError
+    }
+    warnOfUnsavedError(this.#run, work)
+    return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
+  }
+
+  async #afterError(error: unknown, work: StepWork, tried: Tried): Promise<Next<never>> {
+    const { order, owner, errors } = this.#run
+    const { name, tries, scope } = this.#call
+    // The end of the attempt has stopped the work, so the error says nothing about the step.
+    if (owner.signal.aborted || failedWith(error, 'job-suspended')) throw error
+    const origins = errors.originsOf(error)
+    if (error instanceof SaveError || origins.some(({ kind }) => kind === 'mistake')) throw error
+    const isFinal =
+      (error instanceof JobError && error.retryIn === 'never') ||
+      origins.some((origin) => origin.kind === 'final' && origin.scope === work) ||
+      (tries !== null && tried.attempts >= tries.count)
+    if (isFinal) {
+      // A retry of this step must also run the steps in its work that have made it fail.
+      const deleteMeta = [...this.#triesEntry, ...work.undoableEntries]
+      throw this.#final(
+        await order.addNew((n) => this.#saveError('failure', { n, ...tried, sure: this.#sure }, error, deleteMeta)),
+      )
+    }
+    if (tries !== null) {
+      const sure = this.#run.parts.version === undefined ? undefined : this.#sure
+      await this.#saveError('tries', { ...tried, sure }, error, [])
+      return { wait: { kind: 'backoff', name, durationMs: stepBackoffMs(tries, tried.attempts, error) } }
+    }
+    await order.addNew(async () => {})
+    scope.unsaved ??= name
+    throw errors.note(error, { kind: scope instanceof StepWork ? 'inner' : 'unsaved', step: name })
+  }
+
+  /** Resolves with the result as later runs will get it. */
+  async #saveResult(n: number, result: unknown, work: StepWork, { ms, attempts }: Tried): Promise<unknown> {
+    const { json } = this.#run.parts.caller
+    const { name } = this.#call
+    const head = JSON.stringify({ n, ms, attempts: attempts > 1 ? attempts : undefined, sure: this.#sure })
+    let text: string
+    let changes: string
+    let saved: unknown
+    try {
+      text = result === undefined ? head : `${head.slice(0, -1)},"result":${jsonOf(json, result)}}`
+      saved = Object(json.parse(text)).result
+      changes = work.changes.text(json)
+    } catch (cause) {
+      throw new SaveError(this.#what, `its result or a change of onFinish is not JSON: ${errorTextOf(cause).error}`)
+    }
+    const lost = findLostCollection(result, json)
+    if (lost !== null) warnOfLostCollection(this.#run, name, lost)
+    const deleteMeta = this.#triesEntry
+    await this.#run.records.write({ what: this.#what, kind: 'success', name, text, deleteMeta, changes })
+    return saved
+  }
+
+  /** Resolves with the error as later runs will get it. */
+  async #saveError(kind: 'failure' | 'tries', head: object, thrown: unknown, deleteMeta: string[]): Promise<StepError> {
+    const write = async (error: StepError) => {
+      const text = JSON.stringify({ ...head, error })
+      await this.#run.records.write({ what: this.#what, kind, name: this.#call.name, text, deleteMeta })
+      return error
+    }
+    const { stack, ...error } = stepErrorOf(thrown)
+    try {
+      return await write(stack === undefined ? error : { ...error, stack })
+    } catch (refusal) {
+      if (!(refusal instanceof SaveError)) throw refusal
+      return await write({ ...error, message: error.message.slice(0, shortErrorLength) })
+    }
+  }
+
+  get #sure(): true | undefined {
+    return this.#call.isSure || undefined
+  }
+
+  get #triesEntry(): string[] {
+    const { name } = this.#call
+    return this.#run.records.get('tries', name) === undefined ? [] : [prefixes.tries + name]
+  }
+
+  /** Call it at the moment at which the handler gets the failure. */
+  #final(saved: StepError): JobError {
+    const { name: step, scope } = this.#call
+    const { name = 'JobError', message, code, stack }: Partial<StepError> = Object(saved)
+    const error = Object.assign(new JobError(String(message), { retryIn: 'never', code }), { name })
+    if (stack !== undefined) error.stack = stack
+    scope.undoable.add(step)
+    return this.#run.errors.note(error, { kind: 'final', step, scope, stack })
+  }
+}

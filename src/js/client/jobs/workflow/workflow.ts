@@ -1,0 +1,445 @@
+// The steps, waits, children and progress of one attempt. Only an attempt that uses one of them has this object.
+// It checks each call, and decides when the attempt ends. order.ts explains why every run sees the same past.
+//
+// A wait ends the attempt as soon as no other call is in progress. So in
+// `Promise.all([step(…), children(…), sleep(…)])`, the step is saved and the children are added first. The cluster
+// learns of the end only when the handler has returned. So the job never runs twice at once, and its slot is free.
+
+import { setMaxListeners } from 'node:events'
+import { inspect } from 'node:util'
+import { maxStepNameLength } from '../../../../common/workflow.ts'
+import { jsonOf } from '../../calls/request.ts'
+import { type Deferred, deferred } from '../../calls/waiting.ts'
+import { type Duration, durationText, millisecondsOf } from '../../changes.ts'
+import { afterTurn, type Cancel, inBackgroundAfter, nextTurn } from '../../clock.ts'
+import { ownError, SidecarError } from '../../error.ts'
+import { refuseWrongChildren } from '../children.ts'
+import type { ChildJob, StepContext, StepOptions, WaitOptions } from '../context.ts'
+import { errorTextOf } from '../error-text.ts'
+import { type FailedOutcome, type FinishChanges, metaLineOf, type RunResult, type Suspension } from '../outcomes.ts'
+import { ProgressWriter } from '../progress.ts'
+import { children, childrenHashOf, OtherListError, refuseOtherList } from './child-step.ts'
+import { Errors, Scope } from './errors.ts'
+import { type HoldRequest, suspensionOfHold } from './hold.ts'
+import { MissingCalls, type StopPoint } from './missing-calls.ts'
+import { Order } from './order.ts'
+import type { Owner, WorkerParts } from './owner.ts'
+import { Path } from './path.ts'
+import { Pin } from './pin.ts'
+import { isName, RecordWriter, SaveError, wantedName } from './records.ts'
+import type { HandlerRun } from './run.ts'
+import { Step } from './step.ts'
+import { ignoreRejections } from './stray-rejections.ts'
+import { triesOf } from './tries.ts'
+import {
+  awaitedOf,
+  maxWaitMsOf,
+  type Next,
+  sleep,
+  suspensionOf,
+  type WantedWait,
+  waitFor,
+  waitForAny,
+} from './waits.ts'
+import { warnOfUnsavedError } from './warnings.ts'
+import { StepWork } from './work.ts'
+
+type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
+
+const progressTimeoutMs = 5000
+const lingeringMs = 10_000
+/** A branch that the handler has left behind rejects only after its `finally` blocks. */
+const branchCleanupMs = 1000
+const adviceForPath =
+  "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
+  'Otherwise move the code whose result differs between runs into a step, or cancel the job'
+
+export class Workflow {
+  /** Set when a wait, a snooze or a hold has ended the attempt. */
+  suspension: Suspension | null = null
+  readonly #run: HandlerRun
+  /** A worker without a version has only the first of these three, and one with a version only the others. */
+  readonly #path: Path | undefined
+  readonly #missing: MissingCalls | undefined
+  readonly #pin: Pin | undefined
+  readonly #handler = new Scope()
+  readonly #names = new Set<string>()
+  /** In the order of their calls. */
+  readonly #waits: { readonly wait: WantedWait; readonly position: number; readonly ended: Deferred<never> }[] = []
+  /** Calls that work, write, or wait for their turn. */
+  #inProgress = 0
+  #isParallel = false
+  #hasReturned = false
+  /** Set if the handler has ended in a way that would end the job. */
+  #end: StopPoint | undefined
+  /** What the calls get once the job is held. */
+  #holdError: SidecarError | undefined
+  #reportedMistake: unknown
+  /** Resolves when no call is in progress. */
+  #closing: Deferred<void> | undefined
+  /** The work of a step has happened, but is not saved. A `catch` must not take that for a failure, and undo it. */
+  #saveError: SaveError | undefined
+  #progress: ProgressWriter | undefined
+  /** Calls of `progress` that wait for their write, until another call begins. */
+  readonly #progressCalls = new Set<Deferred<void>>()
+  #cancelWarning: Cancel | undefined
+  /** The errors that end this attempt, each with the function that stops ignoring it. Null after `close`. */
+  #ignored: Map<object, () => void> | null = new Map()
+
+  constructor(owner: Owner, parts: WorkerParts) {
+    const records = new RecordWriter(owner, parts)
+    const order = new Order(records.highestNumber)
+    this.#run = { owner, parts, records, order, errors: new Errors(), admit: (name) => this.#admit(name) }
+    if (parts.version === undefined) this.#path = new Path(this.#run)
+    else {
+      this.#missing = new MissingCalls(this.#run)
+      this.#pin = new Pin(this.#run)
+    }
+    const { signal } = owner
+    // Each call in progress adds a listener.
+    setMaxListeners(0, signal)
+    signal.addEventListener('abort', () => this.#rejectWaits(this.#endError()), { once: true })
+  }
+
+  /** The changes of the step whose work calls this. A later attempt skips that work, so the finish would lack them. */
+  get changesOfStep(): FinishChanges | undefined {
+    return this.#work?.changes
+  }
+
+  /** Whether the job is held because the work of a step has made a wrong call. */
+  get hasSpoiledWork(): boolean {
+    return this.#handler.holdError !== undefined
+  }
+
+  step(name: string, act: (context: StepContext) => unknown, options?: StepOptions): Promise<unknown> {
+    return this.#call('step', name, (scope) => {
+      const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
+      if (typeof act !== 'function') throw new TypeError(`${cannot()}: give its work as a function`)
+      const tries = triesOf(name, options)
+      // The backoff and the outer step would wait for each other.
+      if (scope instanceof StepWork && tries !== null && tries.count > 1) {
+        const outer = JSON.stringify(scope.name)
+        throw new TypeError(`${cannot()} with several attempts within the step ${outer}: give them to the outer step`)
+      }
+      const recordName = this.#run.records.nameFor('step', name)
+      this.#path?.steps.add(recordName)
+      this.#missing?.made('step', recordName)
+      const isSure = scope === this.#handler && this.#run.errors.areAllFinal
+      return new Step(this.#run, { name: recordName, act, tries, scope, isSure }).next()
+    })
+  }
+
+  sleep(name: string, duration: Duration): Promise<void> {
+    return this.#call('sleep', name, () => {
+      if (duration === undefined)
+        throw new TypeError("Cannot sleep without a name and a time: call sleep('pause', '1d')")
+      const durationMs = millisecondsOf('sleep', duration)
+      const recordName = this.#run.records.nameFor('sleep', name)
+      this.#noteWait(recordName)
+      return sleep(this.#run, recordName, durationMs)
+    })
+  }
+
+  waitFor(name: string, options: WaitOptions): Promise<unknown> {
+    return this.#call('waitFor', name, () => {
+      const durationMs = maxWaitMsOf('waitFor', name, options)
+      this.#noteWait(name)
+      return waitFor(this.#run, name, durationMs)
+    })
+  }
+
+  waitForAny(name: string, messages: readonly string[], options: WaitOptions): Promise<unknown> {
+    return this.#call('waitForAny', name, () => {
+      const wait = { name, messages: awaitedOf(name, messages), durationMs: maxWaitMsOf('waitForAny', name, options) }
+      this.#noteWait(name)
+      return waitForAny(this.#run, wait)
+    })
+  }
+
+  children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
+    return this.#call('children', name, (scope) => {
+      refuseWrongChildren(name, jobs)
+      const list = childrenHashOf(this.#run.parts.caller.json, jobs)
+      const isSure = this.#missing !== undefined && this.#run.errors.areAllFinal
+      const call = { name, jobs: [...jobs], list, isSure, scope }
+      refuseOtherList(this.#run, call)
+      this.#missing?.made('children', name)
+      return children(this.#run, call)
+    })
+  }
+
+  async snooze(duration: Duration): Promise<never> {
+    if (this.#isOver) return await this.#refuse()
+    const snooze = this.#checked(undefined, () => durationText(millisecondsOf('snooze', duration)))
+    this.#suspend({ kind: 'suspended', what: 'the snooze', fields: { snooze } })
+    return await this.#refuse()
+  }
+
+  /** A late call does nothing, because it often comes from a timer or a stream. */
+  async progress(value: unknown): Promise<void> {
+    if (this.#isOver) return
+    const { caller, transactions, report } = this.#run.parts
+    const { job } = this.#run.owner
+    this.#progress ??= new ProgressWriter(
+      (text) => transactions.sendForAttempt(metaLineOf(job, 'progress', text), { timeoutMs: progressTimeoutMs }),
+      (error) => report(explained('Cannot save the progress', error), job),
+    )
+    const written = this.#progress.set(() => jsonOf(caller.json, value ?? null))
+    if (this.#work !== undefined) return await written
+    // During the write, an open wait would suspend the job, or another branch would overtake this one.
+    if (this.#hasOpenCall) return
+    const released = deferred<void>()
+    this.#progressCalls.add(released)
+    await Promise.race([written, released.promise])
+    this.#progressCalls.delete(released)
+  }
+
+  /** A snooze, or an error that the next attempt may not meet, ends a run before it has reached all its steps. */
+  async reportChangedPath(outcome: RunResult): Promise<void> {
+    const isComplete =
+      outcome.kind === 'suspended'
+        ? 'waits' in outcome.fields
+        : outcome.kind !== 'failed' || outcome.retryIn === 'never'
+    if (isComplete) await this.#path?.report()
+  }
+
+  handlerSucceeded(): void {
+    warnOfUnsavedError(this.#run, this.#handler)
+  }
+
+  hasReported(error: unknown): boolean {
+    return error !== undefined && error === this.#reportedMistake
+  }
+
+  failureOf(error: unknown): FailedOutcome {
+    return this.#run.errors.failureOf(error, this.#handler)
+  }
+
+  /** From now on, a wait that has lost a race cannot suspend the job. */
+  handlerReturned(): void {
+    this.#hasReturned = true
+    this.#path?.end({ hasCallsInProgress: this.#inProgress > 0 })
+    if (this.#missing?.count) this.#missing.moved()
+    else if (this.#waits.length > 0) this.#rejectWaits(this.#endError())
+  }
+
+  /**
+   * Call it when the handler has returned. It waits for the steps that still run, such as the neighbours of a failed
+   * one in `Promise.all`, or the loser of a race. So they are saved, and do not run beside the next attempt.
+   *
+   * `end` is given if the job would end now. A branch that the handler has left behind may then still replay the
+   * missing calls. Otherwise the job is held.
+   */
+  async close(end?: StopPoint): Promise<void> {
+    this.handlerReturned()
+    if (this.#missing?.count && end !== undefined && !this.#isOver) {
+      this.#end = end
+      this.#suspendSoon()
+      await this.#missing.untilAllMade().catch(() => {})
+    }
+    if (this.#waits.length > 0 || this.#missing?.count) this.#rejectWaits(this.#endError())
+    if (this.#inProgress > 0) {
+      this.#closing = deferred()
+      await this.#closing.promise
+    }
+    this.#cancelWarning?.()
+    for (const stop of this.#ignored?.values() ?? []) this.#afterCleanup(stop)
+    this.#ignored = null
+    await this.#progress?.close()
+  }
+
+  // Calls
+
+  /** `begin` throws a mistake in the arguments at once. All other errors come through its promise. */
+  async #call<Value>(call: Call, name: string, begin: (scope: Scope) => Promise<Next<Value>>): Promise<Value> {
+    if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
+    const position = this.#names.size
+    let next: Next<Value>
+    if (this.#hasOpenCall && this.#work === undefined) this.#isParallel = true
+    for (const released of this.#progressCalls) released.resolve()
+    this.#inProgress++
+    try {
+      next = await this.#checked(name, () => begin(this.#claim(call, name)))
+    } catch (error) {
+      if (error instanceof OtherListError) throw this.#mistaken(name, error)
+      if (!(error instanceof SaveError)) throw error
+      this.#saveError ??= error
+      throw this.#run.errors.note(error, { kind: 'mistake', step: name })
+    } finally {
+      if (--this.#inProgress === 0) this.#closing?.resolve()
+      this.#suspendSoon()
+    }
+    if ('wait' in next) return await this.#wait(next.wait, position)
+    // The abort may have taken an earlier outcome out of the order.
+    this.#run.owner.signal.throwIfAborted()
+    return next.value
+  }
+
+  #checked<Value>(name: string | undefined, check: () => Value): Value {
+    try {
+      return check()
+    } catch (error) {
+      throw this.#mistaken(name, this.#run.errors.note(error, { kind: 'mistake', step: this.#work?.name }))
+    }
+  }
+
+  /** A `catch` could take a mistaken call for a failed step, and undo other steps. Returns what the call throws. */
+  #mistaken(name: string | undefined, error: unknown): unknown {
+    const { owner, parts } = this.#run
+    if (parts.version === undefined) {
+      if (this.#reportedMistake === undefined) parts.report(error, owner.job)
+      this.#reportedMistake ??= error
+      return error
+    }
+    const work = this.#work
+    const reason = `the handler has made a wrong call. ${error instanceof Error ? error.message : inspect(error)}`
+    this.#hold({ reason, step: isName(name) ? name : work?.name }, 'The job continues when a corrected release runs it')
+    if (work !== undefined) work.holdError = this.#holdError
+    return this.#endError()
+  }
+
+  #noteWait(name: string): void {
+    if (this.#run.errors.areAllFinal) this.#pin?.sureWaits.push(name)
+    this.#missing?.made('wait', name)
+  }
+
+  #admit(name: string): Promise<void> | undefined {
+    if (!this.#missing?.count) return this.#pin?.save()
+    this.#missing.blocked.push(name)
+    this.#suspendSoon()
+    return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
+  }
+
+  /** Returns the code that makes the call. */
+  #claim(call: Call, name: string): Scope {
+    const cannot = () => `Cannot call ${call} with the name ${inspect(name, { maxStringLength: maxStepNameLength })}`
+    if (!isName(name)) throw new TypeError(`${cannot()}: give ${wantedName}`)
+    if (this.#names.has(name))
+      throw new TypeError(`${cannot()} twice: give each step and each wait its own name, in a loop with a number`)
+    const work = this.#work
+    // The wait and the step would wait for each other.
+    if (work !== undefined && call !== 'step')
+      throw new TypeError(`${cannot()} within the step ${JSON.stringify(work.name)}: call it before or after the step`)
+    this.#names.add(name)
+    const scope = work ?? this.#handler
+    warnOfUnsavedError(this.#run, scope)
+    if (scope.undoable.size > 0) scope.undoable.clear()
+    return scope
+  }
+
+  get #hasOpenCall(): boolean {
+    return this.#inProgress > 0 || this.#waits.length > 0
+  }
+
+  get #isOver(): boolean {
+    if (this.#run.owner.signal.aborted) return true
+    if (this.#holdError === undefined && (!this.#hasReturned || this.#missing?.count)) return false
+    // The work of a step that still runs may call further steps.
+    const work = this.#work
+    return work === undefined || work.holdError !== undefined
+  }
+
+  get #work(): StepWork | undefined {
+    return StepWork.current(this.#run.owner)
+  }
+
+  /** It takes a turn, so that a handler that catches and repeats in a loop does not block the process. */
+  async #refuse(): Promise<never> {
+    await nextTurn()
+    throw this.#endError()
+  }
+
+  // The end of the attempt
+
+  #wait(wait: WantedWait, position: number): Promise<never> {
+    if (this.#isOver) return this.#refuse()
+    const ended = deferred<never>()
+    const before = this.#waits.findLastIndex((other) => other.position < position)
+    this.#waits.splice(before + 1, 0, { wait, position, ended })
+    this.#suspendSoon()
+    return ended.promise
+  }
+
+  /** The error for calls that cannot continue. It does not count as an unhandled rejection. */
+  #endError(): Error {
+    const error: Error = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError ?? returnedError()
+    if (this.#ignored === null) this.#afterCleanup(ignoreRejections(error))
+    else if (!this.#ignored.has(error)) this.#ignored.set(error, ignoreRejections(error))
+    return error
+  }
+
+  #afterCleanup(act: () => void): void {
+    if (this.#isParallel) inBackgroundAfter(branchCleanupMs, act)
+    else act()
+  }
+
+  #rejectWaits(error: Error): void {
+    for (const { ended } of this.#waits.splice(0)) ended.reject(error)
+    this.#missing?.giveUp(error)
+  }
+
+  #suspendSoon(): void {
+    if (this.#holdError !== undefined) {
+      if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort('the hold', this.#holdError)
+    } else if (this.#missing?.count) this.#holdIfStalled(this.#missing)
+    else if (this.#onlyWaits) {
+      // The handler gets a turn to begin the step that follows a finished one.
+      afterTurn(() => {
+        if (!this.#onlyWaits) return
+        const waits = this.#waits.map(({ wait }) => wait)
+        const suspension = suspensionOf(waits, this.#run.order.nextNumber)
+        this.#suspend(this.#pin?.addTo(suspension) ?? suspension)
+      })
+    }
+  }
+
+  get #onlyWaits(): boolean {
+    return this.#waits.length > 0 && this.#inProgress === 0 && !this.#hasReturned
+  }
+
+  #holdIfStalled(missing: MissingCalls): void {
+    if (this.#inProgress > missing.blocked.length) return
+    const name = missing.blocked[0] ?? this.#waits[0]?.wait.name
+    const stop = this.#hasReturned || name === undefined ? this.#end : { action: `reached ${JSON.stringify(name)}` }
+    if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, adviceForPath))
+  }
+
+  /** The signal aborts only after the steps that run are saved. Otherwise each hold would repeat their work. */
+  #hold(hold: HoldRequest, advice: string): void {
+    const { owner, parts } = this.#run
+    if (this.suspension !== null || owner.signal.aborted) return
+    this.suspension = suspensionOfHold(hold)
+    this.#holdError = suspendedError(this.suspension)
+    parts.report(ownError('job-held', `The job is held, because ${hold.reason}. ${advice}`), owner.job)
+    this.#rejectWaits(this.#endError())
+    this.#suspendSoon()
+  }
+
+  #suspend(suspension: Suspension): void {
+    this.suspension ??= suspension
+    this.#abort(suspension.what, suspendedError(suspension))
+  }
+
+  #abort(what: string, reason: SidecarError): void {
+    const { owner, parts } = this.#run
+    this.#cancelWarning = inBackgroundAfter(lingeringMs, () => {
+      const message = `The handler still runs, so ${what} cannot begin: stop when the signal aborts, and rethrow its reason`
+      parts.report(ownError('handler-lingers', message), owner.job)
+    })
+    owner.abort(reason)
+  }
+}
+
+function suspendedError({ what }: Suspension): SidecarError {
+  return ownError('job-suspended', `The attempt has ended for ${what}: let this error pass`)
+}
+
+function returnedError(): TypeError {
+  return new TypeError('Cannot continue a job whose handler has returned: await each step and each wait')
+}
+
+function explained(what: string, error: unknown): unknown {
+  if (error instanceof SidecarError)
+    return new SidecarError(`${what}: ${error.message}`, { ...error, cause: error.cause })
+  return new TypeError(`${what}: ${errorTextOf(error).error}`, { cause: error })
+}

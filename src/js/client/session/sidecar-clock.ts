@@ -1,0 +1,59 @@
+// Decides whether a session can do without pings, and translates the sidecar's clock. Without pings, the sidecar takes
+// the end of the connection for the death of this process. That is true only on one machine, with no proxy in between.
+
+import type { IncomingMessage } from 'node:http'
+import { Socket } from 'node:net'
+import { hostname } from 'node:os'
+import type { SessionEvents } from '../../../server/api/sessions/session-stream.ts'
+import type { Send } from '../calls/send.ts'
+import { hostOffsetMs, nowMs } from '../clock.ts'
+
+/** Older sidecars send only `nowMs`. */
+type Greeting = Pick<SessionEvents['session'], 'nowMs'> & Partial<SessionEvents['session']>
+
+/** What the client sees of the connection of a stream. */
+export interface StreamConnection {
+  /** Whether the answer has a header that only a proxy adds. */
+  readonly namesProxy: boolean
+  /** The client's own port. Null on a unix socket, and undefined when it is unknown, as with the option `fetch`. */
+  readonly port: number | null | undefined
+}
+
+/** A sidecar whose clock is behind only makes locks end earlier. */
+const clockToleranceMs = 500
+
+export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): StreamConnection {
+  const namesProxy = headers.get('via') !== null || headers.get('server') !== null
+  const socket = (body as Partial<IncomingMessage> | null | undefined)?.socket
+  // Some runtimes and mocks only imitate a socket, with ports that mean nothing.
+  const isReal = socket instanceof Socket
+  return { namesProxy, port: isReal ? (socket.localPort ?? null) : undefined }
+}
+
+/** `askedMs` is when the client asked for the stream. */
+export function isDirect(greeting: Greeting, { namesProxy, port }: StreamConnection, askedMs: number): boolean {
+  const { clientPort, host } = greeting
+  if (namesProxy || (port !== undefined && clientPort !== undefined && port !== clientPort)) return false
+  return hostOffsetMs === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
+}
+
+/** The own clock minus that of the sidecar, or less. It is needed only without pings, so on one machine. */
+export function offsetMsOf(greeting: Greeting, askedMs: number): number {
+  const sentMs = sentByMachineClock(greeting, askedMs) ?? sentByWallClock(greeting, askedMs) ?? askedMs
+  return sentMs - greeting.nowMs
+}
+
+function sentByMachineClock(greeting: Greeting, askedMs: number): number | null {
+  if (hostOffsetMs === null) return null
+  const sentMs = greeting.nowMs - hostOffsetMs
+  return sentMs >= askedMs - clockToleranceMs && sentMs <= nowMs() ? sentMs : null
+}
+
+/** With `askedMs` alone, the time that the stream took to open would shorten every lock of the session. */
+function sentByWallClock({ unixMs }: Greeting, askedMs: number): number | null {
+  if (unixMs === undefined) return null
+  const readMs = nowMs()
+  // Both readings of the wall clock are rounded down.
+  const sentMs = readMs - (Date.now() - unixMs + 1)
+  return sentMs >= askedMs && sentMs < readMs ? sentMs : null
+}

@@ -1,0 +1,91 @@
+// Streams that continue after any interruption: committed commands, changes of keys, and events of the cluster.
+
+import type { ReadResponse } from '../../server/api/commands/command-log.ts'
+import type { LoggedCommandResponse } from '../../server/api/commands/schemas.ts'
+import type { ClusterEvent, KeyEvent, LoggedCommand } from './answers.ts'
+import type { Caller, CallOptions } from './calls/caller.ts'
+import { subscribe } from './calls/event-stream.ts'
+import { type Places, requestOf, retried } from './calls/request.ts'
+import { malformed } from './error.ts'
+
+export interface WatchOptions {
+  /** Index of the last command that the caller already has. Default: 0, which starts with the first command. */
+  readonly after?: number
+  /** Ends the watch, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal
+}
+
+export interface ReadCommandsOptions extends CallOptions, Pick<WatchOptions, 'after'> {
+  /** The most commands to return, 1 to 1,000. Default: 100. */
+  readonly limit?: number
+}
+
+export interface CommandPage {
+  /** Empty when this node has no later command. */
+  readonly commands: readonly LoggedCommand[]
+  /** Give it as `after` to read the next page. */
+  readonly through: number
+}
+
+export interface EventsOptions {
+  readonly signal?: AbortSignal
+}
+
+export function watchCommands(
+  caller: Caller,
+  { after = 0, ...options }: WatchOptions = {},
+): AsyncGenerator<LoggedCommand> {
+  const places = { after: '?after', signal: '' } as const
+  const events = subscribe(
+    caller,
+    requestOf('watch', 'GET /v1/commands', { after, ...options }, places),
+    options.signal,
+  )
+  return commandsAfter(after, events)
+}
+
+async function* commandsAfter(last: number, events: ReturnType<typeof subscribe>): AsyncGenerator<LoggedCommand> {
+  for await (const { type, data } of events) {
+    if (type !== 'command') continue
+    const command = commandOf(data as LoggedCommandResponse)
+    if (command.timestamp === undefined) throw malformed('The sidecar sent an event that is not a command', 200, false)
+    // After an interruption, the sidecar may repeat commands that were already yielded.
+    if (command.index <= last) continue
+    last = command.index
+    yield command
+  }
+}
+
+export async function readCommands(caller: Caller, options?: ReadCommandsOptions): Promise<CommandPage> {
+  const places = { ...retried, after: '?after', limit: '?limit' } as const
+  const { commands, through }: ReadResponse = await caller.call('readCommands', 'GET /v1/commands', options, places)
+  return { commands: commands.map(commandOf), through }
+}
+
+function commandOf(response: LoggedCommandResponse): LoggedCommand {
+  const { key = null, traceparent = null, skipped = false, bytes, ...command } = response
+  const content = bytes === undefined ? command.command : Buffer.from(bytes, 'base64')
+  return { ...command, key, traceparent, command: content, skipped }
+}
+
+/** Yields events of these types. A later version of the sidecar may send more. */
+export function watchEvents<Event extends ClusterEvent | KeyEvent, Options extends EventsOptions>(
+  caller: Caller,
+  name: string,
+  path: string,
+  options: Options | undefined,
+  places: Places<Options>,
+  types: readonly Event['type'][],
+): AsyncGenerator<Event> {
+  const events = subscribe(caller, requestOf(name, `GET ${path}`, options, places), options?.signal)
+  return ofTypes(events, types)
+}
+
+async function* ofTypes<Event extends ClusterEvent | KeyEvent>(
+  events: ReturnType<typeof subscribe>,
+  types: readonly string[],
+): AsyncGenerator<Event> {
+  for await (const event of events) {
+    if (types.includes(event.type)) yield event as Event
+  }
+}

@@ -1,0 +1,110 @@
+// Remembers what commands and timers have thrown, for their callers and for the node's status. A result cannot carry
+// the message, because that differs between releases of Node. So snapshots carry the codes of recent errors.
+
+import { type FailedCommand, type Failures, type MachineReport, reportLimits } from '../../common/machine-report.ts'
+import type { CommandMeta } from '../client/hooks.ts'
+import { thrownText, timerError } from './log-commands.ts'
+import type { SavedError } from './snapshots/format.ts'
+
+/** A later repeat of a call rejects without the cause. */
+const maxKeptErrors = 10_000
+const reportForMs = 24 * 60 * 60 * 1000
+
+export interface Throw {
+  readonly command: string
+  readonly timer: string | null
+  readonly error: unknown
+  readonly isAtomic: boolean
+}
+
+/** `atMs` is the time of the command, so that a replay does not report old failures as new. */
+interface Dated<Value> {
+  readonly value: Value
+  readonly atMs: number
+}
+
+export class FailureLog {
+  readonly #report: (error: unknown) => void
+  readonly #startedMs = Date.now()
+  readonly #byIndex = new Map<number, { readonly error: unknown; readonly saved: SavedError }>()
+  readonly #oldest = this.#byIndex.keys()
+  #calls: readonly Dated<FailedCommand>[] = []
+  #timers: Dated<Failures> | null = null
+  #unsafe: Dated<Failures> | null = null
+
+  constructor(report: (error: unknown) => void) {
+    this.#report = report
+  }
+
+  note({ command, timer, error, isAtomic }: Throw, { index, timestampMs: atMs, key }: CommandMeta): void {
+    const message = thrownText(error).slice(0, reportLimits.messageLength)
+    const failed = { value: { index, command: command.slice(0, reportLimits.nameLength), message }, atMs }
+    if (!isAtomic) this.#unsafe = counted(this.#unsafe, failed)
+    if (timer !== null) {
+      this.#timers = counted(this.#timers, failed)
+      this.#report(timerError(command, timer, error))
+      return
+    }
+    this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
+    this.#keep({ index, atMs, error: labelsOf(error) }, error)
+    // Each call of this library has a key. Any other caller gets only the code of the error.
+    if (key === null && atMs >= this.#startedMs)
+      this.#report(new Error(`The command ${command} at index ${index} has failed: ${message}`, { cause: error }))
+  }
+
+  /** Messages are left out, because they may quote data that an erasure must remove from all snapshots. */
+  save(): readonly SavedError[] {
+    return Array.from(this.#byIndex.values(), ({ saved }) => saved).filter(
+      (saved) => isRecent(saved) && Object.keys(saved.error).length > 0,
+    )
+  }
+
+  restore(errors: readonly SavedError[]): void {
+    for (const saved of errors) {
+      const { name, code = name } = saved.error
+      if (this.#byIndex.get(saved.index)?.saved.atMs !== saved.atMs)
+        this.#keep(saved, Object.assign(new Error(`${code} (the message was not saved)`), saved.error))
+    }
+  }
+
+  #keep(saved: SavedError, error: unknown): void {
+    this.#byIndex.set(saved.index, { error, saved })
+    if (this.#byIndex.size > maxKeptErrors) this.#byIndex.delete(this.#oldest.next().value as number)
+  }
+
+  thrownAt(index: number): { readonly error: unknown } | undefined {
+    return this.#byIndex.get(index)
+  }
+
+  describe(): MachineReport {
+    const failedCommands = this.#calls.filter(isRecent).map(({ value }) => value)
+    return {
+      ...(failedCommands.length > 0 && { failedCommands }),
+      ...(this.#timers !== null && isRecent(this.#timers) && { failedTimers: this.#timers.value }),
+      ...(this.#unsafe !== null && isRecent(this.#unsafe) && { unsafeThrows: this.#unsafe.value }),
+    }
+  }
+}
+
+function isRecent({ atMs }: { readonly atMs: number }): boolean {
+  return Date.now() - atMs < reportForMs
+}
+
+function labelsOf(error: unknown): SavedError['error'] {
+  const isShort = (text: unknown) => typeof text === 'string' && text.length <= reportLimits.nameLength
+  try {
+    const { name, code } = Object(error)
+    return {
+      ...(isShort(name) && name !== 'Error' && { name }),
+      ...((isShort(code) || Number.isFinite(code)) && { code }),
+    }
+  } catch {
+    // A getter that throws must not stop the instance.
+    return {}
+  }
+}
+
+function counted(before: Dated<Failures> | null, { value: last, atMs }: Dated<FailedCommand>): Dated<Failures> {
+  const count = before !== null && atMs - before.atMs < reportForMs ? before.value.count : 0
+  return { value: { count: count + 1, last }, atMs }
+}

@@ -1,0 +1,253 @@
+// Applies the commands of the log to one copy of a machine. It does no I/O and reads no clock, so equal commands give
+// equal results and equal snapshots. `apply` throws only when this release cannot do what the log demands.
+
+import { crc32 } from 'node:zlib'
+import type { MachineUsage } from '../../common/machine-limits.ts'
+import { type AtomicState, DraftedState, type TryResult } from './atomic-state.ts'
+import { type Contents, freeEmptyOutboxes, newContents } from './contents.ts'
+import { admitState } from './drafts/review.ts'
+import { type AddedJobObserver, Effects } from './effects.ts'
+import type { DraftOwner, LateUseObserver } from './late-use.ts'
+import {
+  atomicMark,
+  commandNamesOf,
+  type Declaration,
+  isLogCommand,
+  type LogCommand,
+  type LogResult,
+} from './log-commands.ts'
+import { OverdueTimers } from './overdue-timers.ts'
+import type { Rules, RunCommand } from './rules.ts'
+import { readContents, type SavedError, type StateSize, stateBytesIn, writeContents } from './snapshots/format.ts'
+import { readState } from './snapshots/state-reader.ts'
+import type { Timer } from './timers.ts'
+import { refuseUnknownRules, upgrade } from './upgrades.ts'
+import { refuseNonJson } from './values.ts'
+
+export interface Observer extends AddedJobObserver, LateUseObserver {
+  /** A command has returned or thrown. `timer` is the name of the timer that ran it, or null for a call. */
+  ran(command: string, timer: string | null, thrown: { readonly error: unknown } | null): void
+}
+
+/** Some fields of a LogResult as JSON, each after a comma. */
+type Fields = string
+
+interface Call {
+  readonly name: string
+  readonly args: unknown
+  readonly timer: Timer | null
+}
+
+function failure(code: NonNullable<LogResult['error']>): Fields {
+  return `,"error":"${code}"`
+}
+
+export class Replica {
+  readonly #rules: Rules
+  readonly #observer: Observer
+  readonly #makeAtomic: (state: object) => AtomicState
+  /** Null before the command `begin`. */
+  #contents: Contents | null = null
+  /** Null unless the log has declared that commands are atomic. */
+  #atomic: AtomicState | null = null
+  /** Set when a command was applied in part. Such a state must not be read, and must not reach a snapshot. */
+  #damage: unknown = null
+  /** The hash of the effects of the present command of the log. */
+  #effects = 0
+  #size: StateSize = { stateBytes: 0, entries: 0 }
+
+  constructor(rules: Rules, observer: Observer, makeAtomic = (state: object): AtomicState => new DraftedState(state)) {
+    this.#rules = rules
+    this.#observer = observer
+    this.#makeAtomic = makeAtomic
+  }
+
+  get isDamaged(): boolean {
+    return this.#damage !== null
+  }
+
+  get contents(): Readonly<Contents> | null {
+    if (this.#damage !== null) throw this.#damage
+    return this.#contents
+  }
+
+  get usage(): MachineUsage {
+    const outboxes = [...(this.#contents?.outboxes.values() ?? [])]
+    return {
+      queues: outboxes.length,
+      outboxJobs: Math.max(0, ...outboxes.map(({ jobs }) => jobs.length)),
+      outboxBytes: Math.max(0, ...outboxes.map(({ sizeBytes }) => sizeBytes)),
+      ...this.#size,
+    }
+  }
+
+  /** Returns a LogResult as JSON. `versionInForce` is the application version of the cluster. */
+  apply(command: unknown, nowMs: number, versionInForce: number): string {
+    const fields = this.#apply(isLogCommand(command) ? command : null, nowMs, versionInForce)
+    return `{${(this.#atomic === null ? fields : `${fields},"hash":${this.#atomic.hash}`).slice(1)}}`
+  }
+
+  /** The snapshot of this moment, in portions. Commands may be applied between them. */
+  write(errors: readonly SavedError[] = []): Generator<string> {
+    return writeContents(this.contents, errors, (size) => {
+      this.#size = size
+    })
+  }
+
+  /** Changes nothing when it throws. */
+  restore(snapshot: Buffer): void {
+    const contents = readContents(snapshot)
+    if (contents !== null) refuseUnknownRules(this.#rules, { version: contents.version, names: [...contents.names] })
+    this.#adopt(contents)
+    this.#damage = null
+    this.#size = { stateBytes: contents === null ? 0 : stateBytesIn(snapshot), entries: 0 }
+  }
+
+  #adopt(contents: Contents | null): void {
+    if (!contents?.isAtomic) this.#atomic = null
+    else if (this.#atomic?.state !== contents.state) this.#atomic = this.#makeAtomic(contents.state)
+    this.#contents = contents
+  }
+
+  #apply(command: LogCommand | null, nowMs: number, versionInForce: number): Fields {
+    const contents = this.contents
+    if (contents === null) return command?.machine === 'begin' ? this.#begin(command) : failure('unknown-command')
+    // This check comes before any change, so that `raft-sidecar skip` can still leave the command out.
+    if (command !== null && command.machine === undefined) this.#find(contents, command.call)
+    this.#effects = 0
+    try {
+      const { timers } = contents
+      const timer = timers.nextDueMs <= nowMs ? this.#runTimers(contents, timers.due(nowMs), nowMs) : ''
+      const fields = command === null ? failure('invalid-command') : this.#run(contents, command, nowMs, versionInForce)
+      return this.#effects === 0 ? fields : `${fields},"effects":${this.#effects}${timer}`
+    } catch (error) {
+      this.#damage = error
+      throw error
+    }
+  }
+
+  #begin(command: Declaration & { readonly state: string }): Fields {
+    const isAtomic = command.names.includes(atomicMark)
+    let state: object
+    try {
+      state = readState(command.state)
+      if (isAtomic) state = admitState(state, 'Cannot begin')
+    } catch {
+      return failure('invalid-command')
+    }
+    refuseUnknownRules(this.#rules, command)
+    this.#adopt(newContents({ version: command.version, names: commandNamesOf(command), isAtomic, draws: 0 }, state))
+    return ''
+  }
+
+  #run(contents: Contents, command: LogCommand, nowMs: number, versionInForce: number): Fields {
+    switch (command.machine) {
+      case undefined: {
+        const call = { name: command.call, args: command.args, timer: null }
+        return this.#call(contents, call, new Effects(this.#rules, contents, nowMs))
+      }
+      case 'upgrade':
+        if (command.version <= contents.version) return ''
+        // Only the version in force is known to every instance.
+        if (command.version > versionInForce) return failure('invalid-command')
+        this.#effects = upgrade(
+          { rules: this.#rules, contents, declared: command, nowMs },
+          this.#effects,
+          this.#observer,
+        )
+        this.#adopt(contents)
+        return ''
+      case 'moving': {
+        const outbox = contents.outboxes.get(command.queue)
+        if (outbox !== undefined) outbox.movingId = command.id
+        return ''
+      }
+      case 'moved': {
+        const outbox = contents.outboxes.get(command.queue)
+        if (outbox?.movingId !== command.id || command.mark.count < outbox.start.count) return ''
+        if (!outbox.emptyTo(command.mark)) return failure('mark-differs')
+        this.#runTimers(contents, contents.timers.waitingFor(command.queue), nowMs)
+        return ''
+      }
+      case 'free-outboxes':
+        freeEmptyOutboxes(contents)
+        return ''
+      case 'begin':
+      case 'tick':
+        return ''
+      default:
+        return command satisfies never
+    }
+  }
+
+  /** Returns the field `timer` of the result. */
+  #runTimers(contents: Contents, timers: Iterable<Timer>, nowMs: number): Fields {
+    const overdue = contents.isAtomic ? new OverdueTimers() : null
+    let first: string | undefined
+    for (const timer of timers) {
+      const { name, command, args } = timer
+      overdue?.runs(timer)
+      const effects = new Effects(this.#rules, contents, nowMs, overdue)
+      const fields = this.#call(
+        contents,
+        { name: command, args: args === '' ? undefined : JSON.parse(args), timer },
+        effects,
+      )
+      contents.timers.finish(timer)
+      this.#effects = crc32(`${name}\n${fields.slice(1)}\n`, this.#effects)
+      first ??= name
+    }
+    return `,"timer":${JSON.stringify(first)}`
+  }
+
+  #call(contents: Contents, { name, args, timer }: Call, effects: Effects): Fields {
+    const run = this.#find(contents, name)
+    if (run === null) {
+      if (timer !== null)
+        this.#observer.ran(name, timer.name, { error: new Error(`version ${contents.version} has no such command`) })
+      return failure('unknown-command')
+    }
+    const owner = { command: name, observer: this.#observer }
+    const attempt = this.#attempt(contents, owner, (state) => {
+      const returned = effects.during((context) => run.call(this.#rules.self, state, args, context), owner)
+      refuseNonJson(returned, 'return its result', 'result')
+      // The result may be a part of the state, which the next command changes.
+      return JSON.stringify(returned) as string | undefined
+    })
+    if ('error' in attempt) {
+      if (contents.isAtomic && timer !== null && effects.fullQueue !== null)
+        contents.timers.postpone(timer, effects.fullQueue)
+      else this.#observer.ran(name, timer?.name ?? null, attempt)
+      return failure('command-failed')
+    }
+    this.#effects = effects.commit(this.#effects, this.#observer)
+    this.#observer.ran(name, timer?.name ?? null, null)
+    return attempt.result === undefined ? '' : `,"value":${attempt.result}`
+  }
+
+  #attempt<Result>(contents: Contents, owner: DraftOwner, command: (state: object) => Result): TryResult<Result> {
+    if (this.#atomic === null) {
+      try {
+        return { result: command(contents.state) }
+      } catch (error) {
+        return { error }
+      }
+    }
+    const { draws } = contents
+    const attempt = this.#atomic.run(command, owner)
+    if ('error' in attempt) contents.draws = draws
+    contents.state = this.#atomic.state
+    return attempt
+  }
+
+  /** Null when the log has not declared this name. */
+  #find({ names, version }: Contents, name: string): RunCommand | null {
+    if (!names.has(name)) return null
+    const run = this.#rules.commands.get(name)
+    if (run !== undefined) return run
+    throw new Error(
+      `This release lacks the command ${name}, which the log uses under version ${version}. ` +
+        'Deploy a release that has it. Remove a command only when no timer and no command after the last snapshot needs it.',
+    )
+  }
+}

@@ -1,0 +1,78 @@
+// What the tests of an application import as `raft-sidecar/testing`. The node runs under `raft-sidecar dev --json`,
+// which cleans up when its standard input closes. So nothing stays behind, however the test's process ends.
+
+import { spawn } from 'node:child_process'
+import type { Socket } from 'node:net'
+import { childEnvironment } from '../../common/child-environment.ts'
+import { programFile } from '../../common/package.ts'
+import { refuseUnknown } from '../client/calls/refuse-unknown.ts'
+import { type Client, createClient } from '../client/client.ts'
+import { DrainError, type DrainOptions, drain } from './drain.ts'
+
+export { type AddedTestJob, type TestMachine, type TestMachineOptions, testMachine } from './test-machine.ts'
+export { DrainError, type DrainOptions }
+
+export interface SidecarOptions {
+  /** For your own state machine: the port on 127.0.0.1 at which its hooks listen. */
+  readonly appPort?: number
+  /** The path of these hooks. Default: /raft. */
+  readonly hooks?: string
+}
+
+export interface TestSidecar {
+  /** The address of the API and the dashboard, for `createClient({ url })` or RAFT_SIDECAR_URL. */
+  readonly url: string
+  readonly client: Client
+  /**
+   * Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
+   * meanwhile. Resolves when all jobs have ended, also as failed. Rejects with DrainError when they cannot.
+   * Schedules keep real time. With `until: 'idle'`, it skips nothing, and resolves when every job has ended or waits.
+   */
+  drain(options?: DrainOptions): Promise<void>
+  /** Closes `client` with its workers, ends the node, and deletes its data. Close other clients first. */
+  stop(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/** The sandbox of a test runner may lack the symbol. Compilers then use this one for `await using`. */
+const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose')
+const maxLogLength = 4000
+
+/** Starts a real node with empty data, on a free port. It does not keep the process alive. */
+export async function startSidecar(options?: SidecarOptions): Promise<TestSidecar> {
+  const { appPort, hooks } = refuseUnknown('startSidecar', options, { appPort: true, hooks: true })
+  const application = appPort === undefined ? [] : ['--app-port', String(appPort)]
+  if ((appPort ?? hooks) !== undefined) application.push('--hooks', hooks ?? '/raft')
+  const child = spawn(process.execPath, [programFile, 'dev', '--port', '0', '--json', ...application], {
+    env: childEnvironment(),
+  })
+  let log = ''
+  child.stdin.on('error', () => {})
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    log = (log + text).slice(-maxLogLength)
+  })
+  const ended = new Promise<string>((resolve) => {
+    child.on('error', ({ message }) => resolve(message))
+    child.on('close', (code, signal) => resolve(log.trim() || `it has ended with ${signal ?? `exit code ${code}`}`))
+  })
+  const url = await new Promise<string>((resolve, reject) => {
+    let output = ''
+    child.stdout.setEncoding('utf8').on('data', (text: string) => {
+      output += text
+      if (output.endsWith('\n')) resolve(JSON.parse(output).url)
+    })
+    void ended.then((reason) => reject(new Error(`Cannot start a sidecar: ${reason}`)))
+  })
+  const handles = [child, ...([child.stdin, child.stdout, child.stderr] as Socket[])]
+  for (const handle of handles) handle.unref()
+
+  const client = createClient({ url })
+  let stopped: Promise<void> | undefined
+  async function end(): Promise<void> {
+    for (const handle of handles) handle.ref()
+    await client.close().finally(() => child.stdin.end())
+    await ended
+  }
+  const stop = () => (stopped ??= end())
+  return { url, client, drain: (options) => drain(url, options), stop, [asyncDispose]: stop }
+}

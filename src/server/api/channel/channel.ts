@@ -1,0 +1,226 @@
+// The sidecar's end of a channel: it turns messages into calls, and sends the answers and events of one turn in one
+// write. A call that is refused, slow or cancelled never closes the connection, because a session may be on it.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Socket } from 'node:net'
+import { FramingError, isCarried, MessageReader } from '../../../common/channel-messages.ts'
+import { keepAliveTimeoutMs, markIdle, requestTimeoutMs } from '../http/connections.ts'
+import { type Code, outcomeFieldOf, problemText, rowOf } from '../http/problem.ts'
+import type { ApiContext } from '../options.ts'
+import { CallRequest, CallResponse, type Carrier } from './call.ts'
+
+/** Each call passes the checks of its token and its site with these headers of the request that opened the channel. */
+const channelHeaders = ['authorization', 'host', 'origin', 'x-forwarded-host', 'sec-fetch-site']
+/** A call's other headers are ignored. Without `accept`, no route answers with a stream that a channel cannot pause. */
+const callHeaders = [
+  'content-type',
+  'content-encoding',
+  'idempotency-key',
+  'traceparent',
+  'raft-min-index',
+  'if-match',
+  'if-none-match',
+]
+
+/** Each call in progress takes memory, and no limit on connections bounds them. */
+export const maxCalls = 256
+/** No new calls are read while the client leaves more than this unread. The events of a session alone stay below it. */
+const maxUnsentLength = 4 * 1024 * 1024
+export const checkEveryMs = 5000
+
+export type Route = (request: CallRequest, response: CallResponse) => void
+
+interface Call {
+  readonly request: CallRequest
+  readonly response: CallResponse
+}
+
+export class Channel implements Carrier {
+  readonly socket: Socket
+  readonly #context: Pick<ApiContext, 'node' | 'closing'>
+  readonly #route: Route
+  readonly #headers: IncomingHttpHeaders = {}
+  readonly #calls = new Map<number, Call>()
+  readonly #reader = new MessageReader({
+    begin: (head, bodyBytes) => this.#begin(head, bodyBytes),
+    part: (bytes) => this.#takePart(bytes),
+    end: () => this.#endBody(),
+  })
+  /** The call whose body is arriving. Null also while the rest of a refused body is dropped. */
+  #arriving: Call | null = null
+  /** Its handler has not taken what has arrived. */
+  #isBodyWaiting = false
+  /** For how long the body has been arriving, or the channel has had no call. */
+  #waitedMs = 0
+  /** The next write, and the functions that wait for it. */
+  #text = ''
+  #written: (() => void)[] = []
+
+  constructor(context: ApiContext, socket: Socket, headers: IncomingHttpHeaders, route: Route) {
+    this.socket = socket
+    this.#context = context
+    this.#route = route
+    for (const name of channelHeaders) if (headers[name] !== undefined) this.#headers[name] = headers[name]
+    const timer = setInterval(() => this.#checkTime(), checkEveryMs).unref()
+    const stop = () => this.#noteIdle()
+    context.closing.addEventListener('abort', stop)
+    socket.on('data', (chunk: Buffer) => this.#read(chunk))
+    socket.on('drain', () => this.#regulate())
+    socket.on('end', () => socket.destroy())
+    socket.on('close', () => {
+      clearInterval(timer)
+      context.closing.removeEventListener('abort', stop)
+      for (const call of this.#calls.values()) cancel(call)
+    })
+    this.#noteIdle()
+  }
+
+  send(text: string, written?: () => void): void {
+    // The tick follows all promises that are due, and so all answers and jobs of the same commit.
+    if (this.#text === '') queueMicrotask(this.#flushSoon)
+    this.#text += text
+    if (written !== undefined) this.#written.push(written)
+  }
+
+  readMore(): void {
+    if (!this.#isBodyWaiting) return
+    this.#isBodyWaiting = false
+    this.#regulate()
+  }
+
+  forget(id: number): void {
+    if (this.#arriving !== null && this.#arriving === this.#calls.get(id)) {
+      this.#arriving.request.destroy()
+      this.#arriving = null
+      this.readMore()
+    }
+    this.#calls.delete(id)
+  }
+
+  #read(chunk: Buffer): void {
+    if (!this.socket.writable) return
+    try {
+      this.#reader.read(chunk)
+    } catch (error) {
+      if (!(error instanceof FramingError)) throw error
+      this.#refuse(new CallResponse(this, 0), 'GET', 'invalid-request', `${error.message}, so the channel closes.`)
+      this.#flush()
+      this.socket.destroy()
+    }
+    this.#regulate()
+  }
+
+  #regulate(): void {
+    if (this.#isBodyWaiting || this.socket.writableLength > maxUnsentLength) this.socket.pause()
+    else if (this.socket.isPaused()) this.socket.resume()
+  }
+
+  #begin(head: { readonly id: number } & Readonly<Record<string, unknown>>, bodyBytes: number): void {
+    const { id, method, url } = head
+    const earlier = this.#calls.get(id)
+    if (head.cancel === true) {
+      if (earlier !== undefined) cancel(earlier)
+      return
+    }
+    if (earlier !== undefined) throw new FramingError(`Two calls in progress have the id ${id}`)
+    const response = new CallResponse(this, id)
+    const headers = this.#headersOf(head.headers ?? {}, bodyBytes)
+    if (typeof method !== 'string' || typeof url !== 'string' || /[^!-~]/.test(method + url) || headers === null) {
+      const detail = 'The head of this call is not valid: give `method`, `url` and each of `headers` as ASCII text.'
+      this.#refuse(response, 'POST', 'invalid-request', detail)
+    } else if (!isCarried(method, url)) {
+      this.#refuse(response, method, 'not-found', 'A channel does not carry this request: send it through HTTP.')
+    } else if (this.#calls.size >= maxCalls) {
+      const detail = `This channel has ${maxCalls} calls in progress: wait for an answer, or open another one.`
+      this.#refuse(response, method, 'too-many-streams', detail)
+    } else {
+      const request = new CallRequest(this, method, url, headers)
+      this.#arriving = { request, response }
+      this.#waitedMs = 0
+      this.#calls.set(id, this.#arriving)
+      markIdle(this.socket, false)
+      this.#route(request, response)
+    }
+  }
+
+  /** Null when they are not valid. */
+  #headersOf(given: unknown, bodyBytes: number): IncomingHttpHeaders | null {
+    if (typeof given !== 'object') return null
+    // V8 is slow to add properties to the result of a spread.
+    const headers: IncomingHttpHeaders = Object.assign({ 'content-length': String(bodyBytes) }, this.#headers)
+    for (const [anyCase, value] of Object.entries(given as object)) {
+      if (typeof value !== 'string' || /[^ -~]/.test(value)) return null
+      // An `Idempotency-Key` that was ignored for its spelling would let a repeat take effect twice.
+      const name = anyCase.toLowerCase()
+      if (callHeaders.includes(name)) headers[name] = value
+    }
+    return headers
+  }
+
+  #takePart(bytes: Buffer): void {
+    if (this.#arriving === null) return
+    this.#isBodyWaiting = !this.#arriving.request.push(ownMemory(bytes))
+  }
+
+  #endBody(): void {
+    this.#arriving?.request.push(null)
+    this.#arriving = null
+    this.#isBodyWaiting = false
+  }
+
+  #refuse(response: CallResponse, method: string, code: Code, detail: string): void {
+    const [status, , retryAfterS] = rowOf(code)
+    if (retryAfterS !== undefined) response.setHeader('retry-after', retryAfterS)
+    const index = this.#context.node.appliedIndex('store')
+    response.writeHead(status, { 'content-type': 'application/problem+json', 'raft-index': index })
+    response.end(problemText({ code, detail, ...outcomeFieldOf(method, 'not_applied') }))
+  }
+
+  #checkTime(): void {
+    this.#waitedMs = this.#arriving === null && this.#calls.size > 0 ? 0 : this.#waitedMs + checkEveryMs
+    if (this.#arriving === null) {
+      if (this.#waitedMs > keepAliveTimeoutMs) this.socket.destroy()
+    } else if (this.#waitedMs > requestTimeoutMs) {
+      const { request, response } = this.#arriving
+      // A handler that reads no body may have acted already, so its outcome is not known.
+      if (request.listenerCount('data') === 0) cancel(this.#arriving)
+      else this.#refuse(response, request.method, 'request-timeout', 'The call did not arrive completely within 30 s.')
+    }
+  }
+
+  readonly #flushSoon = () => process.nextTick(this.#flush)
+
+  readonly #flush = (): void => {
+    const text = this.#text
+    const written = this.#written
+    this.#text = ''
+    if (written.length > 0) this.#written = []
+    if (text === '' || !this.socket.writable) return
+    if (written.length === 0) this.socket.write(text)
+    else
+      this.socket.write(text, () => {
+        for (const call of written) call()
+      })
+    this.#noteIdle()
+  }
+
+  #noteIdle(): void {
+    if (this.#calls.size > 0 || this.#text !== '') return
+    this.#waitedMs = 0
+    markIdle(this.socket, true)
+    if (this.#context.closing.aborted) this.socket.destroySoon()
+  }
+}
+
+function cancel({ request, response }: Call): void {
+  response.destroy()
+  request.destroy()
+}
+
+/** A small command that lives long must not keep a large chunk alive. */
+function ownMemory(bytes: Buffer): Buffer {
+  if (2 * bytes.length >= bytes.buffer.byteLength) return bytes
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
+}

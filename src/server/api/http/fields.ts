@@ -1,0 +1,97 @@
+// Durations, times and names, as queries and bodies give them. Each function throws a Refusal that says what is
+// expected.
+
+import { Type } from 'typebox'
+import { readDurationMs, unitsMs } from '../../../common/duration.ts'
+import { parseSizeBytes } from '../../config/size.ts'
+import { isWellFormed } from '../../json/json.ts'
+import { isPlainName } from '../../store/commands/fields.ts'
+import { limits } from '../../store/commands/limits.ts'
+import { quoted } from '../bodies/exact-body.ts'
+import { Refusal } from './problem.ts'
+
+export function Duration(description: string) {
+  return Type.String({ description: `${description}. A number with ms, s, m, h or d`, examples: ['30s'] })
+}
+
+export function Time(description: string) {
+  return Type.String({ description: `${description}. ISO 8601, with a time zone`, examples: ['2027-01-31T03:00:00Z'] })
+}
+
+export function durationOf(name: string, text: string, minimumMs = 0): number {
+  const sumMs = readDurationMs(text)
+  if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
+  if (sumMs >= minimumMs && sumMs <= limits.durationMs) return Math.round(sumMs)
+  throw wrong(name, text, `give ${showDuration(minimumMs)} to ${showDuration(limits.durationMs)}`)
+}
+
+export function showDuration(durationMs: number): string {
+  const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => durationMs > 0 && durationMs % each === 0) ?? [
+    's',
+    1,
+  ]
+  return `${durationMs / unitMs}${unit}`
+}
+
+/**
+ * A time without a zone is refused, because the nodes may be in different ones. In a query, an unescaped plus arrives
+ * as a space.
+ */
+export function timeOf(name: string, text: string): number {
+  const form = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(?:Z|([-+ ])(\d\d):?(\d\d)?)$/i
+  const [, date = '', time = '', sign, hours = '00', minutes = '00'] = form.exec(text.trim()) ?? []
+  const unixMs = Date.parse(`${date}T${time.replace(',', '.')}${sign === '-' ? '-' : '+'}${hours}:${minutes}`)
+  // Date.parse reads 30 February as a day in March.
+  if (unixMs > 0 && unixMs <= limits.unixMs && new Date(date).toJSON()?.startsWith(date)) return unixMs
+  throw wrong(name, text, 'give a time after 1970 with its zone, such as 2027-01-31T03:00:00Z')
+}
+
+/** Jobs that were added together share their time, and printing it is slow. */
+let lastTime = { unixMs: Number.NaN, text: '' }
+
+export function timeText(unixMs: number): string {
+  if (unixMs !== lastTime.unixMs) lastTime = { unixMs, text: new Date(Math.min(unixMs, limits.unixMs)).toISOString() }
+  return lastTime.text
+}
+
+/** Takes `100/1m` and `100/m`. */
+export function rateOf(name: string, text: string): { readonly jobs: number; readonly perMs: number } {
+  const [, digits, period = ''] = /^(\d{1,9}) ?\/ ?(.+)$/.exec(text.trim()) ?? []
+  const jobs = Number(digits)
+  if (jobs >= 1 && jobs <= limits.rate) return { jobs, perMs: durationOf(name, period.replace(/^(?=\D)/, '1'), 1) }
+  throw wrong(name, text, `give 1 to ${limits.rate} jobs and a period, such as 100/1m`)
+}
+
+export function sizeOf(name: string, text: string): number {
+  const sizeBytes = parseSizeBytes(text.trim().replace(/(?<=\d) /, '')) ?? 0
+  if (sizeBytes >= 1 && Number.isSafeInteger(sizeBytes)) return sizeBytes
+  throw wrong(name, text, 'give a whole number of bytes, KiB, MiB or GiB, such as 200MiB')
+}
+
+export function integerOf(name: string, text: string, least: number, most: number): number {
+  const number = /^[-+]?\d{1,16}$/.test(text.trim()) ? Number(text) : Number.NaN
+  if (number >= least && number <= most) return number
+  throw wrong(name, text, `give a whole number from ${least} to ${most}`)
+}
+
+/** The name of a lock or a group, or an id. */
+export function nameOf(name: string, text: string): string {
+  // A script with Windows line ends would otherwise take another lock than the same script without them.
+  if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
+  if (text.length > 0 && text.length <= limits.nameLength && isWellFormed(text)) return text
+  throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)
+}
+
+export function plainNameOf(name: string, text: string): string {
+  if (isPlainName(text)) return text
+  throw wrong(name, text, 'give 1 to 100 ASCII letters, digits and _ . : -, and begin with a letter or a digit')
+}
+
+export function queueNameOf(text: string, name = 'queue'): string {
+  if (text === 'finish') throw wrong(name, text, 'choose another name, because POST /v1/jobs/finish finishes jobs')
+  return plainNameOf(name, text)
+}
+
+function wrong(name: string, text: string, wanted: string): Refusal {
+  return new Refusal('invalid-parameter', `\`${name}\` is ${quoted(text)}: ${wanted}.`)
+}

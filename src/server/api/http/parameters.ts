@@ -1,0 +1,89 @@
+// Parameters that several routes share. A header or value that has no meaning for a route is refused, because the
+// client may rely on it.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { readDurationMs } from '../../../common/duration.ts'
+import { Refusal } from './problem.ts'
+
+const defaultTimeoutMs = 5_000
+const minTimeoutMs = 100
+export const maxTimeoutMs = 60_000
+
+export function timeoutMsOf(timeout: string | undefined): number {
+  return timeout === undefined ? defaultTimeoutMs : durationMsOf('timeout', timeout, minTimeoutMs)
+}
+
+/** How long a long poll waits while there is nothing to read. */
+export function waitMsOf(wait: string | undefined): number {
+  return wait === undefined ? 0 : durationMsOf('wait', wait, 0)
+}
+
+/** Null without the header. */
+export function minIndexOf(headers: IncomingHttpHeaders): number | null {
+  const value = headers['raft-min-index']
+  if (value === undefined) return null
+  const index = typeof value === 'string' ? wholeNumber(value) : Number.NaN
+  if (Number.isSafeInteger(index)) return index
+  throw new Refusal(
+    'invalid-parameter',
+    `The header raft-min-index is ${JSON.stringify(value)}: give the raft-index of an earlier answer.`,
+  )
+}
+
+export function indexOf(name: string, value: string, minimum = 0): number {
+  const index = wholeNumber(value)
+  if (Number.isSafeInteger(index) && index >= minimum) return index
+  throw invalid(name, value, 'give an index of the log')
+}
+
+/**
+ * Index after which a client resumes a stream. It overrides the other parameters, which a browser repeats unchanged. An
+ * EventSource that cannot set headers sends it in the query. Null without both.
+ */
+export function lastEventIdOf(
+  { 'last-event-id': header }: IncomingHttpHeaders,
+  { lastEventId }: { readonly lastEventId?: string } = {},
+): number | null {
+  if (header !== undefined) return indexOf('Last-Event-ID', String(header))
+  return lastEventId === undefined ? null : indexOf('lastEventId', lastEventId)
+}
+
+const defaultLimit = 100
+export const maxLimit = 1_000
+
+export function limitOf(limit: string | undefined): number {
+  if (limit === undefined) return defaultLimit
+  const count = wholeNumber(limit)
+  if (count >= 1 && count <= maxLimit) return count
+  throw invalid('limit', limit, `give a whole number from 1 to ${maxLimit}`)
+}
+
+/** Only the routes of keys have conditions. */
+export function refuseConditions(headers: IncomingHttpHeaders): void {
+  if (headers['if-match'] !== undefined) throw meaningless('If-Match')
+  if (headers['if-none-match'] !== undefined) throw meaningless('If-None-Match')
+}
+
+/** For requests that do not use an idempotency key. */
+export function refuseKey(headers: IncomingHttpHeaders): void {
+  if (headers['idempotency-key'] !== undefined) throw meaningless('Idempotency-Key')
+}
+
+export function meaningless(header: string): Refusal {
+  return new Refusal('invalid-parameter', `The header ${header} has no meaning here: send the request without it.`)
+}
+
+function durationMsOf(name: string, text: string, minimumMs: number): number {
+  const durationMs = readDurationMs(text)
+  if (durationMs >= minimumMs && durationMs <= maxTimeoutMs) return Math.round(durationMs)
+  throw invalid(name, text, `give ${minimumMs}ms to 60s, with the unit`)
+}
+
+/** NaN when the text is not a whole number. */
+function wholeNumber(text: string): number {
+  return /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN
+}
+
+function invalid(name: string, value: string, wanted: string): Refusal {
+  return new Refusal('invalid-parameter', `The parameter \`${name}\` is ${JSON.stringify(value)}: ${wanted}.`)
+}

@@ -1,0 +1,310 @@
+// Changes of many jobs of a queue. With a filter, this node searches them, and proposes each change on the condition
+// that the job is still as it matched. Without one, the store takes the oldest jobs of a state. Either way, only jobs
+// that were there at the beginning count, so jobs that fail again at once cannot keep a request going.
+
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { Type } from 'typebox'
+import { since } from '../../../common/cluster-version.ts'
+import { ProposalError } from '../../base/errors.ts'
+import type { JobCondition, JobState } from '../../store/commands/job-changes.ts'
+import { limits } from '../../store/commands/limits.ts'
+import { versionOf } from '../../store/commands/table-command.ts'
+import type { TransactionChange } from '../../store/commands/transaction.ts'
+import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
+import { hasEnded, isAwaitedResult, type Job, jobVersion } from '../../store/jobs/job.ts'
+import type { Queue } from '../../store/jobs/queue.ts'
+import { waitsForMessage } from '../../store/jobs/waits.ts'
+import { refuseBody } from '../bodies/body.ts'
+import { endOf } from '../http/event-stream.ts'
+import { queueNameOf } from '../http/fields.ts'
+import { problemOf, Refusal } from '../http/problem.ts'
+import { type AddRoute, json } from '../http/route.ts'
+import { closed, Timeout } from '../http/schemas.ts'
+import type { ApiContext } from '../options.ts'
+import { type RecordedAction, recordChanges } from '../store/recording.ts'
+import { changeProblems, changeStore, readStore, requireClusterVersion, transactMany } from '../store/store-calls.ts'
+import { JobCount } from './job-count.ts'
+import { FilterQuery, filterOf, givenFilters, type JobFilter } from './job-filter.ts'
+import { queueParams } from './job-response.ts'
+import { conditionsOnParent, needsChoice, newestOfEachKey, retryOf, withoutRetriedChildren } from './retry-choice.ts'
+
+const ChangeQuery = Type.Object({ timeout: Timeout, ...FilterQuery.properties }, closed)
+type Request = FastifyRequest<{ Querystring: FilterQuery; Params: { readonly queue: string } }>
+
+type Warning = 'messageWaits' | 'withFailureJob'
+
+interface Plan {
+  readonly change: TransactionChange
+  /** Conditions on other jobs. Null: the job is skipped. */
+  readonly conditions?: readonly JobCondition[] | null
+  /** The field of the answer that counts this change, besides `count`. */
+  readonly countsAs?: Warning | undefined
+}
+
+/** Null: the job is not concerned. */
+type ChangeOf = (queue: string, job: Job) => Plan | null
+
+const run: ChangeOf = (queue, job) => ({
+  change: { op: 'update-job', queue, id: job.id, delayMs: 0 },
+  countsAs: waitsForMessage(job) ? 'messageWaits' : undefined,
+})
+const cancel: ChangeOf = (queue, { id }) => ({ change: { op: 'cancel-job', queue, id } })
+const remove: ChangeOf = (queue, job) =>
+  isAwaitedResult(job) ? null : { change: { op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id } }
+
+/** Running jobs come last. Otherwise their slots would start the waiting jobs that are about to be cancelled. */
+const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
+/** Proposing and applying this many takes a few milliseconds. */
+const jobsPerEntry = 100
+/** A job that changes again before each of this many proposals is reported as skipped. */
+const maxRounds = 20
+const retryStates: readonly JobState[] = ['delayed', 'failed']
+
+export function addManyJobs(route: AddRoute, context: ApiContext): void {
+  const shared = {
+    role: 'application',
+    tag: 'jobs',
+    query: ChangeQuery,
+    params: queueParams,
+    answers: { 200: json('The jobs are changed', JobCount) },
+    problems: [...changeProblems, 'too-many-streams'],
+  } as const
+  const handler = (action: RecordedAction[0], work: (change: ManyJobs, query: FilterQuery) => Promise<void>) => {
+    return (request: Request, reply: FastifyReply) => {
+      const change = new ManyJobs(context, request, reply)
+      const { params, query } = request
+      const filter = givenFilters(query)
+        .map((name) => `${name}=${query[name as keyof FilterQuery]}`)
+        .join(' ')
+      return recordChanges(context, request, [action, params.queue, filter || null], () => change.answer(work))
+    }
+  }
+
+  route(
+    'POST /v1/jobs/:queue/retry',
+    {
+      ...shared,
+      id: 'retryJobs',
+      summary: 'Try failed jobs again, and end the backoffs of jobs and steps',
+      description:
+        'Without a filter, it concerns all of them. Of the failed jobs with one unique key, only the newest is retried. A failed child is skipped if its parent has ended or has read the failure. `hasFailureJob=false` leaves out the jobs for which `onFailure` has added a job. A filter needs cluster version 9.',
+    },
+    handler('retry-jobs', (change, query) =>
+      givenFilters(query).length === 0 ? change.retryAll() : change.retryMatching(filterOf(query, retryStates)),
+    ),
+  )
+
+  route(
+    'POST /v1/jobs/:queue/run',
+    {
+      ...shared,
+      id: 'runJobs',
+      summary: 'Make the delayed jobs that match a filter due now',
+      description:
+        'It needs a filter, and cluster version 9. For all of them, give `state=delayed`. This ends the earliest wait of a workflow. With `waitsForMessage=false`, no wait for a message times out.',
+    },
+    handler('run-jobs', (change, query) => change.matching(requiredFilterOf(query, ['delayed']), run)),
+  )
+
+  route(
+    'POST /v1/jobs/:queue/cancel',
+    {
+      ...shared,
+      id: 'cancelJobs',
+      summary: 'Cancel the jobs that match a filter',
+      description: 'Jobs that have ended stay. It needs a filter, and cluster version 9.',
+    },
+    handler('cancel-jobs', (change, query) => change.matching(requiredFilterOf(query, openStates), cancel)),
+  )
+
+  route(
+    'DELETE /v1/jobs/:queue',
+    {
+      ...shared,
+      id: 'removeJobs',
+      summary: 'Cancel the jobs that match a filter, or delete them if they have ended',
+      description:
+        'It needs a filter. More than `state` needs cluster version 9. With only `state=done`, the ids that have outlasted their jobs are free again, too.',
+    },
+    handler('remove-jobs', (change, query) =>
+      query.state !== undefined && givenFilters(query).length === 1
+        ? change.removeAll(query.state)
+        : change.matching(requiredFilterOf(query, ['failed', 'done', 'cancelled', ...openStates]), remove),
+    ),
+  )
+}
+
+function requiredFilterOf(query: FilterQuery, possible: readonly JobState[]): JobFilter {
+  if (givenFilters(query).length > 0) return filterOf(query, possible)
+  throw new Refusal(
+    'invalid-parameter',
+    'The query parameter `state` is missing. Say which jobs you mean with it, or with name, group, unique, from, to or search.',
+  )
+}
+
+type Jobs = Iterable<Job> | AsyncIterable<Job>
+type Proposal = Plan & { readonly job: Job }
+
+type OldestCommand =
+  | { readonly op: 'retry-jobs' | 'end-pauses' | 'free-ids' }
+  | { readonly op: 'remove-jobs'; readonly state: JobState }
+
+/** One request, and what it has changed so far. */
+class ManyJobs {
+  readonly #context: ApiContext
+  readonly #request: Request
+  /** Aborts when the client leaves. */
+  readonly #ended: AbortSignal
+  readonly #queue: string
+  #count = 0
+  #skipped = 0
+  readonly #warnings: Pick<JobCount, Warning> = {}
+  /** Null with a filter, which tells the number only at its end. */
+  #total: number | null = null
+
+  constructor(context: ApiContext, request: Request, reply: FastifyReply) {
+    this.#context = context
+    this.#request = request
+    this.#ended = endOf(context, reply.raw)
+    this.#queue = queueNameOf(request.params.queue)
+    refuseBody(request.headers)
+  }
+
+  async answer(work: (change: ManyJobs, query: FilterQuery) => Promise<void>): Promise<JobCount> {
+    try {
+      await work(this, this.#request.query)
+    } catch (error) {
+      const problem = this.#count === 0 ? null : problemOf(error, this.#request)
+      if (problem === null) throw error
+      const changed = `At least ${this.#count} of ${this.#total ?? 'the'} jobs were changed: repeat the request for the rest.`
+      throw new Refusal(problem.code, `${changed} ${problem.detail}`, { outcome: 'unknown' })
+    }
+    return {
+      count: this.#count,
+      ...(this.#skipped > 0 && { skipped: this.#skipped }),
+      ...this.#warnings,
+    }
+  }
+
+  async removeAll(state: JobState): Promise<void> {
+    const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
+    const jobs = queue?.jobs.byState[state].size ?? 0
+    const ids = state === 'done' ? (queue?.keptIds.size ?? 0) : 0
+    this.#total = jobs + ids
+    await this.#oldest({ op: 'remove-jobs', state }, jobs)
+    await this.#oldest({ op: 'free-ids' }, ids)
+  }
+
+  async retryAll(): Promise<void> {
+    const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
+    const [pausing, failed] = [queue?.jobs.pausing.size ?? 0, queue?.jobs.byState.failed.size ?? 0]
+    if (queue !== undefined && (await this.#needsChoice(queue)))
+      return await this.retryMatching(filterOf({}, retryStates))
+    this.#total = pausing + failed
+    await this.#oldest({ op: 'end-pauses' }, pausing)
+    await this.#oldest({ op: 'retry-jobs' }, failed)
+  }
+
+  async retryMatching(filter: JobFilter): Promise<void> {
+    const retry: ChangeOf = (queue, job) => {
+      const { store } = this.#context.node
+      const change = retryOf(store, queue, job)
+      const settings = store.queues.get(queue)?.settings
+      const countsAs = settings && hasFailureJob(job, settings) ? 'withFailureJob' : undefined
+      return change && { change, conditions: conditionsOnParent(store, job), countsAs }
+    }
+    const found: Job[] = []
+    for await (const job of this.#find(filter)) if (retry(this.#queue, job) !== null) found.push(job)
+    const newest = newestOfEachKey(found)
+    this.#skipped += found.length - newest.length
+    await this.#change(withoutRetriedChildren(newest), filter, retry)
+  }
+
+  async matching(filter: JobFilter, changeOf: ChangeOf): Promise<void> {
+    await this.#change(this.#find(filter), filter, changeOf)
+  }
+
+  async #needsChoice({ jobs: { byState }, settings }: Queue): Promise<boolean> {
+    let isNeeded = false
+    for (const state of retryStates)
+      await this.#context.jobSearches.visit(
+        () => byState[state].copy(),
+        this.#ended,
+        (job) => {
+          isNeeded ||= needsChoice(job) || hasFailureJob(job, settings)
+        },
+      )
+    return isNeeded
+  }
+
+  /** With `ids`, it looks only at those jobs. */
+  async *#find(filter: JobFilter, ids?: readonly string[]): AsyncGenerator<Job, void, undefined> {
+    if (ids === undefined) await readStore(this.#context, this.#request)
+    await requireClusterVersion(this.#context, this.#request, since.jobTransactions)
+    const search = { queue: this.#queue, filter, order: 'by-state', after: null, isLong: true } as const
+    yield* this.#context.jobSearches.find({ ...search, ids, signal: this.#ended })
+  }
+
+  /**
+   * A job may move between the search and the entry, for example from waiting to running. Its condition then fails,
+   * although the request may still mean it. So that job is read again, and is proposed again if it still matches.
+   */
+  async #change(found: Jobs, filter: JobFilter, changeOf: ChangeOf): Promise<void> {
+    const countBefore = this.#count
+    const first = await this.#changeOnce(found, changeOf)
+    let { movedIds } = first
+    for (let round = 1; round < maxRounds && movedIds.length > 0; round++)
+      movedIds = (await this.#changeOnce(this.#find(filter, movedIds), changeOf)).movedIds
+    this.#skipped += first.proposed - (this.#count - countBefore)
+  }
+
+  async #changeOnce(jobs: Jobs, changeOf: ChangeOf): Promise<{ proposed: number; movedIds: readonly string[] }> {
+    const part: Proposal[] = []
+    const movedIds: string[] = []
+    let proposed = 0
+    for await (const job of jobs) {
+      const plan = changeOf(this.#queue, job)
+      if (plan === null) continue
+      proposed++
+      if (plan.conditions !== null) part.push({ job, ...plan })
+      if (part.length === jobsPerEntry) movedIds.push(...(await this.#propose(part.splice(0))))
+    }
+    if (part.length > 0) movedIds.push(...(await this.#propose(part)))
+    return { proposed, movedIds }
+  }
+
+  /** Returns the ids of the jobs whose condition has failed. */
+  async #propose(part: readonly Proposal[]): Promise<readonly string[]> {
+    const movedIds: string[] = []
+    const transactions = part.map(({ job, change, conditions }) => ({
+      conditions: [conditionOn(this.#queue, job), ...(conditions ?? [])],
+      changes: [change],
+    }))
+    for (const [at, answer] of (await transactMany(this.#context, this.#request, transactions)).entries()) {
+      const { job, countsAs } = part[at] as Proposal
+      if (answer instanceof ProposalError) throw answer
+      if (!('code' in answer.result)) {
+        this.#count++
+        if (countsAs) this.#warnings[countsAs] = (this.#warnings[countsAs] ?? 0) + 1
+      } else if (answer.result.code === 'condition-failed') movedIds.push(job.id)
+    }
+    return movedIds
+  }
+
+  /** Changes this many jobs, a part with each entry. */
+  async #oldest(command: OldestCommand, all: number): Promise<void> {
+    if (this.#context.node.store.version < versionOf(command)) return
+    for (let left = all; left > 0; left -= limits.itemsPerEntry) {
+      const part = { ...command, queue: this.#queue, count: Math.min(left, limits.itemsPerEntry) }
+      this.#count += (await changeStore(this.#context, this.#request, part)).count ?? 0
+    }
+  }
+}
+
+/** Each step and each progress gives a running job a new version. Its token stays the same for the whole attempt. */
+function conditionOn(queue: string, job: Job): JobCondition {
+  const { id, state, runs } = job
+  return state === 'running'
+    ? { op: 'job', queue, id, token: runs.token }
+    : { op: 'job', queue, id, version: jobVersion(job) }
+}

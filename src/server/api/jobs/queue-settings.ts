@@ -1,0 +1,89 @@
+// The settings of a queue as requests and answers have them. All of it follows from the store's table.
+
+import { type TSchema, Type } from 'typebox'
+import { since } from '../../../common/cluster-version.ts'
+import type { FailureTarget } from '../../../common/failure-target.ts'
+import { formatSize } from '../../config/size.ts'
+import { limits } from '../../store/commands/limits.ts'
+import {
+  publicName,
+  type QueueSetting,
+  type QueueSettings,
+  type Rate,
+  type Setting,
+  type SomeQueueSettings,
+  settingRows,
+} from '../../store/jobs/settings.ts'
+import { Duration, durationOf, rateOf, showDuration, sizeOf } from '../http/fields.ts'
+import { closed } from '../http/schemas.ts'
+import { FailureTargetField, targetOf } from '../store/failure-target.ts'
+
+type Shown<Name extends QueueSetting, Value = QueueSettings[Name]> = Value extends Rate
+  ? string
+  : Value extends number
+    ? Name extends `${string}Ms`
+      ? string
+      : Name extends `${string}Bytes`
+        ? string | number
+        : number
+    : Value
+export type ShownSettings = { [Name in QueueSetting as Name extends `${infer Short}Ms` ? Short : Name]: Shown<Name> }
+export type QueueSettingsRequest = Partial<ShownSettings> & { pauseFor?: string }
+
+const properties = Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), schemaOf(row)]))
+
+export const ShownSettings = Type.Unsafe<ShownSettings>(Type.Object(properties))
+const pauseFor = Duration('Pauses the queue for this long. `0s` ends such a pause')
+export const QueueSettingsRequest = Type.Partial(Type.Object({ ...properties, pauseFor }), {
+  ...closed,
+  $id: 'QueueSettings',
+})
+
+function schemaOf(row: Setting): TSchema {
+  const { kind, initial, least = 1, about } = row
+  const none = kind === 'target' ? 'none' : 'no limit'
+  const description = kind === 'flag' ? about : `${about}; ${shown(row, initial) ?? none} by default`
+  const schema = {
+    count: () => Type.Integer({ minimum: least, maximum: limits.count, description }),
+    duration: () => Duration(description),
+    size: () => Type.Union([Type.String(), Type.Integer({ minimum: 1 })], { description, examples: ['200MiB'] }),
+    rate: () => Type.String({ description, examples: ['100/1m'] }),
+    flag: () => Type.Boolean({ description }),
+    target: () => FailureTargetField(description),
+  }[kind]()
+  const { examples } = schema as { readonly examples?: readonly string[] }
+  return initial === null ? Type.Union([schema, Type.Null()], { description, ...(examples && { examples }) }) : schema
+}
+
+function shown({ kind }: Setting, value: QueueSettings[QueueSetting]): unknown {
+  if (value === null) return null
+  if (kind === 'rate') return `${(value as Rate).jobs}/${showDuration((value as Rate).perMs)}`
+  if (kind === 'duration') return showDuration(value as number)
+  return kind === 'size' ? formatSize(value as number) : value
+}
+
+export function showSettings(settings: QueueSettings): ShownSettings {
+  return Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), shown(row, settings[name])])) as never
+}
+
+/** Takes a request that fits its schema. Also returns the cluster version that these settings need. */
+export function readQueueSettings(request: Readonly<Record<string, unknown>>): readonly [SomeQueueSettings, number] {
+  // A repeated request must give the same bytes as in earlier releases, which put the durations last.
+  const given = Object.keys(request).flatMap((name) => settingRows.filter(([own]) => publicName(own) === name))
+  const isText = ([, { kind }]: (typeof given)[number]) => kind === 'duration' || kind === 'rate'
+  const rows = [
+    ...given.filter((row) => !isText(row)),
+    ...settingRows.filter((row) => isText(row) && given.includes(row)),
+  ]
+  const settings = rows.map(([name, row]) => [name, read(publicName(name), row, request[publicName(name)])])
+  return [Object.fromEntries(settings), Math.max(since.jobs, ...rows.map(([, row]) => row.since ?? 0))]
+}
+
+function read(name: string, { kind, least = 0 }: Setting, value: unknown): unknown {
+  if (value === null || kind === 'count' || kind === 'flag') return value
+  if (kind === 'target') return targetOf(value as FailureTarget, name)
+  if (kind === 'size') return sizeOf(name, String(value))
+  // A client that waits for a result needs a moment to read it.
+  const leastMs = name === 'keepResults' ? 1000 : least
+  return kind === 'rate' ? rateOf(name, value as string) : durationOf(name, value as string, leastMs)
+}

@@ -1,0 +1,67 @@
+// Which jobs a retry of many jobs changes, and how.
+
+import { since } from '../../../common/cluster-version.ts'
+import { prefixes } from '../../../common/workflow.ts'
+import { name } from '../../store/commands/fields.ts'
+import type { JobCondition, UpdateJob } from '../../store/commands/job-changes.ts'
+import { isFixed } from '../../store/jobs/fixed-outcomes.ts'
+import { hasEnded, isPausing, type Job } from '../../store/jobs/job.ts'
+import { wakeMsOf } from '../../store/jobs/waits.ts'
+import type { StoreView } from '../../store/store.ts'
+
+/** Null for a job that has not failed, and is in no backoff. */
+export function retryOf({ version }: StoreView, queue: string, job: Job): UpdateJob | null {
+  const endsBackoffs = (version >= since.endingBackoffs && hasStepInBackoff(job)) || undefined
+  const update = { op: 'update-job', queue, id: job.id, endsBackoffs } as const
+  if (job.state === 'failed') return { ...update, retry: true }
+  // Without `endsBackoffs`, a due time ends the earliest wait, whatever its kind.
+  const wakesForStep =
+    wakeMsOf(job.details) !== undefined && (endsBackoffs || job.details.waits?.open[0]?.kind === 'backoff')
+  return isPausing(job) || wakesForStep ? { ...update, delayMs: 0 } : null
+}
+
+/** Whether the store's commands for the oldest jobs would do the wrong thing with this one. */
+export function needsChoice(job: Job): boolean {
+  const { unique, parent } = job.details
+  return hasStepInBackoff(job) || (job.state === 'failed' && (unique ?? parent) !== undefined)
+}
+
+/**
+ * What must hold for the parent when its failed child runs again. Null if the parent has ended or has read the failure:
+ * it may have refunded the order that the child would ship.
+ */
+export function conditionsOnParent({ queues }: StoreView, job: Job): readonly JobCondition[] | null {
+  if (job.state !== 'failed' || job.details.parent === undefined) return []
+  const { queue, id, family, step } = job.details.parent
+  const parent = queues.get(queue)?.jobs.get(id)
+  if (parent?.details.family !== family || hasEnded(parent) || isFixed(parent, step)) return null
+  const record = prefixes.childrenEnd + step
+  // The name of a step from release 0.5 may be too long for such a record.
+  return [{ op: 'job', queue, id, state: parent.state, lacksMeta: name(record) ? record : undefined }]
+}
+
+/** Leaves out the children that the retry of their parent runs again, so that they do not count as skipped. */
+export function withoutRetriedChildren(jobs: readonly Job[]): readonly Job[] {
+  const steps = new Map(jobs.map(({ details }) => [details.family, details.failedStep]))
+  return jobs.filter(
+    ({ state, details: { parent } }) =>
+      state !== 'failed' || parent === undefined || steps.get(parent.family) !== parent.step,
+  )
+}
+
+function hasStepInBackoff({ details }: Job): boolean {
+  return details.waits?.open.some(({ kind }) => kind === 'backoff') ?? false
+}
+
+/**
+ * Only one job of a unique key can wait, and older data must not run after newer data. So a key keeps its job that is
+ * in a backoff, or otherwise the one that has failed last. `jobs` has the failed ones oldest first.
+ */
+export function newestOfEachKey(jobs: readonly Job[]): readonly Job[] {
+  const newest = new Map<string, Job>()
+  for (const job of jobs) {
+    const { unique } = job.details
+    if (unique !== undefined && newest.get(unique)?.state !== 'delayed') newest.set(unique, job)
+  }
+  return jobs.filter((job) => job.details.unique === undefined || newest.get(job.details.unique) === job)
+}

@@ -1,0 +1,240 @@
+// The steps, waits and messages of a job as people see them, from the records in its meta. Any client can write the
+// meta, so nothing here relies on the form of a record.
+
+import { type Static, Type } from 'typebox'
+import { prefixes, type Records, type StepError, waitKinds } from '../../../common/workflow.ts'
+import { fieldsOf, parseJson } from '../../json/json.ts'
+import { unixMs } from '../../store/commands/fields.ts'
+import { ofKind, sentMsOf } from '../../store/jobs/inbox.ts'
+import { hasEnded, type Job, type Wait } from '../../store/jobs/job.ts'
+import { isPast } from '../../store/jobs/job-error.ts'
+import { unreadTestOf } from '../../store/jobs/unread.ts'
+import { awaitedNamesOf, wasSleptByWorker } from '../../store/jobs/waits.ts'
+import type { StoreView } from '../../store/store.ts'
+import { timeText } from '../http/fields.ts'
+import { nullable } from '../http/schemas.ts'
+import { Unread } from '../store/workflow-changes.ts'
+
+type Families = StoreView['queues']['families']
+
+const Time = Type.String({ format: 'date-time' })
+
+const anyFields = {
+  messages: Type.Optional(
+    Type.Array(Type.String(), {
+      description: 'For `waitForAny`: the names that it waits for. Empty once it has ended',
+    }),
+  ),
+  message: Type.Optional(Type.String({ description: 'For `waitForAny`: the name of the message that has won' })),
+}
+
+export const WaitResponse = Type.Object({
+  kind: Type.Enum([...waitKinds], { description: '`backoff` is the pause between two tries of a step' }),
+  name: Type.String(),
+  startedAt: Time,
+  until: nullable(Time, 'When it ends at the latest. Null for children'),
+  ...anyFields,
+})
+
+export const MessageResponse = Type.Object({ name: Type.String(), sentAt: Time, unread: Unread })
+
+export const TimelineItem = Type.Object(
+  {
+    kind: Type.Enum(['step', 'sleep', 'message', 'children']),
+    name: Type.String(),
+    state: Type.Enum(['done', 'failed', 'retrying', 'waiting', 'timed-out', 'abandoned'], {
+      description: '`abandoned`: the job has ended without it',
+    }),
+    startedAt: nullable(Time, 'Null if the worker has not saved the time'),
+    endedAt: nullable(Time),
+    until: Type.Optional(Type.String({ format: 'date-time', description: 'The end of its wait, or of its backoff' })),
+    attempts: Type.Optional(Type.Integer({ description: 'For a step: how often its work has run' })),
+    error: Type.Optional(Type.String()),
+    stack: Type.Optional(Type.String()),
+    children: Type.Optional(Type.Object({ total: Type.Integer(), open: Type.Integer() })),
+    ...anyFields,
+    passedBy: Type.Optional(
+      Type.Literal(true, { description: 'A later run of the handler has passed it by, so its path may have changed' }),
+    ),
+  },
+  { $id: 'TimelineItem' },
+)
+export type TimelineItem = Static<typeof TimelineItem>
+
+/** What the job waits for now, the earliest first. */
+export function waitsOf(job: Job): Static<typeof WaitResponse>[] {
+  return (hasEnded(job) ? [] : openWaitsOf(job)).map((wait) => ({
+    kind: wait.kind,
+    name: wait.name,
+    startedAt: timeText(wait.startedMs),
+    until: timeOf(wait.untilMs),
+    ...anyFieldsOf(wait),
+  }))
+}
+
+export function messagesOf(job: Job): Static<typeof MessageResponse>[] {
+  const { meta } = job.details
+  if (!meta?.messages) return []
+  const isUnread = unreadTestOf(job)
+  return ofKind(meta, 'message').map(([name]) => ({
+    name,
+    sentAt: timeOf(sentMsOf(meta, name)) ?? timeText(0),
+    ...(isUnread(name) && { unread: true }),
+  }))
+}
+
+/** A child that its step has announced and not yet added counts as open, so that the number never goes up meanwhile. */
+export function openChildrenOf(families: Families, job: Job): number {
+  const { family } = job.details
+  let open = families.openIn(family)
+  for (const [step, { count }] of hasEnded(job) ? [] : recordsOf(job, 'childList'))
+    open += Math.max(countOf(count) - families.countAt(family, step), 0)
+  return open
+}
+
+export function timelineOf(families: Families, job: Job): TimelineItem[] {
+  const items = new Map<string, TimelineItem>()
+  // A later source knows more than an earlier one.
+  for (const source of [failedAttempts, announcedChildren, failedSteps, openWaits, outcomes]) {
+    for (const item of source(job)) {
+      const key = `${item.messages === undefined ? item.kind : 'any'} ${item.name}`
+      const earlier = item.state === 'done' && item.kind === 'step' ? undefined : items.get(key)
+      items.set(key, { ...earlier, ...item, startedAt: earlier?.startedAt ?? item.startedAt })
+    }
+  }
+  const all = [...items.values()].map((item) => completed(families, job, item))
+  const timeFor = ({ startedAt, endedAt }: TimelineItem) => Date.parse(startedAt ?? endedAt ?? '') || 0
+  return all.sort((a, b) => timeFor(a) - timeFor(b))
+}
+
+function completed(families: Families, job: Job, item: TimelineItem): TimelineItem {
+  const { kind, name } = item
+  const { family, failedStep } = job.details
+  let { state, children, until } = item
+  if (kind === 'children' && family !== undefined && families.get(family) !== undefined) {
+    const added = families.countAt(family, name)
+    const total = Math.max(children?.total ?? 0, added)
+    children = { total, open: state === 'done' ? 0 : families.openAt(family, name) + total - added }
+  }
+  if (job.state === 'failed' && (failedStep === name || job.runs.history.at(-1)?.step === name)) state = 'failed'
+  else if ((job.state === 'done' || job.state === 'cancelled') && (state === 'waiting' || state === 'retrying'))
+    state = 'abandoned'
+  if (state !== 'waiting' && state !== 'retrying') until = undefined
+  // The error of children that are done belongs to an attempt before a retry.
+  const { error, stack } = state === 'done' ? { error: undefined, stack: undefined } : item
+  const passedBy = job.details.meta?.entries.has(prefixes.passed + name) || undefined
+  return { ...item, state, children, until, error, stack, passedBy } as TimelineItem
+}
+
+/**
+ * A step without tries of its own saves no failure. The history of the job names it. Failures before the last wait do
+ * not count, because the job has since started over or taken another path.
+ */
+function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
+  const counts = new Map<string, number>()
+  const hasChildren = (step: string) => job.details.meta?.entries.has(prefixes.childList + step)
+  const { history } = job.runs
+  for (const { step: name, error, stack, endedMs } of history.slice(history.findLastIndex(isPast) + 1)) {
+    if (name === undefined) continue
+    const attempts = (counts.get(name) ?? 0) + 1
+    counts.set(name, attempts)
+    const failure = {
+      name,
+      state: 'retrying',
+      startedAt: null,
+      endedAt: timeText(endedMs),
+      ...textsOf(error, stack),
+    } as const
+    yield hasChildren(name) ? { ...failure, kind: 'children' } : { ...failure, kind: 'step', attempts }
+  }
+}
+
+function* announcedChildren(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const [name, { ms, count }] of recordsOf(job, 'childList'))
+    yield { kind: 'children', name, state: 'waiting', ...timesOf(ms), children: { total: countOf(count), open: 0 } }
+}
+
+function* failedSteps(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const kind of ['tries', 'failure'] as const) {
+    for (const [name, { ms, attempts, error }] of recordsOf(job, kind)) {
+      const { message, stack } = fieldsOf<StepError>(error)
+      const state = kind === 'tries' ? 'retrying' : 'failed'
+      yield { kind: 'step', name, state, ...timesOf(ms), attempts: countOf(attempts), ...textsOf(message, stack) }
+    }
+  }
+}
+
+function* openWaits(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const wait of openWaitsOf(job)) {
+    const { kind, name, startedMs, untilMs } = wait
+    const until = timeOf(untilMs)
+    const open = { name, startedAt: timeText(startedMs), endedAt: null, ...(until !== null && { until }) }
+    if (kind !== 'backoff') yield { ...open, kind, state: 'waiting', ...anyFieldsOf(wait) }
+    else if (job.details.meta?.entries.has(prefixes.tries + name)) yield { ...open, kind: 'step', state: 'retrying' }
+  }
+}
+
+function* outcomes(job: Job): Generator<TimelineItem, void, undefined> {
+  for (const [name, { n, ms, until, attempts }] of recordsOf(job, 'success')) {
+    if (until === undefined) {
+      yield { kind: 'step', name, state: 'done', ...timesOf(ms), attempts: countOf(attempts) || 1 }
+      continue
+    }
+    // Release 0.5 has saved a sleep when it began.
+    const end = n === undefined && typeof until === 'string' ? timeOf(Date.parse(until)) : null
+    const isOpen = end !== null && job.state === 'delayed' && Math.abs(Date.parse(end) - job.atMs) < 60_000
+    if (isOpen) yield { kind: 'sleep', name, state: 'waiting', ...timesOf(ms), until: timeText(job.atMs) }
+    else yield { kind: 'sleep', name, state: 'done', ...timesOf(ms) }
+  }
+  for (const [name, { ms, received }] of recordsOf(job, 'waitEnd'))
+    yield { kind: 'message', name, state: received ? 'done' : 'timed-out', ...timesOf(ms) }
+  for (const [name, { ms, message }] of recordsOf(job, 'anyEnd')) {
+    const end = typeof message === 'string' ? ({ state: 'done', message } as const) : ({ state: 'timed-out' } as const)
+    yield { kind: 'message', name, ...end, ...timesOf(ms), messages: [] }
+  }
+  for (const [name, { ms }] of recordsOf(job, 'childrenEnd'))
+    yield { kind: 'children', name, state: 'done', ...timesOf(ms) }
+}
+
+function openWaitsOf({ details: { waits, meta } }: Job): readonly Wait[] {
+  return waits?.open.filter((wait) => !wasSleptByWorker(wait, meta) || waits.nextOutcome !== undefined) ?? []
+}
+
+function anyFieldsOf(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
+  const { anyOf, winner } = wait
+  return {
+    ...(anyOf !== undefined && { messages: [...awaitedNamesOf(wait)] }),
+    ...(winner !== undefined && { message: winner }),
+  }
+}
+
+function recordsOf<Kind extends keyof Records>(job: Job, kind: Kind) {
+  return ofKind(job.details.meta, kind).map(([name, json]) => [name, fieldsOf<Records[Kind]>(parseJson(json))] as const)
+}
+
+function timesOf(ms: unknown): Pick<TimelineItem, 'startedAt' | 'endedAt'> {
+  const [startMs, endMs] = Array.isArray(ms) ? ms : []
+  return { startedAt: timeOf(startMs), endedAt: timeOf(endMs) }
+}
+
+function timeOf(ms: unknown): string | null {
+  return unixMs(ms) ? timeText(ms) : null
+}
+
+function countOf(count: unknown): number {
+  return Number.isSafeInteger(count) ? Math.max(count as number, 0) : 0
+}
+
+function textsOf(error: unknown, stack: unknown): Pick<TimelineItem, 'error' | 'stack'> {
+  return { ...(typeof error === 'string' && { error }), ...(typeof stack === 'string' && { stack }) }
+}
+
+/** The last errors of the steps that are in a backoff. */
+export function backoffErrorsOf(job: Job): readonly string[] {
+  return (hasEnded(job) ? [] : openWaitsOf(job)).flatMap(({ kind, name }) => {
+    const json = kind === 'backoff' ? job.details.meta?.entries.get(prefixes.tries + name) : undefined
+    if (json === undefined) return []
+    const { message } = fieldsOf<StepError>(fieldsOf<Records['tries']>(parseJson(json)).error)
+    return typeof message === 'string' ? message : []
+  })
+}

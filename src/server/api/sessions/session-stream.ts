@@ -1,0 +1,297 @@
+// The stream of a session, which the routes of sessions, locks and jobs open. The sidecar never closes the stream of a
+// living session, however long its client reads nothing, except when it stops.
+
+import { randomBytes } from 'node:crypto'
+import type { ServerResponse } from 'node:http'
+import { hostname } from 'node:os'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { type Static, Type } from 'typebox'
+import { waitKinds } from '../../../common/workflow.ts'
+import { isLoopback } from '../../config/address.ts'
+import { stringJson } from '../../json/json.ts'
+import type { SessionEvent, SessionListener } from '../../node/contract.ts'
+import { maxHistory } from '../../store/jobs/job.ts'
+import { refuseBody } from '../bodies/body.ts'
+import { addRaftHeaders } from '../http/answer.ts'
+import { eventHeaders, eventText, opening, portionBytes } from '../http/event-stream.ts'
+import { nameOf, timeText } from '../http/fields.ts'
+import { wasRevoked } from '../http/guard.ts'
+import { listPieces } from '../http/long-list.ts'
+import { beginCall } from '../http/min-index.ts'
+import type { Code } from '../http/problem.ts'
+import { eventStream } from '../http/route.ts'
+import { nullable, Timeout, urlFlag } from '../http/schemas.ts'
+import { MetaResponse, metaJson, ParentResponse, parentResponse } from '../jobs/job-parts.ts'
+import type { ApiContext } from '../options.ts'
+import { changeProblems, refusalOf, requireClusterVersion } from '../store/store-calls.ts'
+import { SessionBacklog } from './session-backlog.ts'
+
+const held = { lock: Type.String(), claim: Type.String(), fencingToken: Type.Integer() }
+const attempt = { queue: Type.String(), id: Type.String(), token: Type.Integer() }
+
+export const SessionEvents = Type.Object({
+  session: Type.Object({
+    id: Type.String({ description: 'A secret that names the session in requests' }),
+    pings: Type.Boolean({ description: 'Whether the client must ping every second' }),
+    nowMs: Type.Number({ description: "CLOCK_MONOTONIC of the sidecar's machine" }),
+    unixMs: Type.Integer({ description: 'The wall clock at the same moment' }),
+    host: Type.String({ description: "Name of the sidecar's machine" }),
+    clientPort: nullable(
+      Type.Integer(),
+      "The port from which the stream was opened; null on a unix socket. If it is not the client's own, a proxy is between",
+    ),
+  }),
+  synced: Type.Object(
+    { locks: Type.Array(Type.Object(held)), jobs: Type.Array(Type.Object(attempt)) },
+    { description: 'What the session holds; all else is lost. `held` and `job` follow for each of them' },
+  ),
+  alive: Type.Object(
+    { untilMs: Type.Number() },
+    { description: 'Every second: locks are valid until this time of CLOCK_MONOTONIC' },
+  ),
+  pong: Type.Object(
+    { ping: Type.Integer(), validMs: Type.Integer() },
+    { description: 'Instead of `alive`: locks are valid for this time, counted from before the client sent the ping' },
+  ),
+  held: Type.Object(held),
+  lost: Type.Object(
+    { ...held, reason: Type.Enum(['unconfirmed', 'revoked', 'session-ended']) },
+    { description: 'Stop the work, and then release the lock' },
+  ),
+  released: Type.Object(held),
+  job: Type.Object({
+    ...attempt,
+    attempt: Type.Integer({ description: 'From 1' }),
+    lastAttempt: Type.Optional(
+      Type.Literal(true, { description: 'No attempt follows if this one fails. Only for a job with meta' }),
+    ),
+    group: nullable(Type.String()),
+    name: Type.Optional(Type.String()),
+    addedAt: Type.Optional(
+      Type.String({ format: 'date-time', description: 'Missing for some jobs that an earlier release has added' }),
+    ),
+    runLeftMs: Type.Optional(
+      Type.Integer({
+        description:
+          'The time until the attempt times out. Only if the job or its queue replaces the default of `maxRun`',
+      }),
+    ),
+    priority: Type.Optional(Type.Integer({ description: 'After a take' })),
+    startedAt: Type.Optional(Type.String({ format: 'date-time', description: 'After a take' })),
+    lost: Type.Optional(Type.Integer({ description: `After a take: lost attempts among its last ${maxHistory}` })),
+    parent: Type.Optional(ParentResponse),
+    meta: Type.Optional(MetaResponse),
+    waits: Type.Optional(
+      Type.Array(Type.Object({ kind: Type.Enum([...waitKinds]), name: Type.String() }), {
+        description:
+          'Its waits that are still open. From cluster version 10 on, for a job with meta, children or waits',
+      }),
+    ),
+    data: Type.Unknown(),
+  }),
+  cancelled: Type.Object({ ...attempt, reason: Type.Enum(['cancelled', 'timed-out', 'passed-on']) }),
+  ended: Type.Object({}, { description: 'The session is over: open a new one' }),
+  replaced: Type.Object({}, { description: 'Another stream continues the session' }),
+})
+export type SessionEvents = Static<typeof SessionEvents>
+
+/** For every request that opens a stream. */
+export const streamFields = {
+  timeout: Timeout,
+  label: Type.Optional(Type.String({ description: 'Describes the process in listings, such as its host and its pid' })),
+  pings: urlFlag(
+    'The client pings. This is always so on another machine. Ask for it when a proxy is between client and sidecar',
+  ),
+}
+const StreamQuery = Type.Object(streamFields)
+export const streamAnswer = { description: 'The stream of the session', content: eventStream(SessionEvents.properties) }
+export const streamProblems: readonly Code[] = [...changeProblems, 'too-many-sessions', 'session-ended']
+
+export function randomId(): string {
+  return randomBytes(16).toString('hex')
+}
+
+/**
+ * The node's clock begins with its process, and CLOCK_MONOTONIC with the machine. In this order, an error only makes
+ * locks end earlier.
+ */
+const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
+
+/** A write ends after this many characters, and the next one waits while the connection holds as many bytes. */
+const writeLength = 4 * portionBytes
+
+/** Events wait until `begin`, so that the request can still be refused. */
+export class SessionStream implements SessionListener {
+  readonly #context: ApiContext
+  readonly #request: FastifyRequest
+  readonly #reply: FastifyReply
+  readonly #response: ServerResponse
+  readonly #mustPing: boolean
+  readonly #backlog = new SessionBacklog()
+  #id = ''
+  /** The next write. */
+  #text = ''
+  /** The rest of an event that did not fit into one write. */
+  #pieces: Iterator<string> | null = null
+  #hasBegun = false
+  #isOver = false
+  #isFlushPlanned = false
+  #stopPinging = () => {}
+
+  constructor(context: ApiContext, request: FastifyRequest, reply: FastifyReply) {
+    const { remoteAddress } = request.socket
+    this.#context = context
+    this.#request = request
+    this.#reply = reply
+    this.#response = reply.raw
+    this.#mustPing = this.#query.pings === 'true' || (remoteAddress !== undefined && !isLoopback(remoteAddress))
+  }
+
+  get id(): string {
+    return this.#id
+  }
+
+  get #query(): Static<typeof StreamQuery> {
+    return this.#request.query as Static<typeof StreamQuery>
+  }
+
+  /** Opens a new session, or continues this one. */
+  async open(continued?: string): Promise<void> {
+    const { node, sessionStreams, closing } = this.#context
+    const { label } = this.#query
+    refuseBody(this.#request.headers)
+    this.#response.once('close', sessionStreams.take())
+    const timeoutMs = await beginCall(node, this.#request)
+    this.#id = continued === undefined ? randomId() : nameOf('session', continued)
+    if (continued === undefined) {
+      await requireClusterVersion(this.#context, this.#request)
+      const result = await node.sessions.open(this.#id, label === undefined ? null : nameOf('label', label), timeoutMs)
+      if (!result.ok) throw refusalOf(result.code, null)
+    }
+    const stop = () => this.end()
+    const closed = () => {
+      closing.removeEventListener('abort', stop)
+      this.#stopPinging()
+      // A client that never learned the id holds nothing that it knows of, so its session need not wait for pings.
+      if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this, false)
+      // The client of a revoked token may not have noticed yet, so its locks last as if it had stopped sending pings.
+      else if (wasRevoked(this.#response) && !this.#isOver) node.sessions.attach(this.#id, this, true)
+      // A restart of the sidecar ends no session.
+      if (!closing.aborted) node.sessions.detach(this.#id, this)
+    }
+    node.sessions.attach(this.#id, this, this.#mustPing)
+    if (this.#mustPing) {
+      // The client cannot ping before it knows the id.
+      const timer = setInterval(() => node.sessions.ping(this.#id, 0), 1000)
+      this.#stopPinging = () => clearInterval(timer)
+    }
+    closing.addEventListener('abort', stop)
+    if (closing.aborted) stop()
+    if (this.#response.destroyed) closed()
+    else this.#response.once('close', closed)
+  }
+
+  /** Sends the headers, and the events so far. */
+  begin(): void {
+    this.#stopPinging()
+    this.#hasBegun = true
+    addRaftHeaders(this.#reply, this.#context)
+    this.#reply.headers(eventHeaders).hijack()
+    this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
+    // In this order, an error only makes locks end earlier.
+    const clocks = { unixMs: Date.now(), nowMs: performance.now() + clockOffsetMs }
+    const clientPort = this.#request.socket.remotePort ?? null
+    const session = { id: this.#id, pings: this.#mustPing, ...clocks, host: hostname(), clientPort }
+    this.#text = opening + eventText('session', JSON.stringify(session)) + this.#text
+    this.#flush()
+  }
+
+  event(event: SessionEvent): void {
+    if (this.#isOver || (event.type === 'pong' && !this.#hasBegun)) return
+    if (event.type !== 'synced' && !this.#isBehind && this.#hasRoom) this.#text += eventText(event.type, dataOf(event))
+    else this.#backlog.add(event)
+    if (event.type === 'ended' || event.type === 'replaced') this.end()
+    else if (!this.#isFlushPlanned) {
+      // The events of one turn share one write.
+      this.#isFlushPlanned = true
+      queueMicrotask(() => this.#flush())
+    }
+  }
+
+  end(): void {
+    this.#isOver = true
+    this.#backlog.dropJobs()
+    this.#flush()
+  }
+
+  get #isBehind(): boolean {
+    return this.#pieces !== null || !this.#backlog.isEmpty
+  }
+
+  get #hasRoom(): boolean {
+    return this.#text.length < writeLength && this.#response.writableLength < writeLength
+  }
+
+  #flush(): void {
+    const response = this.#response
+    this.#isFlushPlanned = false
+    if (!this.#hasBegun || response.writableEnded || response.destroyed) return
+    while (this.#isBehind && this.#hasRoom) this.#text += this.#nextPiece()
+    if (this.#isOver && !this.#isBehind) response.end(this.#text)
+    else if (this.#text !== '') {
+      // Without the cork, Node would delay the write. Answers to other requests would then leave before a job does.
+      response.cork()
+      response.write(this.#text, () => this.#flushLater())
+      response.uncork()
+    }
+    this.#text = ''
+  }
+
+  /** Other work gets a turn between two writes, however quickly the client reads. */
+  #flushLater(): void {
+    if (this.#isFlushPlanned || !this.#isBehind) return
+    this.#isFlushPlanned = true
+    setImmediate(() => this.#flush())
+  }
+
+  #nextPiece(): string {
+    this.#pieces ??= piecesOf(this.#backlog.take() as SessionEvent)
+    const { done, value } = this.#pieces.next()
+    if (done) this.#pieces = null
+    return done ? '' : value
+  }
+}
+
+/** Only `synced` grows with what the session holds. */
+function* piecesOf(event: SessionEvent): Generator<string, void, undefined> {
+  if (event.type !== 'synced') {
+    yield eventText(event.type, dataOf(event))
+    return
+  }
+  yield 'event: synced\ndata: {"locks":'
+  yield* listPieces(event.locks)
+  yield ',"jobs":'
+  yield* listPieces(event.jobs)
+  yield '}\n\n'
+}
+
+function dataOf(event: SessionEvent): string {
+  if (event.type === 'alive') return `{"untilMs":${Math.floor(event.untilMs + clockOffsetMs)}}`
+  if (event.type !== 'job') return JSON.stringify({ ...event, type: undefined })
+  const { queue, id, token, attempt, group, dataJson } = event
+  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(event)},"data":${dataJson}}`
+}
+
+function detailsText(event: Extract<SessionEvent, { readonly type: 'job' }>): string {
+  const { details, addedMs, runLeftMs, taken, waits } = event
+  const { name, parent, meta } = details
+  let text = name === undefined ? '' : `,"name":${stringJson(name)}`
+  if (addedMs !== null) text += `,"addedAt":"${timeText(addedMs)}"`
+  if (runLeftMs !== undefined) text += `,"runLeftMs":${runLeftMs}`
+  if (event.lastAttempt) text += ',"lastAttempt":true'
+  if (taken !== undefined)
+    text += `,"priority":${taken.priority},"startedAt":"${timeText(taken.startedMs)}","lost":${taken.lost}`
+  if (parent !== undefined) text += `,"parent":${JSON.stringify(parentResponse(parent))}`
+  if (waits !== undefined) text += `,"waits":${JSON.stringify(waits, ['kind', 'name'])}`
+  return meta === null ? text : `${text},"meta":${metaJson(meta)}`
+}

@@ -1,0 +1,131 @@
+// What the leader writes to the log about the application: a new version, the findings, and requests for digests.
+
+import { isDeepStrictEqual } from 'node:util'
+import { since } from '../../../common/cluster-version.ts'
+import { messageOf } from '../../base/errors.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { ApplicationCommand } from '../../store/application.ts'
+import { DigestTally } from '../members/digest-tally.ts'
+import type { CoreWith } from '../shared/core.ts'
+import { type DigestVerdict, judgeInstances, type ReportedInstance } from './findings.ts'
+import { type Instances, readyVersion } from './instances.ts'
+import { hasInheritedFinding, witnessesAmong } from './witnesses.ts'
+
+type Uses = CoreWith<'configurations' | 'knownIds' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'observer'>
+
+export class ApplicationChanges {
+  readonly #core: Uses
+  readonly #instances: Instances
+  /** One tally for each version of the instances, about the digests at this index. */
+  #tallies = { index: 0, byVersion: new Map<number, DigestTally>() }
+  #lookedMs = Number.NEGATIVE_INFINITY
+  #askedMs = Number.NEGATIVE_INFINITY
+
+  constructor(core: Uses, instances: Instances) {
+    this.#core = core
+    this.#instances = instances
+  }
+
+  /** Null when nothing is due. */
+  next(clusterTimeMs: number): ApplicationCommand | null {
+    const { store, options } = this.#core
+    const nowMs = options.clock.monotonicMs()
+    if (options.delivery === null || store.version < since.instances) return null
+    if (nowMs - this.#lookedMs < options.raft.heartbeatIntervalMs / 3) return null
+    this.#lookedMs = nowMs
+    const members = this.#instances.all(nowMs)
+    const version = Math.min(...members.map(({ report }) => readyVersion(report)))
+    if (version > this.#instances.version) return { op: 'application-version', version }
+    try {
+      return this.#changeOfFindings(members, clusterTimeMs, nowMs) ?? this.#requestForDigests(members, nowMs)
+    } catch (error) {
+      // A bug here would stop one leader after the other, although all applications may be well.
+      this.#lookedMs = nowMs + 60_000
+      const sentence = `Cannot judge the instances of the application: ${messageOf(error)}. Report this as a bug`
+      options.observer.event({ type: 'instancesCompared', outcome: 'failed', index: 0, sentence })
+      return null
+    }
+  }
+
+  #changeOfFindings(
+    members: readonly ReportedInstance[],
+    clusterTimeMs: number,
+    nowMs: number,
+  ): ApplicationCommand | null {
+    const { store, raft, knownIds, voters } = this.#core
+    const { instances: before, revision } = store.application
+    const verdicts = this.#verdicts(members, nowMs)
+    const instances = judgeInstances(before, {
+      // A follower's instance may have applied entries that this leader has not committed yet.
+      index: raft.maxCommitIndex,
+      clusterTimeMs,
+      members,
+      knownIds,
+      voters,
+      verdicts,
+    })
+    return isDeepStrictEqual(instances, before) ? null : { op: 'instances', revision, instances }
+  }
+
+  /**
+   * Digests are due after a finding, a repair and an acceptance. They are also due after a change of the members, which
+   * `restore` and `recover` bring too: a new member may keep an old database. Digests delay delivery, and results that
+   * always differ cause one finding after the other. So there is a pause between two requests.
+   */
+  #requestForDigests(members: readonly ReportedInstance[], nowMs: number): ApplicationCommand | null {
+    const { store, options, configurations } = this.#core
+    const { instances, digestIndex } = store.application
+    // Only the id of a member that has joined after the founding differs from its name.
+    const hasNewMembers = configurations.committedIndex > digestIndex && members.some(({ id }) => id !== nodeName(id))
+    const isDue =
+      (hasNewMembers && members.every(({ isRunning }) => isRunning)) ||
+      instances.some(({ changedIndex }) => changedIndex > 0 && changedIndex >= digestIndex)
+    const offers = members.filter(({ report }) => report?.machine?.digest).length
+    if (!isDue || offers < 2 || nowMs - this.#askedMs < 5 * options.raft.electionTimeoutMaxMs) return null
+    this.#askedMs = nowMs
+    return { op: 'compare-instances' }
+  }
+
+  /** Another version may compute its digest in another way, so each version has its own verdict. */
+  #verdicts(members: readonly ReportedInstance[], nowMs: number): readonly DigestVerdict[] {
+    const { store, voters, options } = this.#core
+    const { digestIndex: index } = store.application
+    if (this.#tallies.index !== index) this.#tallies = { index, byVersion: new Map() }
+    const { byVersion } = this.#tallies
+    const answers = members.map(({ id, report }) => {
+      const { version = 0, digest = null } = report?.digest?.index === index ? report.digest : {}
+      return { id, version: report?.comparison === 'off' ? 0 : version, digest }
+    })
+    const votersWith = (version: number, digest: number | null) =>
+      voters.filter((id) =>
+        answers.some((each) => each.id === id && each.version === version && each.digest === digest),
+      )
+    const idsOf = (names: readonly string[]): readonly NodeId[] =>
+      members.flatMap(({ id }) => (names.includes(nodeName(id)) ? [id] : []))
+    return [...new Set(answers.map(({ version }) => version))].flatMap((wanted) => {
+      if (wanted === 0) return []
+      const tally = byVersion.get(wanted) ?? new DigestTally(2 * options.raft.electionTimeoutMaxMs)
+      byVersion.set(wanted, tally)
+      const witnesses = answers.map(({ id, version, digest }) => {
+        const isVoter = voters.includes(id)
+        return {
+          id,
+          isVoter,
+          isCopy: isVoter && this.#isCopy(id, votersWith(version, digest)),
+          digests: version === wanted && digest !== null ? [{ index, digest }] : [],
+        }
+      })
+      const { agreeing, difference } = tally.update(witnesses, nowMs)
+      const { outliers = [], groups = [] } = difference ?? {}
+      return [{ index, agreeing: idsOf(agreeing), outliers: idsOf(outliers), groups: groups.map(idsOf) }]
+    })
+  }
+
+  /** When all voters agree, related ones count too. Otherwise copies of one founder would never be confirmed. */
+  #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {
+    const { store, voters } = this.#core
+    if (agreeing.length === voters.length) return hasInheritedFinding(store.application, id)
+    return !witnessesAmong(store.application, agreeing).includes(id)
+  }
+}

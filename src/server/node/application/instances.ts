@@ -1,0 +1,213 @@
+// The instances of the application on all members, as their reports and the log describe them.
+
+import { since } from '../../../common/cluster-version.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { type AppInstance, versionAt } from '../../store/application.ts'
+import type { MemberReports } from '../members/member-reports.ts'
+import type {
+  FindingStatus,
+  InstanceReport,
+  MachineStatus,
+  OldRules,
+  RepairStatus,
+  VersionHolder,
+} from '../shared/application-views.ts'
+import type { CoreWith } from '../shared/core.ts'
+import { describeFinding } from './finding-text.ts'
+import type { ReportedInstance } from './findings.ts'
+import type { OwnResults } from './own-results.ts'
+import type { ResultComparer } from './result-comparer.ts'
+
+type Uses = CoreWith<
+  'beginning' | 'gate' | 'members' | 'peer' | 'raft' | 'store' | 'voters',
+  'delivery' | 'observer' | 'storage'
+>
+
+/** An application that takes longer to answer may have been stopped or replaced. */
+const maxAnswerMs = 5000
+/** A member that does not lead hears of some members only through a relay, up to 30 s apart. */
+const maxRelayedAgeMs = 60_000
+
+export class Instances {
+  readonly #core: Uses
+  readonly #reports: MemberReports
+  readonly #own: OwnResults
+  readonly #comparer: ResultComparer
+  /** The findings that the journal knows, as sentences by member. */
+  #told = new Map<string, string>()
+
+  constructor(core: Uses, reports: MemberReports, own: OwnResults, comparer: ResultComparer) {
+    this.#core = core
+    this.#reports = reports
+    this.#own = own
+    this.#comparer = comparer
+  }
+
+  /** The application version that is in force. */
+  get version(): number {
+    return versionAt(this.#core.store.application, Number.POSITIVE_INFINITY)
+  }
+
+  /** Null without an application. */
+  ownReport(nowMs: number): InstanceReport | null {
+    const { delivery } = this.#core.options
+    if (delivery === null) return null
+    const { unanswered } = delivery
+    const { report = {}, ...instance } = delivery.instance
+    const { failedCommands: _, upgradedAt, stateVersion = instance.machine?.version ?? 1, ...forMembers } = report
+    const isHung = unanswered !== null && nowMs - unanswered.sinceMs >= maxAnswerMs
+    const { differsAt } = this.#own.digest
+    return {
+      ...instance,
+      ...forMembers,
+      ...(upgradedAt !== undefined && this.#afterUpgrade(upgradedAt, stateVersion)),
+      ...(differsAt !== null && { digestDiffersAt: differsAt }),
+      knownVersion: isHung ? null : instance.knownVersion,
+      comparison: this.#own.state,
+      sharedIndex: this.#own.hashes.sharedIndex,
+      pastDifference: this.#own.pastDifference,
+      dissent: this.#comparer.dissent,
+    }
+  }
+
+  #afterUpgrade(index: number, version: number): Pick<InstanceReport, 'snapshotVersion' | 'hasWholeLog'> {
+    const { raft, beginning, options } = this.#core
+    const { newestSnapshot, hasApplicationState } = options.storage
+    const snapshotIndex = newestSnapshot?.lastIncluded.index ?? 0
+    // The first snapshot after `restore --until` may hold the commands from before the upgrade.
+    const isInSnapshot = hasApplicationState && snapshotIndex >= index && snapshotIndex > beginning.index
+    return {
+      snapshotVersion: isInSnapshot ? version : 1,
+      hasWholeLog: beginning.isEmpty && raft.log.base.index <= beginning.index,
+    }
+  }
+
+  /** Changes when the leader should hear from this node without delay. */
+  get news(): string {
+    const instance = this.#core.options.delivery?.instance
+    if (instance === undefined) return ''
+    const { knownVersion, digest, repair, report } = instance
+    const { dissent } = this.#comparer
+    return `${knownVersion} ${report?.rehearsal === undefined} ${digest?.index} ${repair?.step} ${dissent?.index} ${dissent?.isOutvoted}`
+  }
+
+  /** One for each member. */
+  all(nowMs: number): readonly ReportedInstance[] {
+    const { members, options } = this.#core
+    return members.map(({ id }) => {
+      if (id === options.id) return { id, report: this.ownReport(nowMs), isRunning: options.delivery?.blocked === null }
+      const { instance = null, application } = (this.#isHeard(id, nowMs) ? this.#reports.of(id) : null) ?? {}
+      return { id, report: instance, isRunning: application?.blocked === null }
+    })
+  }
+
+  #isHeard(id: NodeId, nowMs: number): boolean {
+    const { raft, members, voters } = this.#core
+    const isDirect = raft.role.name === 'leader' || (voters.includes(id) && voters.includes(raft.id))
+    if (isDirect) return this.#core.peer(id)?.connected === true && this.#reports.heard(id, nowMs)
+    const isLost = members.some((member) => member.id === id && member.lostAtMs !== undefined)
+    return !isLost && nowMs - this.#reports.reportedMs(id) < maxRelayedAgeMs
+  }
+
+  /** The members whose instances are not known to be ready for this version. */
+  holders(version: number, nowMs: number): readonly VersionHolder[] {
+    return this.all(nowMs).flatMap(({ id, report }) => {
+      if (readyVersion(report) >= version) return []
+      return [{ id: nodeName(id), reason: report === null ? this.#whyUnknown(id, nowMs) : whyHeld(report, version) }]
+    })
+  }
+
+  #whyUnknown(id: NodeId, nowMs: number): VersionHolder['reason'] {
+    if (id === this.#core.options.id) return 'no-application'
+    if (!this.#isHeard(id, nowMs)) return 'unreachable'
+    return this.#reports.of(id)?.application === null ? 'no-application' : 'older-sidecar'
+  }
+
+  /** Null without an application. */
+  describe(nowMs: number): MachineStatus | null {
+    const { store, members, options } = this.#core
+    if (options.delivery === null) return null
+    const { version } = this
+    const all = this.all(nowMs)
+    const isUpgraded = version > 1 && all.some(({ report }) => report?.snapshotVersion !== undefined)
+    const failedCommands = options.delivery.instance.report?.failedCommands
+    const newestVersion = Math.max(version, ...all.map(({ report }) => report?.knownVersion ?? 1))
+    const instances = store.application.instances.filter(({ member }) => members.some(({ id }) => id === member))
+    const clearedIndex = Math.max(0, ...instances.map((instance) => instance.clearedIndex))
+    return {
+      version,
+      newestVersion,
+      heldBackBy: newestVersion > version ? this.holders(newestVersion, nowMs) : [],
+      isAvailable: store.version >= since.instances,
+      findings: this.#findings,
+      repairs: instances.flatMap((instance) => repairOf(instance) ?? []),
+      ...(clearedIndex > 0 && { clearedIndex }),
+      ...(isUpgraded && { oldRules: oldRulesOf(all, version) }),
+      ...(failedCommands && { failedCommands }),
+    }
+  }
+
+  get #findings(): readonly FindingStatus[] {
+    const { store, members, gate } = this.#core
+    return (gate.isCompared ? store.application.instances : []).flatMap(({ member, finding }) => {
+      if (finding === null || !members.some(({ id }) => id === member)) return []
+      const { by, index, others, isOutvoted, isDeterministic, isSetAside, copiedFrom, facesCopies } = finding
+      const names = { member: nodeName(member), others: others.map(nodeName) }
+      const source = copiedFrom === undefined ? {} : { copiedFrom: nodeName(copiedFrom) }
+      return [
+        {
+          ...names,
+          by,
+          index,
+          isOutvoted,
+          isDeterministic,
+          isSetAside,
+          ...source,
+          ...(facesCopies && { facesCopies }),
+        },
+      ]
+    })
+  }
+
+  /** Tells the journal when a finding begins, changes or ends. */
+  tellFindings(): void {
+    const findings = this.#findings
+    if (findings.length === 0 && this.#told.size === 0) return
+    const { observer } = this.#core.options
+    const before = this.#told
+    this.#told = new Map(findings.map((finding) => [finding.member, describeFinding(finding)]))
+    for (const { member, index, isDeterministic } of findings) {
+      const what = this.#told.get(member)
+      const outcome = isDeterministic ? 'different' : 'may-differ'
+      const sentence = `${what} Run \`raft-sidecar why\` to see what to do`
+      if (what !== before.get(member)) observer.event({ type: 'instancesCompared', outcome, index, sentence })
+    }
+    for (const member of before.keys()) {
+      const sentence = `The application of ${member} is not known to differ any more`
+      if (!this.#told.has(member)) observer.event({ type: 'instancesCompared', outcome: 'equal', index: 0, sentence })
+    }
+  }
+}
+
+/** The newest version that may come into force on the word of this instance, or 0. */
+export function readyVersion(report: InstanceReport | null): number {
+  return report?.rehearsal === undefined ? (report?.knownVersion ?? 0) : 0
+}
+
+function oldRulesOf(all: readonly ReportedInstance[], version: number): OldRules {
+  const neededBy = all.flatMap(({ id, report }) => ((report?.snapshotVersion ?? 1) < version ? [nodeName(id)] : []))
+  return { mayBeDeleted: neededBy.length === 0 && !all.some(({ report }) => report?.hasWholeLog), neededBy }
+}
+
+function whyHeld({ knownVersion, rehearsal }: InstanceReport, version: number): VersionHolder['reason'] {
+  if (knownVersion === null) return 'not-answering'
+  if (knownVersion < version) return 'older'
+  return rehearsal?.error === null ? 'rehearsing' : 'rehearsal-failed'
+}
+
+export function repairOf({ member, repair }: AppInstance): RepairStatus | null {
+  if (repair === null) return null
+  const { from, index, state, detail } = repair
+  return { member: nodeName(member), from: nodeName(from), index, state, detail }
+}

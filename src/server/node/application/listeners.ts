@@ -1,0 +1,243 @@
+// The listeners of all members, as this node sees them. Invariant: this node can bring each of them every command that
+// it may lack, unless the disk is nearly full.
+//
+// The store lists the members that have a listener, and their reports say how far each is. For a member that has not
+// reported since this node started, the store has an older value. A listener gets its first command when it is listed.
+//
+// A lull is a part of the log without commands, which no listener needs. Say that a member stops at entry 100, and the
+// next command is 950. Snapshots are taken at 500, 900 and 1300. The log may then begin after 900, but the snapshot at
+// 1300 would take the member past its command. So this node holds the snapshot at 900, and sends that one.
+
+import { since } from '../../../common/cluster-version.ts'
+import { type Member, nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { ListenersCommand } from '../../store/listeners.ts'
+import type { ListenerStatus } from '../contract.ts'
+import type { DiskWatch } from '../disk/disk-watch.ts'
+import { isNearlyFull } from '../disk/disk-watch.ts'
+import type { MemberReports } from '../members/member-reports.ts'
+import type { CoreWith } from '../shared/core.ts'
+import type { Lags } from '../shared/lag.ts'
+import { some } from '../shared/problem.ts'
+
+type Uses = CoreWith<
+  'beginning' | 'firstIndex' | 'listenerDelays' | 'members' | 'peer' | 'raft' | 'startedMs' | 'store',
+  'clock' | 'listener' | 'storage'
+>
+
+const warnOfGapMs = 24 * 60 * 60 * 1000
+/** Longer than the pause between two relayed reports in the largest cluster. */
+const maxReportAgeMs = 60_000
+/** The leader records a lull of this length although no member is absent, because all nodes may stop together. */
+const longLullEntries = 1000
+
+interface Neighbours {
+  readonly reports: MemberReports
+  readonly diskWatch: DiskWatch
+  readonly lags: Lags
+}
+
+export class Listeners {
+  readonly #core: Uses
+  readonly #neighbours: Neighbours
+  /** The snapshot from which the store was loaded last. */
+  #loaded = { index: 0, lastCommand: 0 }
+  /** Index of the snapshot that is held for the listeners in the lull. */
+  #heldIndex: number | null = null
+
+  constructor(core: Uses, neighbours: Neighbours) {
+    this.#core = core
+    this.#neighbours = neighbours
+  }
+
+  /** Call it when the store has been loaded from a snapshot, before it applies another entry. */
+  storeLoaded(): void {
+    const { appliedIndex: index, listeners } = this.#core.store
+    this.#loaded = { index, lastCommand: listeners.lastCommand }
+    this.#holdSnapshot()
+  }
+
+  deliverThrough(index: number): void {
+    const { store, options } = this.#core
+    if (options.listener && store.listeners.members.includes(options.id)) options.listener.commit(index)
+  }
+
+  /** See ListenerSource. */
+  get commandBeforeLog(): number | null {
+    const { store, beginning, firstIndex } = this.#core
+    const base = firstIndex - 1
+    if (beginning.isEmpty && base === beginning.index) return 0
+    const known = [{ index: store.appliedIndex, lastCommand: store.listeners.lastCommand }, this.#loaded]
+    return known.find(({ index, lastCommand }) => lastCommand <= base && base <= index)?.lastCommand ?? null
+  }
+
+  /** See ListenerSource. */
+  hasAllCommandsAfter(index: number): boolean {
+    const lull = this.#lull
+    const base = this.#core.firstIndex - 1
+    if (lull === null || index < lull.after || base > this.#core.store.appliedIndex) return false
+    return base <= lull.through || index >= this.#commandsEnd
+  }
+
+  /** Holds the snapshot that a listener may need, and returns the first entry that must stay in the log. */
+  retain(): number {
+    this.#holdSnapshot()
+    let index = Number.POSITIVE_INFINITY
+    if (this.#keepsLog) for (const { id } of this.#core.members) index = Math.min(index, this.#spareThrough(id))
+    return index + 1
+  }
+
+  /**
+   * The snapshot that this member should get. Also one without a listener gets the held one, because it may lead later.
+   * A new machine gets the newest, because it may have to replace a voter soon.
+   */
+  snapshotFor(id: NodeId): 'held' | 'newest' {
+    this.#holdSnapshot()
+    const { role = 'joining' } = this.#core.members.find((member) => member.id === id) ?? {}
+    const safeIndex = this.#safeIndexOf(id)
+    const isNew = role === 'joining' && (safeIndex === 0 || safeIndex === Number.POSITIVE_INFINITY)
+    return this.#heldIndex === null || isNew ? 'newest' : 'held'
+  }
+
+  /** The members whose listeners may need an entry through this index, even if the disk has no room to keep it. */
+  needing(index: number): readonly { readonly id: NodeId; readonly isStuck: boolean }[] {
+    const { members, options } = this.#core
+    const nowMs = options.clock.monotonicMs()
+    return members.flatMap((member) => {
+      const { id } = member
+      // A lull helps only while a snapshot can be held for it.
+      if ((this.#keepsLog ? this.#spareThrough(id) : this.#safeIndexOf(id)) >= index) return []
+      const listener = id === options.id ? this.describe(nowMs) : this.#neighbours.reports.of(id)?.listener
+      return [{ id, isStuck: this.#isAbsent(member, nowMs) || Boolean(listener?.blocked) }]
+    })
+  }
+
+  /** Names the absent members that hold the log back, as sentences. Null when there are none. */
+  holders(nowMs: number): string | null {
+    if (!this.#keepsLog) return null
+    const { members, firstIndex, options } = this.#core
+    const wantedIndex = (options.storage.newestSnapshot?.lastIncluded.index ?? 0) - options.raft.maxLogEntries
+    const names = members
+      .filter((member) => this.#spareThrough(member.id) < wantedIndex && this.#isAbsent(member, nowMs))
+      .map(({ id }) => nodeName(id))
+    if (names.length === 0 || firstIndex > wantedIndex) return null
+    const remedy = `Bring ${names.length === 1 ? 'it' : 'them'} back. If ${names[0]} is gone permanently, run \`raft-sidecar remove ${names[0]}\``
+    return `It keeps the commands for the listener of ${some(names)}, which is down or cut off. ${remedy}`
+  }
+
+  /** The change of the list that a leader should propose. */
+  nextChange(): ListenersCommand | null {
+    const { store, members, options } = this.#core
+    if (store.version < since.listeners) return null
+    const listed = store.listeners
+    const wanted: NodeId[] = []
+    let { lastCommand } = listed
+    for (const { id } of members) {
+      const report = id === options.id ? { listener: options.listener?.progress } : this.#neighbours.reports.of(id)
+      if (report === null ? listed.members.includes(id) : report.listener !== undefined) wanted.push(id)
+      const position = report?.listener?.position ?? 0
+      if (position <= store.appliedIndex) lastCommand = Math.max(lastCommand, position)
+    }
+    const isSame = wanted.length === listed.members.length && wanted.every((id, at) => id === listed.members[at])
+    const hasLulls = store.version >= since.lulls
+    if (isSame && lastCommand === listed.lastCommand && !(hasLulls && this.#isRecordDue(wanted))) return null
+    const safeIndexes = wanted.map((id) => Math.min(this.#safeIndexOf(id), store.appliedIndex))
+    return { op: 'listeners', members: wanted, lastCommand, ...(hasLulls && { safeIndexes }) }
+  }
+
+  /** The listener of this node. Null when it has none. */
+  describe(nowMs: number): ListenerStatus | null {
+    const { id, listener, clock } = this.#core.options
+    if (!listener) return null
+    const { unanswered } = listener
+    const { lastAnswer, healthAskedMs, missedAtMs, ...progress } = listener.progress
+    const { deliveredIndex } = progress
+    const { lags } = this.#neighbours
+    const missedAgoMs = missedAtMs === null ? warnOfGapMs : Math.abs(clock.unixMs() - missedAtMs)
+    return {
+      ...progress,
+      blocked: progress.blocked ?? this.#core.listenerDelays.whyStuck(listener),
+      safeIndex: this.#safeIndexOf(id),
+      // After a restart, the commands that wait may be hours old, and the first attempt may still fail.
+      lagMs: deliveredIndex === 0 ? lags.ofMember(0, nowMs) : lags.ofApplication(deliveredIndex, nowMs),
+      unansweredMs: unanswered && nowMs - unanswered.sinceMs,
+      missedAgoMs: missedAgoMs < warnOfGapMs ? missedAgoMs : null,
+      lastAnswer: lastAnswer && { status: lastAnswer.status, agoMs: Math.max(nowMs - lastAnswer.atMs, 0) },
+      ...(healthAskedMs !== null && { healthAgeMs: Math.max(nowMs - healthAskedMs, 0) }),
+      ...(this.#core.listenerDelays.isStarving(nowMs) && { isStarving: true }),
+    }
+  }
+
+  get #keepsLog(): boolean {
+    const { store, options } = this.#core
+    if (!options.listener && store.listeners.members.length === 0) return false
+    return !options.storage.isFull && !isNearlyFull(this.#neighbours.diskWatch.status.room)
+  }
+
+  #safeIndexOf(id: NodeId): number {
+    const { raft, options } = this.#core
+    // A member that loses the end of its log in a crash would get a snapshot, which may pass its listener.
+    if (id === options.id)
+      return options.listener ? Math.min(options.listener.progress.safeIndex, raft.log.durableIndex) : Infinity
+    const reported = this.#neighbours.reports.of(id)?.listener?.safeIndex
+    return reported ?? this.#recordedIndexOf(id)
+  }
+
+  #recordedIndexOf(id: NodeId): number {
+    const { members, safeIndexes } = this.#core.store.listeners
+    return members.includes(id) ? (safeIndexes?.[members.indexOf(id)] ?? 0) : Number.POSITIVE_INFINITY
+  }
+
+  /** Last entry that may leave the log, as far as this member is concerned. */
+  #spareThrough(id: NodeId): number {
+    const safeIndex = this.#safeIndexOf(id)
+    const lull = this.#lull
+    if (lull === null || safeIndex < lull.after) return safeIndex
+    return Math.max(safeIndex, lull.isOver ? (this.#heldIndex ?? 0) : lull.through)
+  }
+
+  get #lull(): { readonly after: number; readonly through: number; readonly isOver: boolean } | null {
+    const { store, beginning } = this.#core
+    if (store.listeners.lull === undefined) return null
+    const { after, nextCommand } = store.listeners.lull
+    const isOver = nextCommand !== null
+    // An index from before a restore may be from another history.
+    return { after: Math.max(after, beginning.index), through: isOver ? nextCommand - 1 : store.appliedIndex, isOver }
+  }
+
+  /** No command is known after this index. Infinity while the store may have left one uncounted. */
+  get #commandsEnd(): number {
+    return Math.max(this.#lull?.after ?? Number.POSITIVE_INFINITY, this.#core.store.listeners.lastCommand)
+  }
+
+  #holdSnapshot(): void {
+    const { members, firstIndex, options } = this.#core
+    const through = this.#lull?.through ?? 0
+    const isNeeded = this.#keepsLog && members.some(({ id }) => this.#safeIndexOf(id) < through)
+    this.#heldIndex = options.storage.holdSnapshot(isNeeded ? { from: firstIndex - 1, through } : null)
+  }
+
+  /** Whether the store should learn how far these listeners are. Ordinary commands must not cause an entry each. */
+  #isRecordDue(ids: readonly NodeId[]): boolean {
+    const { store, members, options } = this.#core
+    if (ids.length === 0) return false
+    if (this.#lull === null || ids.some((id) => this.#safeIndexOf(id) < this.#recordedIndexOf(id))) return true
+    const end = this.#commandsEnd
+    if (ids.some((id) => this.#safeIndexOf(id) < end) || ids.every((id) => this.#recordedIndexOf(id) >= end))
+      return false
+    const nowMs = options.clock.monotonicMs()
+    const hasAbsent = members.some((member) => ids.includes(member.id) && this.#isAbsent(member, nowMs))
+    return hasAbsent || store.appliedIndex - end >= longLullEntries
+  }
+
+  #isAbsent({ id, lostAtMs }: Member, nowMs: number): boolean {
+    const { reports } = this.#neighbours
+    if (id === this.#core.options.id) return false
+    return (
+      lostAtMs !== undefined ||
+      this.#core.peer(id)?.connected === false ||
+      reports.of(id)?.leader === null ||
+      nowMs - Math.max(reports.reportedMs(id), this.#core.startedMs) > maxReportAgeMs
+    )
+  }
+}

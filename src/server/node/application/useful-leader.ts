@@ -1,0 +1,125 @@
+// Gives leadership to a node whose application works when the application of the leader does not. Otherwise the clients
+// of the leader would get no results, although healthy nodes are there. A command that every application rejects moves
+// nothing, because the next leader must have applied what this one cannot. Leadership also leaves a zone that is
+// failing, before the leader fails with it.
+
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { instanceOf } from '../../store/application.ts'
+import type { MemberReports } from '../members/member-reports.ts'
+import { sortedBy } from '../members/voter-plan.ts'
+import type { CoreWith } from '../shared/core.ts'
+import { type Duty, never } from '../shared/duty.ts'
+import { type ApplicationWatch, isCurrent, isWorking } from './application-watch.ts'
+
+type Uses = CoreWith<'enqueue' | 'gate' | 'members' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'transport'>
+
+/** Members that restart together are back within this time, and a transfer has succeeded or failed. */
+const patienceMs = 3000
+/** A command may harm one application after another. Each node passes leadership on only once in this time. */
+const restMs = 60_000
+
+export class UsefulLeader implements Duty {
+  readonly runsOn = 'leader'
+  readonly #core: Uses
+  readonly #reports: MemberReports
+  readonly #application: ApplicationWatch
+  /** Since when the zone of this node is failing. */
+  #zoneFailsSinceMs: number | null = null
+  /** Term in which this node leads. */
+  #term = 0
+  /** When this node last tried to hand over, for each reason. */
+  readonly #triedMs = { application: Number.NEGATIVE_INFINITY, zone: Number.NEGATIVE_INFINITY }
+
+  constructor(core: Uses, reports: MemberReports, application: ApplicationWatch) {
+    this.#core = core
+    this.#reports = reports
+    this.#application = application
+  }
+
+  /** While the application or the zone of this node fails, leadership may soon have to move. */
+  dueMs(nowMs: number): number {
+    return this.#application.isFailing || this.#zoneFailsSinceMs !== null ? nowMs : never
+  }
+
+  tick(nowMs: number): void {
+    const { raft, options } = this.#core
+    if (this.#term !== raft.currentTerm) {
+      this.#term = raft.currentTerm
+      this.#zoneFailsSinceMs = null
+      this.#application.reset()
+    }
+    const trouble = this.#application.look(nowMs)
+    this.#zoneFailsSinceMs = this.#isFailing(options.zone) ? (this.#zoneFailsSinceMs ?? nowMs) : null
+    if (trouble === null && nowMs - (this.#zoneFailsSinceMs ?? nowMs) < patienceMs) return
+    const cause = trouble === null ? 'zone' : 'application'
+    // No successor is set aside, so that reason cannot move leadership in a circle.
+    if (nowMs - this.#triedMs[cause] < (this.#core.gate.isClosed ? patienceMs : restMs)) return
+    const to = trouble === null ? this.successor() : this.#currentSuccessor(trouble.neededIndex)
+    if (to === null || (trouble === null && !this.#isSafer(to))) return
+    this.#triedMs[cause] = nowMs
+    const reason =
+      trouble === null
+        ? `the zone ${options.zone} is failing`
+        : `the application of ${nodeName(options.id)} does not ${trouble.failsTo}, and that of ${nodeName(to)} does`
+    this.#core.enqueue({ type: 'transferLeadership', to, reason })
+  }
+
+  /** The best voter for a planned transfer. Null when no voter has an application that works. */
+  successor(): NodeId | null {
+    return this.#currentSuccessor(0) ?? this.#successors(0)[0] ?? null
+  }
+
+  #currentSuccessor(appliedIndex: number): NodeId | null {
+    return this.#successors(appliedIndex).find((id) => this.#isCurrent(id)) ?? null
+  }
+
+  /**
+   * The voters whose applications work and have applied everything through this index. Those that stay, whose zone
+   * works, and that have the longest log come first.
+   */
+  #successors(appliedIndex: number): readonly NodeId[] {
+    const { raft, voters, options } = this.#core
+    const { role } = raft
+    if (role.name !== 'leader') return []
+    const suitable: { readonly id: NodeId; readonly rank: readonly number[] }[] = []
+    for (const id of voters) {
+      const progress = id === options.id ? undefined : role.progress.get(id)
+      const report = this.#reports.of(id)
+      if (progress === undefined || progress.lost || !progress.hasCaughtUp || report === null) continue
+      const { disk, application } = report
+      if (disk.isFull || disk.isStalled || (application === null) !== (options.delivery === null)) continue
+      if (!isWorking(report) || (application !== null && application.appliedIndex < appliedIndex)) continue
+      if (instanceOf(this.#core.store.application, id).finding?.isSetAside) continue
+      const rank = [Number(report.isLeaving === true), Number(this.#isFailing(report.zone)), -progress.matchIndex]
+      suitable.push({ id, rank })
+    }
+    return sortedBy(suitable, ({ rank }) => rank).map(({ id }) => id)
+  }
+
+  /** The last report of a frozen member still looks good, and a failed transfer is not repeated for a minute. */
+  #isCurrent(id: NodeId): boolean {
+    const { raft, options } = this.#core
+    const application = this.#reports.of(id)?.application ?? null
+    if (!this.#reports.heard(id, options.clock.monotonicMs())) return false
+    return application === null || isCurrent(application, raft.commitIndex)
+  }
+
+  #isSafer(id: NodeId): boolean {
+    const zone = this.#reports.of(id)?.zone
+    return zone !== this.#core.options.zone && !this.#isFailing(zone)
+  }
+
+  /**
+   * Whether at least half of the members in the zone are not connected. One alone says nothing about its zone, and
+   * those that are lost count no more.
+   */
+  #isFailing(zone: string | null | undefined): boolean {
+    if (typeof zone !== 'string') return false
+    const { members, options } = this.#core
+    const there = members.filter(({ id, lostAtMs }) => lostAtMs === undefined && this.#reports.of(id)?.zone === zone)
+    const connected = new Set(options.transport.peers().flatMap(({ id, connected }) => (connected ? [id] : [])))
+    const missing = there.filter(({ id }) => !connected.has(id))
+    return missing.length > 1 && 2 * missing.length >= there.length + Number(options.zone === zone)
+  }
+}

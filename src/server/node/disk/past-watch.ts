@@ -1,0 +1,38 @@
+// Tells storage whether to keep compacted entries for `restore --until`, and for how long. It never asks for a tick,
+// because even an idle node has enough of them.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { CoreWith } from '../shared/core.ts'
+import type { Duty } from '../shared/duty.ts'
+
+type Uses = CoreWith<'raft' | 'store' | 'unixMs', 'storage'>
+
+const checkEveryMs = 10_000
+const keepMs = 48 * 3_600_000
+
+export class PastWatch implements Duty {
+  readonly runsOn = 'every node'
+  readonly #core: Uses
+  #wasWanted: boolean | null = null
+  #checkedMs = Number.NEGATIVE_INFINITY
+
+  constructor(core: Uses) {
+    this.#core = core
+  }
+
+  tick(nowMs: number): void {
+    const isWanted = this.#isWanted
+    if (isWanted === this.#wasWanted && nowMs - this.#checkedMs < checkEveryMs) return
+    this.#wasWanted = isWanted
+    this.#checkedMs = nowMs
+    this.#core.options.storage.keepPast({ isWanted, oldestMs: this.#core.unixMs() - keepMs })
+  }
+
+  /** Without a backup, the entries are useless. An earlier release would never remove them. */
+  get #isWanted(): boolean | null {
+    const { store, raft, options } = this.#core
+    if (store.version >= since.pastSegments && store.backups.maxAgeMs !== null) return true
+    // After a start, the store may not have reached the report of the first backup yet.
+    return store.appliedIndex < Math.min(options.storage.recovered.lastIndex, raft.log.lastIndex) ? null : false
+  }
+}

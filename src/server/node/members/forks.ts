@@ -1,0 +1,92 @@
+// Keeps this node apart from nodes whose log has forked from its own (raft/fork.ts), so that both keep their data.
+//
+// Every greeting has a testimony. But logs can also fork while a connection lasts. So the messages that change a log
+// carry a testimony too. A separate message could be lost or overtaken, and the entries would then pass unchecked.
+// A request for a pre-vote carries one as well, because two voters that do not lead send each other no entries.
+//
+// Each refusal needs its own proof. The forks that this node remembers are only for its status.
+
+import { since } from '../../../common/cluster-version.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { type Fork, findFork, type Testimony } from '../../raft/fork.ts'
+import { historyFrom } from '../../raft/history.ts'
+import type { Message, Received } from '../../raft/messages.ts'
+import { historyOfSnapshot } from '../../raft/snapshot.ts'
+import type { ForkedPeer } from '../contract.ts'
+import type { SnapshotOffer } from '../peer-messages.ts'
+import type { CoreWith } from '../shared/core.ts'
+
+type Uses = CoreWith<'raft', 'clock' | 'transport'>
+
+/** A refused node dials again within two seconds. After this time without a refusal, it has stopped. */
+const reportForMs = 10_000
+/** Callers need not be members, so their number needs a limit. */
+const maxReported = 256
+
+/** What this node says about its log now, from the term of the entry `from` on. */
+export function testify({ raft, options }: Uses, from = 0): Testimony | undefined {
+  if (options.version < since.histories) return undefined
+  return {
+    history: historyFrom(raft.log.historyThrough(raft.log.lastIndex), from),
+    commitIndex: raft.knownCommitIndex,
+    term: raft.currentTerm,
+    isLeader: raft.role.name === 'leader',
+  }
+}
+
+export class Forks {
+  readonly #core: Uses
+  /** The last refusal of each node, oldest first. */
+  readonly #refusals = new Map<NodeId, Fork & { readonly atMs: number }>()
+
+  constructor(core: Uses) {
+    this.#core = core
+  }
+
+  get status(): readonly ForkedPeer[] {
+    const sinceMs = this.#core.options.clock.monotonicMs() - reportForMs
+    const current = [...this.#refusals].filter(([, { atMs }]) => atMs > sinceMs)
+    return current.map(([id, { index }]) => ({ id: nodeName(id), index }))
+  }
+
+  /** A leader testifies until the follower holds its no-op. From then on, that log is a part of the leader's. */
+  withTestimony(message: Message): Message {
+    if (message.type !== 'AppendEntries' && message.type !== 'RequestPreVote') return message
+    const { role } = this.#core.raft
+    if (role.name === 'leader' && (role.progress.get(message.to)?.matchIndex ?? 0) >= role.noopIndex) return message
+    const testimony = testify(this.#core)
+    return testimony === undefined ? message : { ...message, testimony }
+  }
+
+  /** Call it immediately before the message takes effect, because the message before it may have changed the log. */
+  admits(message: Received | SnapshotOffer): boolean {
+    if (this.judge(message.from, testimonyIn(message)) === null) return true
+    // The sender learns of the fork when it dials again.
+    this.#core.options.transport.disconnect(message.from)
+    return false
+  }
+
+  judge(id: NodeId, testimony: Testimony | undefined): Fork | null {
+    if (testimony === undefined) return null
+    const own = testify(this.#core)
+    const fork = own === undefined ? null : findFork(own, testimony)
+    if (fork !== null) this.refused(id, fork)
+    return fork
+  }
+
+  /** This node has refused the other one, or the other way round. */
+  refused(id: NodeId, { index }: Fork): void {
+    this.#refusals.delete(id)
+    this.#refusals.set(id, { index, atMs: this.#core.options.clock.monotonicMs() })
+    const [oldest = id] = this.#refusals.keys()
+    if (this.#refusals.size > maxReported) this.#refusals.delete(oldest)
+  }
+}
+
+function testimonyIn(message: Received | SnapshotOffer): Testimony | undefined {
+  if (message.type !== 'InstallSnapshot') return 'testimony' in message ? message.testimony : undefined
+  // This log may have changed since the offer.
+  const { snapshot, term } = message
+  return { history: historyOfSnapshot(snapshot), commitIndex: snapshot.lastIncluded.index, term, isLeader: false }
+}

@@ -1,0 +1,628 @@
+// What the node needs from the clock, storage, transport and delivery. The simulator has its own Clock, Transport and
+// disk. All other parts are the same in the simulator as in production.
+
+import type { MessageStatus } from '../../common/workflow.ts'
+import type { Configuration, Member } from '../raft/configuration.ts'
+import type { Entry, EntryId, NodeId } from '../raft/entry.ts'
+import type { Fork, Testimony } from '../raft/fork.ts'
+import type { SnapshotMetadata } from '../raft/snapshot.ts'
+import type { CommitState } from '../raft/state.ts'
+import type { LostLeader, Recovered, RoleName, Save } from '../raft/work.ts'
+import type { AuditLine } from '../store/audit/audit.ts'
+import type { Store } from '../store/store.ts'
+import type { DiskRoom, ListenerStatus } from './contract.ts'
+import type { KeptResult, PeerMessage, SnapshotFile } from './peer-messages.ts'
+import type { DeliveredInstance, DeliveryAttempt, DeliveryOutcome, Redelivered } from './shared/application-views.ts'
+
+export type { CommitState, DeliveryAttempt, DeliveryOutcome, DiskRoom, KeptResult, Redelivered, SnapshotFile }
+
+/** Time and turns of the event loop. The simulator has its own implementation, so that it controls both. */
+export interface Clock {
+  /** Milliseconds, with fractions, from an arbitrary start. Never goes back. */
+  monotonicMs(): number
+  /** Unix time in milliseconds. It may jump. */
+  unixMs(): number
+  /** Runs once, after the I/O that is ready now has been taken in (setImmediate). */
+  defer(run: () => void): void
+  /** Runs once after a delay. The returned function cancels it. */
+  after(delayMs: number, run: () => void): () => void
+}
+
+/**
+ * The durable log and hard state. A rejected promise means that the disk failed: the process must stop and never retry.
+ */
+export interface Storage {
+  /** What the disk held when the node started. */
+  readonly recovered: Recovered
+  /** What `note` has saved in earlier runs. A boot or a torn end of the log makes the node unconfirmed. */
+  readonly found: CommitState
+  /** The next start knows that the entries through this index are committed. */
+  readonly savedCommitIndex: number
+  /** Saves the state within a second. The state of a sole voter is also saved as soon as the disk is idle. */
+  note(state: CommitState, isSoleVoter: boolean): void
+  /**
+   * Resolves when the save is durable. Saves become durable in the order of the calls. Saves that arrive during a write
+   * go into the next write together.
+   */
+  save(save: Save): Promise<void>
+  /**
+   * Returns durable entries in order, from index `from` through at most `through`. It stops early at `maxBytes` (after
+   * at least one entry), or where the log was truncated or compacted meanwhile.
+   */
+  read(from: number, through: number, maxBytes: number): Promise<readonly Entry[]>
+  /**
+   * The log no longer needs the entries through this one. Storage removes them soon, so they must not be read any more.
+   */
+  compact(through: EntryId): void
+  /**
+   * Removes all files from before this entry, through which the log must be compacted. Unless that was done before, it
+   * first calls `forgetAnswers`. Resolves with the paths that only an operator may delete, or with null when the call
+   * must be repeated. One call at a time.
+   */
+  erase(index: number, forgetAnswers: () => Promise<void>): Promise<readonly string[] | null>
+  /**
+   * Makes a snapshot durable, completely or not at all, and keeps the previous one. One call at a time. Rejects with
+   * StorageFullError when there is too little space, or with the error of `store` or `application`. A failed call
+   * leaves no files. `store` is read before `application`.
+   */
+  takeSnapshot(
+    metadata: SnapshotMetadata,
+    store: AsyncIterable<Uint8Array>,
+    application: AsyncIterable<Uint8Array>,
+  ): Promise<SnapshotFile>
+  /**
+   * Opens the newest snapshot. The caller must close it. It stays readable after a newer snapshot has replaced it. Null
+   * when there is no snapshot. With `held`, it opens the one of `holdSnapshot` instead, if there is one.
+   */
+  openSnapshot(which?: 'held' | 'newest'): Promise<StoredSnapshot | null>
+  /**
+   * Keeps the newest snapshot within these indexes until the next call, and returns its index. Null when there is none.
+   * Call it after a start, before a snapshot is taken.
+   */
+  holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null
+  /** The newest snapshot, or null when there is none. */
+  readonly newestSnapshot: SnapshotFile | null
+  /** Whether the newest snapshot holds an application's state. */
+  readonly hasApplicationState: boolean
+  /**
+   * Begins to receive a snapshot from a leader, or continues an interrupted transfer of the same file. Discards any
+   * other incomplete snapshot. The save that names the snapshot installs it.
+   */
+  receiveSnapshot(file: SnapshotFile): Promise<IncomingSnapshot>
+  /** Makes the received snapshot the newest one, for a repair. The log holds its last entry, and stays as it is. */
+  keepSnapshot(lastIncluded: EntryId): Promise<void>
+  /** Whether the disk space that is reserved for emergencies is in use or gone. A leader then refuses proposals. */
+  readonly isFull: boolean
+  /** Free space and size of the disk. */
+  room(): Promise<DiskRoom>
+  /** Says which compacted entries stay on the disk for a restore. Call it regularly: it also checks the free space. */
+  keepPast(rule: PastRule): void
+  /** A restore finds all entries after this one on the disk. */
+  readonly pastBaseIndex: number
+  close(): Promise<void>
+}
+
+export interface PastRule {
+  /** Null while the node does not know. */
+  readonly isWanted: boolean | null
+  /** Entries from before this Unix time may go. */
+  readonly oldestMs: number
+}
+
+export interface StoredSnapshot {
+  readonly file: SnapshotFile
+  readonly metadata: SnapshotMetadata
+  /**
+   * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
+   * smaller than `into`. These bytes are not verified again.
+   */
+  read(into: Uint8Array, position: number): Promise<number>
+  /**
+   * Contents of the store. Each chunk is verified before it is returned. Throws FatalError (dataError) when the file is
+   * damaged.
+   */
+  store(): AsyncIterable<Uint8Array>
+  /** The application's state, verified in the same way. Empty when the snapshot does not hold one. */
+  application(): AsyncIterable<Uint8Array>
+  /** Reads the whole file again. Rejects with FatalError (dataError) when it is damaged. */
+  verify(): Promise<void>
+  close(): Promise<void>
+}
+
+/** Rejects with InvalidSnapshotError when the node could not use this store. */
+export type CheckStore = (
+  store: AsyncIterable<Uint8Array>,
+  metadata: SnapshotMetadata,
+) => Promise<{ readonly erasureIndex: number }> | Promise<void>
+
+export interface IncomingSnapshot {
+  /** Number of bytes received so far. The next bytes are appended after them. */
+  readonly sizeBytes: number
+  /** Rejects with StorageFullError when the disk is full. */
+  append(bytes: Uint8Array): Promise<void>
+  /**
+   * Verifies the complete snapshot and makes it durable. Rejects with InvalidSnapshotError when the bytes do not match
+   * the announced file, or when `checkStore` rejects them. The transfer then begins again at 0.
+   */
+  finish(checkStore: CheckStore): Promise<SnapshotMetadata>
+}
+
+/**
+ * How a cluster stands, as one of its members sees it. It decides which of two clusters with the same name continues.
+ */
+export interface ClusterState {
+  readonly voters: number
+  /** Index of the newest committed configuration. */
+  readonly configurationIndex: number
+  /** Whether the member leads with a majority, or follows such a leader. */
+  readonly hasQuorum: boolean
+  /** The last entry of its log. Null when it does not say. */
+  readonly last: EntryId | null
+}
+
+/** What another node says about itself. The node need not be a member. */
+export type Visited =
+  | {
+      readonly type: 'member'
+      readonly id: NodeId
+      /** `digest` identifies its cluster. The log of that cluster begins after `after`. */
+      readonly founding: { readonly digest: string; readonly after: EntryId }
+      /** Null when the node is still starting, or runs a release that does not tell. */
+      readonly cluster: ClusterState | null
+    }
+  | {
+      /** Its data directory is empty. */
+      readonly type: 'waiting'
+      readonly name: string
+      readonly incarnation: string
+      /** Its wall clock. */
+      readonly unixMs: number
+      /** Free space on its disk. */
+      readonly freeBytes: number
+    }
+
+export interface Peer {
+  readonly id: NodeId
+  /**
+   * Where the peer was reached last. A peer that was moved can be reached at the address that it announces. Null before
+   * the first connection.
+   */
+  readonly address: string | null
+  /** Whether this node's connections to the peer are established and working. */
+  readonly connected: boolean
+  /** The newest version that both nodes support. Null before the first connection. */
+  readonly version: number | null
+  /**
+   * URL of the peer's application, from the peer's handshake. Null before the handshake, or when the peer has no URL.
+   */
+  readonly appUrl: string | null
+  /** Whether the peer has an application. Null before the peer's handshake. */
+  readonly hasApplication: boolean | null
+  /**
+   * Why the peer and this node refuse each other's connections, as a sentence. Null when they do not, even if the peer
+   * cannot be reached.
+   */
+  readonly refusal: string | null
+  /** Where a second process with the name of the peer runs, while this node refuses one. */
+  readonly namesakeAt?: string
+}
+
+/** Identifies one start of a process on its data directory. It is durable before the process sends anything. */
+export interface Run {
+  /** Counts from 1. */
+  readonly number: number
+  /** Random for each start, so that a copied data directory continues with a different id than the original. */
+  readonly id: string
+  /** Ids of earlier runs, newest first. Only the most recent ids are kept. */
+  readonly former: readonly string[]
+}
+
+/** What a node reports about itself in each handshake, so that other nodes can detect lost data. */
+export interface Standing {
+  /** Random id of the data directory. An emptied directory gets a new one. */
+  readonly incarnation: string
+  readonly run: Run
+  /** The durable term. */
+  readonly currentTerm: number
+  /** Last durable index of the log or the snapshot. */
+  readonly lastIndex: number
+}
+
+/**
+ * Keeps what the other nodes have reported and acknowledged, across restarts of this node. Of each run, it keeps only
+ * the number and the id.
+ */
+export interface KnownPeerStore {
+  /** The standings that were saved last, or an empty map. */
+  load(): ReadonlyMap<NodeId, Standing>
+  /**
+   * Resolves when the standings are durable. One call at a time. Rejects with StorageFullError when the disk is full:
+   * try again later.
+   */
+  save(standings: ReadonlyMap<NodeId, Standing>): Promise<void>
+}
+
+/** The newest committed configurations that a node knows, each by the index of its entry. */
+export interface KnownConfigurations {
+  readonly committedIndex: number
+  /** The newest one that holds this node. */
+  readonly ownIndex: number
+  /** Former members that may return. Default: none. */
+  readonly departed?: readonly NodeId[]
+}
+
+export interface TransportEvents {
+  /** What this node reports about itself in a handshake now. */
+  standing(): Standing
+  configurations(): KnownConfigurations
+  /** What this node says about its log in a handshake now. */
+  testimony(): Testimony | undefined
+  /** Judges every handshake within the cluster, before membership and lost data. The transport refuses a fork. */
+  testified(id: NodeId, testimony: Testimony | undefined): Fork | null
+  /** Another node refuses this one, because their logs have forked. */
+  refusedForFork(by: NodeId, fork: Fork): void
+  /**
+   * A member has identified itself in a handshake. Until the promise resolves, no messages are exchanged with the
+   * member. A sentence says which data the member has lost, and the transport refuses the member with it. Null accepts
+   * the member until its process restarts. Later handshakes of the same process are not checked, because they may be
+   * older than acknowledgements that arrived on another link.
+   */
+  greeted(id: NodeId, standing: Standing): Promise<string | null>
+  /**
+   * A member refuses this node because this node seems to have lost data. `sentence` is the reason, and `standing` is
+   * what the member reports about itself. This may be called several times.
+   */
+  accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void
+  /** A member says that this node was removed: the newest committed configuration does not hold it any more. */
+  removed(by: NodeId): void
+  /** The same, but this node may return. That member asks the leader to add it again. */
+  departed(): void
+  received(message: PeerMessage): void
+  /**
+   * The connections for messages to this peer are established. Called again when one of them was replaced. Messages on
+   * the old connection may be lost, or arrive late.
+   */
+  peerUp(id: NodeId): void
+  /** The connection for Raft's own messages was closed or refused. */
+  peerDown(id: NodeId): void
+  /** A node that is not a member has introduced itself or was refused, and can be visited at this address. */
+  called(peerAddress: string): void
+}
+
+export interface Transport {
+  /** Begins to listen, to connect to the members, and to report events. */
+  start(events: TransportEvents): Promise<void>
+  /**
+   * Delivers a message at most once, and in order while a connection lasts. Snapshot chunks and forwarded commands have
+   * their own connection, so that other messages do not wait for them. A message is dropped silently when the peer is
+   * not connected or its queue is full.
+   */
+  send(message: PeerMessage): void
+  /**
+   * Dials a node that need not be a member. Rejects when the node does not answer, or has another cluster, version or
+   * secret. The message of the Error begins with the address. With `isRoutine`, names are resolved one at a time.
+   */
+  visit(peerAddress: string, isRoutine?: boolean): Promise<Visited>
+  /** The node is awake, so the transport can do its regular checks now, and save a wake-up. */
+  checkLinks?(): void
+  /** A visit has met this member at another address than the known one. The transport dials it there, too. */
+  dialAt(id: NodeId, peerAddress: string): void
+  /** Closes the connections of a member that sent an impossible message. The reason is logged once. */
+  reject(id: NodeId, reason: string): void
+  /** Closes the connections to and from a member, so that both nodes must greet each other again. */
+  disconnect(id: NodeId): void
+  /** Sets the nodes to connect to and to accept connections from. This node's own id is ignored. */
+  setMembers(members: readonly Member[]): void
+  /**
+   * Of the members, connects only to these, and to those that want this node. Null, as at the start: connects to all of
+   * them.
+   */
+  setWanted(ids: ReadonlySet<NodeId> | null): void
+  /** The peers that should be connected: those from `setWanted`, and those that have asked for a connection. */
+  peers(): readonly Peer[]
+  close(): Promise<void>
+}
+
+/** Where the log of the cluster begins. */
+export interface Beginning {
+  /**
+   * The first entry comes after this index. A lower position, except 0, is from another cluster. 0 when version 0.4
+   * founded the cluster.
+   */
+  readonly index: number
+  /** Whether the cluster began without any data. Otherwise it was restored or recovered. */
+  readonly isEmpty: boolean
+}
+
+/** What the node tells delivery about versions, findings and repairs. */
+export interface InstanceRules {
+  /** The id of this node, which its snapshots carry. */
+  readonly member: NodeId
+  /**
+   * Call it before a snapshot replaces the state. If another member took the snapshot, the log records that. Resolves
+   * with the index of that entry if the instance has a finding now, otherwise with null. Rejects without a majority.
+   */
+  recordCopy(snapshot: { readonly index: number; readonly takenBy: NodeId | null }): Promise<number | null>
+  /** The application version that is in force at this index. */
+  versionAt(index: number): number
+  /** The instance differs from a majority. It still gets commands, but its results go to no client. */
+  readonly isSetAside: boolean
+  /** The command at which a replay has differed from the past, so that delivery must stop. */
+  readonly stoppedAt: number | null
+  /** The entry at which the instances are asked for their digests, or 0. */
+  readonly digestIndex: number
+  /** An earlier digest. A replay of the same version is asked for it again. */
+  readonly replayedDigest: TakenDigest | null
+  /** Takes each digest. This ends `replayedDigest`. */
+  digested(taken: TakenDigest): void
+  /** The running repair of this instance. `hasSnapshot`: the newest snapshot is the one that replaces its state. */
+  readonly repair: { readonly index: number; readonly hasSnapshot: boolean } | null
+  /** Takes the results of a batch. Returns the command at which they differ so that delivery must stop, or null. */
+  compare(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): number | null
+  /** The application has reported this position. That may end `stoppedAt`. */
+  located(position: number): void
+  /** A repair has replaced the state of the application. */
+  replaced(): void
+}
+
+/** The hashes of the application's results, as application/result-hashes.ts encodes them. */
+export interface Past {
+  readonly hashes: Uint8Array
+  /** See InstanceRules. */
+  readonly stoppedAt: number | null
+}
+
+/** See InstanceDigest. `position` is the last command before `index`. */
+export interface TakenDigest {
+  readonly index: number
+  readonly position: number
+  readonly version: number
+  readonly digest: number | null
+}
+
+export interface PastDigest extends TakenDigest {
+  /** Whether the last replay has given another digest. */
+  readonly hasDiffered: boolean
+}
+
+/** Keeps the past across restarts. */
+export interface PastStore {
+  /** What was saved last, or null. Later calls return null. */
+  load(): Past | null
+  /** Replaces what was saved before, in the order of the calls. Never rejects. */
+  save(past: Past | null): Promise<void>
+  /** The digest of the last call of `saveDigest`, also from an earlier run. `save` does not change it. */
+  readonly digest: PastDigest | null
+  /** Never rejects. */
+  saveDigest(digest: PastDigest): Promise<void>
+}
+
+/** Keeps small objects for the next process of this node, by name. A power loss may lose them. */
+export interface Caches {
+  /** What an earlier process saved last, or null. */
+  found(name: string): object | null
+  /** Null removes what was saved. One call at a time for each name. Never rejects. */
+  save(name: string, value: object | null): Promise<void>
+  /** Resolves when the saves in progress have ended. */
+  settled(): Promise<unknown>
+}
+
+/** What delivery reads from the log and the store. */
+export interface DeliverySource {
+  readonly beginning: Beginning
+  readonly rules: InstanceRules
+  /**
+   * Committed entries in order from `from`. At least one, unless the log now begins after `from`. Read from memory when
+   * possible.
+   */
+  read(from: number, through: number, maxBytes: number): Promise<readonly Entry[]> | readonly Entry[]
+  /** Index of the first entry in the log. */
+  readonly firstIndex: number
+  /**
+   * Opens the newest snapshot, for an application that needs entries from before the log. The caller must close it.
+   * Null when there is no snapshot.
+   */
+  openSnapshot(): Promise<StoredSnapshot | null>
+  /** Whether the cluster has agreed to skip this command. Delivery leaves out skipped commands. */
+  isSkipped(index: number): boolean
+  /** Whether the cluster is still deciding to skip this command. Delivery stops before it. */
+  isHeld(index: number): boolean
+  /**
+   * Everything that was committed at the time of the call has at most this index. Resolves when a majority has
+   * confirmed it.
+   */
+  confirmCommitted(): Promise<number>
+  /**
+   * Says which results delivery may keep: only those of commands that still have an idempotency key. Results before
+   * `erasureIndex` may hold erased data, so they are not saved.
+   */
+  readonly store: Pick<Store, 'oldestKeyIndex' | 'keyedIndexes' | 'erasureIndex'>
+}
+
+export interface DeliveryEvents {
+  /**
+   * The application has applied every command through `appliedIndex`. `entries` are the commands of this step, in log
+   * order. `results` has the JSON text of the answer to each of them, or is null when the answers are unknown. After
+   * `rewound`, the same entries come again.
+   */
+  applied(appliedIndex: number, entries: readonly Entry[], results: readonly string[] | null): void
+  /**
+   * The application has lost the commands after this index, because it was restarted or restored. They will be
+   * delivered again.
+   */
+  rewound(appliedIndex: number): void
+  /** A snapshot has restored the application to this index. The results of the commands up to there are unknown. */
+  restored(appliedIndex: number): void
+  /** Delivery has learned results of earlier commands from a snapshot. */
+  resultsLearned(): void
+  /** The application has answered a request with commands, or has failed to. */
+  answered(attempt: DeliveryAttempt): void
+}
+
+/**
+ * An application's result for a command. `too-long`: the result exceeds the limit for kept results. `unknown`: this
+ * node did not receive the result.
+ */
+export type ApplicationResult =
+  | { readonly type: 'known'; readonly json: string }
+  | { readonly type: 'too-long' }
+  | { readonly type: 'unknown' }
+
+/**
+ * What hooks and a listener have in common. It has no position on purpose: proposals, plain barriers and leadership
+ * wait for hooks, but must not wait for a listener.
+ */
+export interface Receiver {
+  /**
+   * The store has applied everything through this index, so commands up to there may be delivered. The index never
+   * decreases.
+   */
+  commit(index: number): void
+  /** Why delivery does not continue, as a sentence. Null when it does. */
+  readonly blocked: string | null
+  /**
+   * The request that the application has not answered yet: its first command, if it has any, and since which monotonic
+   * time.
+   */
+  readonly unanswered: { readonly index: number | null; readonly sinceMs: number } | null
+  /** The command that has failed or hung alone, until it passes. It need not be the cause. */
+  readonly stopsAt: number | null
+  /**
+   * What the application has done with a held command. Resolves when no request with the command is in flight, and
+   * after the application has reported its position, if it can. Rejects when the application does not answer.
+   */
+  stateOfCommand(index: number): Promise<'applied' | 'rejected' | 'waiting'>
+  close(): Promise<void>
+}
+
+/**
+ * Delivers committed commands to the application, in order and at the application's pace. It never blocks the node's
+ * loop.
+ */
+export interface HookReceiver extends Receiver {
+  start(source: DeliverySource, events: DeliveryEvents): void
+  /** The application has applied every command through this index. */
+  readonly appliedIndex: number
+  /** The last of those commands. */
+  readonly position: number
+  /**
+   * What the application lacks for safe operation, as a sentence. Null when it lacks nothing. Delivery continues in
+   * both cases.
+   */
+  readonly warning: string | null
+  /** The command that the application rejects, so that delivery stops before it. Null when there is none. */
+  readonly rejected: { readonly index: number; readonly reason: string } | null
+  readonly instance: DeliveredInstance
+  /**
+   * Asks the application for its position, because it may have been restarted unnoticed. Resolves when the application
+   * has confirmed, since this call, that it has applied everything through `appliedIndex`. Rejects when delivery is
+   * closed. Returns null when the application cannot report its position.
+   */
+  confirm(): Promise<void> | null
+  /** The application's result for the command at this index, which has an idempotency key. */
+  answerTo(index: number): ApplicationResult
+  /** Adds results that other nodes know. Returns whether any of them was new. */
+  learn(results: readonly KeptResult[]): boolean
+  /**
+   * The application's state at exactly this index, which must not be before `appliedIndex`. Resolves when delivery
+   * reaches the index, or with null when the application does not offer snapshots. Rejects when delivery is blocked
+   * before it. One call at a time.
+   */
+  snapshotAt(index: number): Promise<AsyncIterable<Uint8Array> | null>
+  /**
+   * A snapshot from another node has become the newest one. Delivery takes the results from it, and restores an
+   * application that lacks commands.
+   */
+  installed(): void
+}
+
+/** What a listener's delivery reads from the log and the store. */
+export interface ListenerSource
+  extends Pick<DeliverySource, 'beginning' | 'read' | 'firstIndex' | 'isSkipped' | 'isHeld' | 'confirmCommitted'> {
+  /** The last command before `firstIndex`, or 0 when none is known to exist. Null when its index is unknown. */
+  readonly commandBeforeLog: number | null
+  /** Whether it is known that no command lies between this index and `firstIndex`. */
+  hasAllCommandsAfter(index: number): boolean
+  /** See Storage. */
+  readonly savedCommitIndex: number
+}
+
+export interface ListenerProgress
+  extends Omit<ListenerStatus, 'lagMs' | 'unansweredMs' | 'missedAgoMs' | 'lastAnswer'> {
+  /** The HTTP status, and its monotonic time. Null until this process has had an answer. */
+  readonly lastAnswer: { readonly status: number; readonly atMs: number } | null
+  /** Monotonic time of the request that has given `isHealthy`. Null without APP_HEALTH. */
+  readonly healthAskedMs: number | null
+  /** Unix time at which the listener last missed commands that it should have got. */
+  readonly missedAtMs: number | null
+}
+
+export interface ListenerEvents extends Pick<DeliveryEvents, 'answered'> {
+  /** The listener's `acknowledgedIndex` or its health may have changed. */
+  listenerMoved(): void
+}
+
+/** Posts committed commands to APP_WEBHOOK_URL. Only requests with `wait=delivered` wait for it. */
+export interface Listener extends Receiver {
+  start(source: ListenerSource, events: ListenerEvents): void
+  readonly progress: ListenerProgress
+  /**
+   * The listener has acknowledged every command through this index, or the gap that holds it. 0 while a gap is open, or
+   * while the listener's own position is refused.
+   */
+  readonly acknowledgedIndex: number
+  /** Sends the commands after this position again. Rejects with RedeliveryError. */
+  redeliver(after: number, timeoutMs: number): Promise<Redelivered>
+}
+
+/** Events for logs and metrics. Commands are reported in batches, so that many commands do not cause as many events. */
+export type NodeEvent =
+  | { readonly type: 'role'; readonly role: RoleName; readonly term: number; readonly reason: string }
+  | { readonly type: 'leader'; readonly leader: NodeId | null; readonly term: number; readonly lost: LostLeader | null }
+  | { readonly type: 'configuration'; readonly index: number; readonly configuration: Configuration }
+  | { readonly type: 'peer'; readonly id: NodeId; readonly connected: boolean }
+  /** One durable write. */
+  | { readonly type: 'saved'; readonly durationMs: number; readonly entries: number }
+  /**
+   * Proposals of this node's clients that were committed in one step. The latency is that of the oldest proposal, since
+   * its arrival.
+   */
+  | { readonly type: 'committed'; readonly proposals: number; readonly latencyMs: number }
+  | { readonly type: 'applied'; readonly commands: number }
+  /** The application has answered a request with commands, or has failed to. */
+  | { readonly type: 'answered'; readonly outcome: DeliveryOutcome; readonly durationMs: number }
+  /** The quorum has answered a question of linearizable reads, or the reads have waited too long. */
+  | { readonly type: 'read'; readonly outcome: 'confirmed' | 'failed'; readonly durationMs: number }
+  | { readonly type: 'snapshotTaken'; readonly file: SnapshotFile; readonly durationMs: number }
+  | { readonly type: 'snapshotSkipped'; readonly reason: string }
+  | { readonly type: 'snapshotSent'; readonly to: NodeId; readonly file: SnapshotFile; readonly durationMs: number }
+  | { readonly type: 'snapshotInstalled'; readonly from: NodeId; readonly file: SnapshotFile }
+  /** A difference between the stores has begun, changed or ended, or this node could not compute its digest. */
+  | {
+      readonly type: 'storesCompared'
+      readonly outcome: 'different' | 'equal' | 'failed'
+      readonly index: number
+      readonly sentence: string
+    }
+  /**
+   * A finding about an instance of the application has begun, changed or ended. `may-differ`: that instance is not
+   * deterministic. `replay-differs`: this node's instance differs from its past. `failed`: the comparison has a bug.
+   */
+  | {
+      readonly type: 'instancesCompared'
+      readonly outcome: 'different' | 'may-differ' | 'replay-differs' | 'equal' | 'failed'
+      readonly index: number
+      readonly sentence: string
+    }
+  /** Actions that have ended. After a start, earlier ones come again. */
+  | { readonly type: 'audit'; readonly lines: readonly AuditLine[] }
+  /** `timestampMs` is that of the entry. After a start, earlier ones come again. */
+  | { readonly type: 'workflow'; readonly queue: string; readonly event: WorkflowEvent; readonly timestampMs: number }
+  | { readonly type: 'compacted'; readonly firstIndex: number }
+  | { readonly type: 'storage'; readonly isStalled: boolean; readonly isFull: boolean }
+
+export interface NodeObserver {
+  event(event: NodeEvent): void
+}
+
+export type WorkflowEvent = `message-${MessageStatus | 'unread'}` | 'wait-timed-out' | 'step-retried'

@@ -1,0 +1,356 @@
+// One session of this node: what its client was told, and when it or its locks must end. It compares the store with
+// what it has told, so it also continues after a restart or a snapshot. It frees a lock only when the client can no
+// longer believe that it holds it.
+
+import { since } from '../../../../common/cluster-version.ts'
+import { encodeStoreCommand } from '../../../store/command.ts'
+import type { TableCommand } from '../../../store/commands/table-command.ts'
+import type { Now } from '../../../store/entry-context.ts'
+import { addedMsOf, type Job, outcomeOf } from '../../../store/jobs/job.ts'
+import { defaultSettings, type QueueSettings } from '../../../store/jobs/settings.ts'
+import type { Claim } from '../../../store/locks.ts'
+import type { Notice } from '../../../store/sessions.ts'
+import type { GrantedLock, JobAttempt, LostReason, SessionListener } from '../../contract.ts'
+import type { CoreWith } from '../../shared/core.ts'
+import type { Routing } from '../../writes/routing.ts'
+
+type Uses = CoreWith<'beginning' | 'store', 'clock'>
+
+/** These are not settings, because members with different values would break the proof in sessions.ts. */
+export const validMs = 7500
+export const freeAfterMs = 10_000
+/** A session gets no further jobs when its client or its node has not been heard for this long. */
+export const silentAfterMs = 3000
+
+const proposalTimeoutMs = 5000
+
+interface Stream {
+  readonly listener: SessionListener
+  /** When the last ping arrived. Infinity for a client that needs no pings, because its death closes the stream. */
+  pingMs: number
+  unansweredPing: number | null
+  /** `new`: the client does not know yet what the session holds. `doubted`: no lock is valid now. */
+  state: 'new' | 'doubted' | 'valid'
+  /** What the client was told. */
+  readonly locks: Map<string, GrantedLock>
+  /** The token of each job, by queue and id. */
+  readonly jobs: Map<string, Map<string, number>>
+}
+
+export class LocalSession {
+  readonly #core: Uses
+  readonly #routing: Routing
+  readonly #id: string
+  #stream: Stream | null = null
+  #confirmedMs = Number.NEGATIVE_INFINITY
+  /** The session ends at this time, unless a stream or a ping arrives before it. */
+  #endMs: number
+  /** Its process has closed the stream, which only its end does. */
+  #isDead: true | undefined
+  /** Locks that are lost, each with the time at which this node frees it. */
+  readonly #lost = new Map<string, GrantedLock & { readonly reason: LostReason; readonly freeMs: number }>()
+  /** Payloads of the proposals in progress. */
+  readonly #proposing = new Set<string>()
+
+  constructor(core: Uses, routing: Routing, id: string) {
+    this.#core = core
+    this.#routing = routing
+    this.#id = id
+    this.#endMs = this.#nowMs + freeAfterMs
+  }
+
+  get isAttached(): boolean {
+    return this.#stream !== null
+  }
+
+  get isOpenHere(): boolean {
+    const session = this.#core.store.sessions.get(this.#id)
+    return session?.state === 'open' && session.member === this.#core.options.id
+  }
+
+  // The stream
+
+  attach(listener: SessionListener, mustPing: boolean): void {
+    if (this.#nowMs >= this.#endMs) {
+      listener.event({ type: 'ended' })
+      return
+    }
+    const replaced = this.#stream
+    const pingMs = mustPing ? this.#nowMs : Number.POSITIVE_INFINITY
+    this.#stream = { listener, pingMs, unansweredPing: null, state: 'new', locks: new Map(), jobs: new Map() }
+    this.#endMs = pingMs + freeAfterMs
+    replaced?.listener.event({ type: 'replaced' })
+  }
+
+  detach(listener: SessionListener): void {
+    if (this.#stream?.listener !== listener) return
+    this.#stream = null
+    // A client on another machine may not know that its connection broke, so its time runs out as usual.
+    if (this.#endMs !== Number.POSITIVE_INFINITY) return
+    this.#endMs = this.#nowMs
+    this.#isDead = true
+    this.tick(this.#endMs)
+  }
+
+  /** Returns whether a stream of the session expects pings. */
+  ping(number: number): boolean {
+    const stream = this.#stream
+    if (stream === null || stream.pingMs === Number.POSITIVE_INFINITY || this.#nowMs >= this.#endMs) return false
+    this.#doubtIfLate(stream)
+    stream.pingMs = this.#nowMs
+    stream.unansweredPing = number
+    this.#endMs = stream.pingMs + freeAfterMs
+    this.#extend(stream)
+    return true
+  }
+
+  // Time
+
+  /** A quorum has answered a question from this time, and the store has applied the index in the answer. */
+  confirm(askedMs: number): void {
+    const stream = this.#stream
+    if (stream === null) return
+    this.#doubtIfLate(stream)
+    this.#confirmedMs = askedMs
+    this.#extend(stream)
+  }
+
+  /** Call this only when nothing was confirmed for `freeAfterMs`. */
+  end(nowMs: number): void {
+    this.#endMs = Math.min(this.#endMs, nowMs)
+    this.tick(nowMs)
+  }
+
+  /** See Duty. */
+  dueMs(nowMs: number): number {
+    const stream = this.#stream
+    if (stream?.state !== 'valid' || this.#lost.size > 0 || this.#core.store.sessions.isSilent(this.#id)) return nowMs
+    return Math.min(this.#validUntilMs(stream), this.#endMs - freeAfterMs + silentAfterMs)
+  }
+
+  tick(nowMs: number): void {
+    const own = { session: this.#id, run: this.#core.options.run.number }
+    if (nowMs >= this.#endMs) {
+      this.#endStream()
+      if (this.isOpenHere) this.#propose({ op: 'end-session', ...own, isOrderly: false, isDead: this.#isDead })
+      return
+    }
+    if (this.#stream !== null) this.#doubtIfLate(this.#stream)
+    for (const { lock, claim, fencingToken: token, freeMs } of this.#lost.values()) {
+      if (nowMs >= freeMs) this.#propose({ op: 'unlock', ...own, lock, claim, token })
+    }
+    this.#reportSilence(nowMs)
+  }
+
+  /** A late copy of either entry does no harm, because the next tick corrects it. */
+  #reportSilence(nowMs: number): void {
+    const { store } = this.#core
+    if (store.version < since.silentSessions || !this.isOpenHere) return
+    const isSilent = nowMs - (this.#endMs - freeAfterMs) >= silentAfterMs
+    // The leader would silence the session again if it had not heard this node.
+    const isHeard = this.#stream?.state === 'valid' && nowMs - this.#confirmedMs < silentAfterMs
+    if (isSilent !== store.sessions.isSilent(this.#id) && (isSilent || isHeard))
+      this.#propose({ op: 'silence', sessions: [this.#id], isSilent })
+  }
+
+  #validUntilMs({ pingMs }: Stream): number {
+    return Math.min(this.#confirmedMs, pingMs) + validMs
+  }
+
+  #extend(stream: Stream): void {
+    // A snapshot may have replaced the store a moment before `compareAll` is called.
+    if (stream.state !== 'new' && !this.isOpenHere) {
+      this.#endStream()
+      return
+    }
+    const untilMs = this.#validUntilMs(stream)
+    if (this.#nowMs >= untilMs || (stream.state === 'new' && !this.#sync(stream))) return
+    const { listener, unansweredPing: ping } = stream
+    stream.unansweredPing = null
+    if (stream.pingMs === Number.POSITIVE_INFINITY) listener.event({ type: 'alive', untilMs })
+    else if (ping !== null) listener.event({ type: 'pong', ping, validMs: Math.floor(untilMs - this.#nowMs) })
+    if (stream.state === 'valid') return
+    stream.state = 'valid'
+    this.compareAll()
+  }
+
+  /** Doubt ends locks, but not jobs: the token of a job counts until the log passes the job on. */
+  #doubtIfLate(stream: Stream): void {
+    if (stream.state !== 'valid' || this.#nowMs < this.#validUntilMs(stream)) return
+    stream.state = 'doubted'
+    for (const held of [...stream.locks.values()]) this.#lose(stream, held, 'unconfirmed')
+  }
+
+  /** Tells a new stream what the session holds. Returns false while the session cannot continue. */
+  #sync(stream: Stream): boolean {
+    const { store, beginning, options } = this.#core
+    const session = store.sessions.get(this.#id)
+    if (!this.isOpenHere || session?.beginning !== beginning.index) {
+      this.#endStream()
+      return false
+    }
+    if (session.run < options.run.number) {
+      // An earlier process may have proposed the end of the session. After this entry, that has no effect.
+      this.#propose({ op: 'resume-session', session: this.#id, run: options.run.number })
+      return false
+    }
+    const held = [...store.locks.of(this.#id)].filter(({ state }) => state === 'held').map(heldLockOf)
+    const locks = held.filter(({ lock, claim }) => !this.#lost.has(pair(lock, claim)))
+    stream.listener.event({ type: 'synced', locks, jobs: this.#runningJobs() })
+    for (const { freeMs: _, ...lost } of this.#lost.values()) stream.listener.event({ type: 'lost', ...lost })
+    return true
+  }
+
+  #endStream(): void {
+    const stream = this.#stream
+    if (stream === null) return
+    this.#stream = null
+    this.#endMs = Math.min(this.#endMs, this.#nowMs + freeAfterMs)
+    for (const held of stream.locks.values()) stream.listener.event({ type: 'lost', ...held, reason: 'session-ended' })
+    stream.listener.event({ type: 'ended' })
+  }
+
+  // The store
+
+  notice(notice: Notice): void {
+    const stream = this.#stream
+    if (notice.about === 'claim') this.#forgetIfFree(notice.lock, notice.id)
+    if (stream === null) return
+    if (stream.state === 'new') this.#extend(stream)
+    else if (!this.isOpenHere) this.#endStream()
+    else if (notice.about === 'job') this.#compareJob(stream, notice.queue, notice.id)
+    else if (notice.about === 'claim') this.#compareClaim(stream, notice.lock, notice.id)
+  }
+
+  compareAll(): void {
+    const session = this.#id
+    this.notice({ about: 'session', session })
+    const claims = [...this.#core.store.locks.of(session)].map(heldLockOf)
+    for (const { lock, claim: id } of [...this.#lost.values(), ...(this.#stream?.locks.values() ?? []), ...claims]) {
+      this.notice({ about: 'claim', session, lock, id })
+    }
+    const told = [...(this.#stream?.jobs ?? [])].flatMap(([queue, ids]) => [...ids.keys()].map((id) => ({ queue, id })))
+    for (const { queue, id } of [...told, ...this.#runningJobs()]) {
+      this.notice({ about: 'job', session, queue, id })
+    }
+  }
+
+  #compareClaim(stream: Stream, lock: string, id: string): void {
+    this.#doubtIfLate(stream)
+    const name = pair(lock, id)
+    const claim = this.#core.store.locks.find({ session: this.#id, lock, id })
+    const told = stream.locks.get(name)
+    if (told !== undefined && told.fencingToken !== claim?.token) {
+      stream.locks.delete(name)
+      stream.listener.event({ type: 'released', ...told })
+    }
+    if (claim === undefined || claim.state === 'waiting' || this.#lost.has(name)) return
+    const held = heldLockOf(claim)
+    if (claim.state === 'revoked') this.#lose(stream, held, 'revoked')
+    else if (stream.state === 'valid' && !stream.locks.has(name)) {
+      stream.locks.set(name, held)
+      stream.listener.event({ type: 'held', ...held })
+    }
+  }
+
+  /**
+   * The client releases the lock when its work has stopped. If it does not, the lock is freed after all that it was
+   * promised.
+   */
+  #lose(stream: Stream, held: GrantedLock, reason: LostReason): void {
+    const name = pair(held.lock, held.claim)
+    stream.locks.delete(name)
+    this.#lost.set(name, { ...held, reason, freeMs: this.#confirmedMs + freeAfterMs })
+    stream.listener.event({ type: 'lost', ...held, reason })
+  }
+
+  #forgetIfFree(lock: string, claim: string): void {
+    const lost = this.#lost.get(pair(lock, claim))
+    if (lost === undefined) return
+    const { fencingToken } = lost
+    if (this.#core.store.locks.find({ session: this.#id, lock, id: claim })?.token === fencingToken) return
+    this.#lost.delete(pair(lock, claim))
+    this.#stream?.listener.event({ type: 'released', lock, claim, fencingToken })
+  }
+
+  #compareJob({ jobs, listener }: Stream, queue: string, id: string): void {
+    const found = this.#core.store.queues.get(queue)
+    const job = found?.jobs.get(id)
+    const token = job?.runs.session === this.#id ? job.runs.token : undefined
+    const tokens = jobs.get(queue) ?? new Map<string, number>()
+    const told = tokens.get(id)
+    if (told === token) return
+    if (told !== undefined) {
+      tokens.delete(id)
+      if (tokens.size === 0) jobs.delete(queue)
+      const outcome = (job && outcomeOf(job.runs, told)) ?? 'cancelled'
+      const stopping = found?.jobs.stopping.get(id)
+      const reason = stopping?.isEvicted && stopping.token === told ? 'passed-on' : outcome
+      if (reason === 'cancelled' || reason === 'timed-out' || reason === 'passed-on')
+        listener.event({ type: 'cancelled', queue, id, token: told, reason })
+    }
+    if (job === undefined || token === undefined) return
+    jobs.set(queue, tokens.set(id, token))
+    const { runs, group, json: dataJson, details } = job
+    const isTaken = !found?.workers.usesOnlySlots(this.#id)
+    const addedMs = addedMsOf(job)
+    const mayBeWorkflow = (details.meta ?? details.family ?? details.waits) !== undefined
+    const waits = mayBeWorkflow && this.#core.store.version >= since.workflows ? (details.waits?.open ?? []) : undefined
+    const maxAttempts = details.settings?.attempts ?? (found?.settings ?? defaultSettings).attempts
+    const event = {
+      type: 'job',
+      queue,
+      id,
+      token,
+      attempt: runs.attempts,
+      group,
+      dataJson,
+      details,
+      addedMs,
+      waits,
+      lastAttempt: (details.meta !== null && runs.attempts >= maxAttempts) || undefined,
+      runLeftMs: isTaken || found === undefined ? undefined : runLeftMsOf(job, found.settings, this.#core.store.now),
+    } as const
+    listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
+  }
+
+  #runningJobs(): readonly JobAttempt[] {
+    return this.#core.store.queues.all().flatMap(({ name: queue, workers, jobs }) => {
+      return workers.jobIdsOf(this.#id).map((id) => ({ queue, id, token: jobs.getStored(id)?.runs.token ?? 0 }))
+    })
+  }
+
+  /** After a failure, the caller proposes it again for as long as it is due. */
+  #propose(command: TableCommand): void {
+    const text = JSON.stringify(command)
+    if (this.#proposing.has(text)) return
+    this.#proposing.add(text)
+    const ended = () => this.#proposing.delete(text)
+    this.#routing
+      .propose({ kind: 'store', payload: encodeStoreCommand(command) }, 'applied', proposalTimeoutMs)
+      .then(ended, ended)
+  }
+
+  get #nowMs(): number {
+    return this.#core.options.clock.monotonicMs()
+  }
+}
+
+/** Most jobs have the default, and their events and workers are spared the deadline. */
+function runLeftMsOf({ details, runs }: Job, settings: QueueSettings, now: Now): number | undefined {
+  const ownMs = details.settings?.maxRunMs
+  if (ownMs === undefined && settings.maxRunMs === defaultSettings.maxRunMs) return undefined
+  return Math.max(runs.clusterTimeMs + (ownMs ?? settings.maxRunMs) - now.clusterTimeMs, 0)
+}
+
+function takenOf({ priority, atMs, runs }: Job) {
+  return { priority, startedMs: atMs, lost: runs.history.filter(({ outcome }) => outcome === 'lost').length }
+}
+
+function heldLockOf({ lock, id, token }: Claim): GrantedLock {
+  return { lock, claim: id, fencingToken: token }
+}
+
+function pair(first: string, second: string): string {
+  return `${first.length} ${first}${second}`
+}

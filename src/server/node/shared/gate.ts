@@ -1,0 +1,162 @@
+// Decides whether the state of this node's application may leave the node: as a result, a barrier, a snapshot or a
+// backup. The gate is closed while the instance is set aside, which means that it differs from a majority.
+// Callers ask again after each wait, because the gate may close at any time.
+
+import { since } from '../../../common/cluster-version.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import type { Raft } from '../../raft/raft.ts'
+import type { ErasureDelay } from '../../status/erasure.ts'
+import { type AppInstance, instanceOf, type RepairRecord, withCommand } from '../../store/application.ts'
+import { parseStoreCommand } from '../../store/command.ts'
+import type { Store } from '../../store/store.ts'
+import type { Clock, DeliverySource, HookReceiver, PastStore } from '../ports.ts'
+
+interface Uses {
+  readonly options: {
+    readonly id: NodeId
+    readonly clock: Clock
+    readonly delivery: HookReceiver | null
+    readonly past?: PastStore | null
+    readonly raft: { readonly electionTimeoutMaxMs: number }
+  }
+  readonly raft: Raft
+  readonly store: Store
+  readonly voters: readonly NodeId[]
+  readonly readLog: DeliverySource['read']
+}
+
+/** Ends of the sentences that explain a refusal. */
+export const whyResultIsWithheld = 'the instance that gave it has been set aside since'
+export const whyNoSnapshotIsTaken = 'the application is being repaired. Try again afterwards'
+
+const maxReadBytes = 1024 * 1024
+
+interface Watch {
+  readonly commitIndex: number
+  /** When an entry was last committed, or none was waiting. */
+  readonly committedMs: number
+  /** When another voter could last have sent a snapshot instead. */
+  readonly otherSourceMs: number
+}
+
+export class Gate {
+  readonly #core: Uses
+  /** Null unless this node leads while it is set aside. */
+  #watch: Watch | null = null
+  #closedTurns = 0
+
+  constructor(core: Uses) {
+    this.#core = core
+  }
+
+  /** Whether this node has an instance that takes part in the comparison. Otherwise the gate never closes. */
+  get isCompared(): boolean {
+    return this.#core.options.delivery !== null && Boolean(this.#core.options.past)
+  }
+
+  /** What the log says about this node's instance. */
+  get instance(): AppInstance {
+    return instanceOf(this.#core.store.application, this.#core.options.id)
+  }
+
+  get isClosed(): boolean {
+    const hasFindings = this.#core.store.application.instances.length > 0
+    return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
+  }
+
+  /** Take a ticket with any state that leaves only later, and show it to `hasClosedSince` then. */
+  get ticket(): number {
+    return this.#closedTurns
+  }
+
+  /** A repair opens the gate again, but what the instance gave before the repair is still wrong. */
+  hasClosedSince(ticket: number): boolean {
+    return this.isClosed || ticket !== this.#closedTurns
+  }
+
+  /** A node that has restarted without a majority has a finding in its log, but not yet in its store. */
+  async isClosedInLog(): Promise<boolean> {
+    const { raft, store, options } = this.#core
+    const lastIndex = this.isCompared ? raft.log.durableIndex : 0
+    let records = store.application
+    for (let next = store.appliedIndex + 1; next <= lastIndex; ) {
+      const entries = await this.#core.readLog(next, lastIndex, maxReadBytes)
+      if (entries.length === 0) break
+      for (const { index, kind, payload } of entries) {
+        const command = kind === 'store' ? parseStoreCommand(payload) : null
+        if (command?.op === 'instances') records = { ...records, instances: command.instances }
+        if (command?.op === 'copy-instance')
+          records = withCommand(records, command, { index, clusterTimeMs: 0 }) ?? records
+      }
+      next += entries.length
+    }
+    return this.isCompared && instanceOf(records, options.id).finding?.isSetAside === true
+  }
+
+  /** The error for a request that the closed gate refuses. `attempt` is a verb, such as "read". */
+  refusal(attempt: string): [code: 'set-aside', message: string] {
+    const why = `the application of ${nodeName(this.#core.options.id)} differs from the majority, and is set aside`
+    return ['set-aside', `Cannot ${attempt}: ${why}. Use another node, and run \`raft-sidecar why\``]
+  }
+
+  get erasureDelay(): ErasureDelay | null {
+    if (!this.isClosed) return null
+    const remedy = `\`raft-sidecar status\` says how to repair ${nodeName(this.#core.options.id)}`
+    return { reason: 'Its application is set aside, and may not have deleted the data', remedy }
+  }
+
+  /** The snapshot that an operator has ordered to repair this instance. Meanwhile this node takes none of its own. */
+  get orderedSnapshot(): RepairRecord | null {
+    const { repair } = this.instance
+    return repair?.state === 'running' ? repair : null
+  }
+
+  /** The ordered snapshot may arrive only after the old state of the instance is saved. */
+  get admitsOrderedSnapshot(): boolean {
+    const progress = this.#core.options.delivery?.instance.repair
+    return progress?.step === 'waiting' && progress.index === this.orderedSnapshot?.index
+  }
+
+  /** Call it after each turn. */
+  observe(): void {
+    const { raft, store, options } = this.#core
+    if (this.isClosed) this.#closedTurns++
+    const before = this.#watch
+    this.#watch = null
+    if (!this.isClosed || raft.role.name !== 'leader' || store.version < since.inheritedFindings) return
+    const nowMs = options.clock.monotonicMs()
+    const { commitIndex, log } = raft
+    const isStuck = before?.commitIndex === commitIndex && log.lastIndex > commitIndex
+    this.#watch = {
+      commitIndex,
+      committedMs: isStuck ? before.committedMs : nowMs,
+      otherSourceMs: before === null || this.#hasOtherSource(nowMs) ? nowMs : before.otherSourceMs,
+    }
+  }
+
+  /**
+   * A closed gate lets a snapshot pass when an operator has ordered it. And no application may stop keys and jobs, so a
+   * leader also sends its snapshot when writes would otherwise stop, in the cluster or on the receiver. The receiver's
+   * instance then inherits the finding (application/copies.ts).
+   */
+  withholdsSnapshot(id: NodeId, isOrdered: boolean): boolean {
+    const { voters, options } = this.#core
+    if (isOrdered || !this.isClosed) return false
+    if (this.#watch === null) return true
+    const { committedMs, otherSourceMs } = this.#watch
+    const neededSinceMs = voters.includes(id) ? Math.min(committedMs, otherSourceMs) : otherSourceMs
+    // A quick restart of another voter must not cost a right instance its state.
+    return options.clock.monotonicMs() - neededSinceMs < 2 * options.raft.electionTimeoutMaxMs
+  }
+
+  #hasOtherSource(nowMs: number): boolean {
+    const { raft, store, voters, options } = this.#core
+    return voters.some((id) => {
+      const progress = raft.role.name === 'leader' ? raft.role.progress.get(id) : undefined
+      if (progress === undefined || instanceOf(store.application, id).finding?.isSetAside) return false
+      const isHeard = !progress.lost && nowMs - progress.lastContactMs < options.raft.electionTimeoutMaxMs
+      return isHeard && progress.matchIndex >= raft.log.base.index
+    })
+  }
+}

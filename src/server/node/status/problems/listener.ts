@@ -1,0 +1,72 @@
+// Whether the listener of a member gets its commands. The cluster works without it, so these are only warnings.
+
+import { since } from '../../../../common/cluster-version.ts'
+import type { ListenerStatus, NodeStatus } from '../../contract.ts'
+import { fullListenerPool } from '../../shared/listener-delays.ts'
+import { type FoundProblem, sentence, some, warning } from '../../shared/problem.ts'
+
+/** A healthy listener is never this slow, however busy it is. */
+const maxLagMs = 10_000
+const slowAnswerMs = 500
+
+const kept = 'The log keeps its commands until the disk is nearly full.'
+
+/** `whose` begins the sentences. */
+export function listenerProblems(whose: string, listener: ListenerStatus, status: NodeStatus): readonly FoundProblem[] {
+  const { missedAgoMs } = listener
+  const problem = deliveryProblem(whose, listener, status)
+  const problems = problem === null ? [] : [withCause(problem, listener, status)]
+  if (missedAgoMs !== null) {
+    const what = `${whose} has missed commands, which left the log before they were delivered.`
+    const next = 'Rebuild what it derives from the commands, such as its cache. This warning ends after a day.'
+    problems.push({ ...warning('listener-missed', what, next), ageMs: missedAgoMs })
+  }
+  return problems
+}
+
+/** A skipped command is lost, so `skip` is offered only while no listener is known to have the command. */
+function withCause(problem: FoundProblem, listener: ListenerStatus, status: NodeStatus): FoundProblem {
+  const { stopsAt, blocked, unansweredMs } = listener
+  // A listener that now fails quickly has another fault.
+  const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
+  const advice = (more: string | null) =>
+    [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
+  if (stopsAt === null) return { ...problem, next: advice(null) }
+  const what = `${problem.what} Delivery stops at command ${stopsAt}`
+  const takers = status.members.filter(({ self, report }) => {
+    const { listener, application } = (self ? status : report) ?? {}
+    return (listener?.takenIndex ?? listener?.position ?? application?.appliedIndex ?? 0) >= stopsAt
+  })
+  const look = '`raft-sidecar deliveries` on its machine shows the command and the answer.'
+  if (takers.length > 0) {
+    const passed = `which ${some(takers.map(({ id }) => id))} ${takers.length === 1 ? 'has' : 'have'} already delivered`
+    return { ...problem, what: `${what}, ${passed}.`, next: advice(`Fix the listener or its database. ${look}`) }
+  }
+  const skip = `If that command is the cause, fix the listener, or run \`raft-sidecar skip ${stopsAt} --strict\`.`
+  return { ...problem, what: `${what}.`, next: advice(`${look} ${skip}`) }
+}
+
+function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeStatus): FoundProblem | null {
+  const { blocked, isHealthy, unansweredMs, lagMs, deliveredIndex } = listener
+  const { clusterVersion, upgradeWaitsFor, commitIndex, leader } = status
+  if (blocked !== null)
+    return warning(
+      'listener-failing',
+      `${whose} gets no commands: ${sentence(blocked)}`,
+      null,
+      isHealthy ? [] : ['application'],
+    )
+  if (clusterVersion < since.listeners && upgradeWaitsFor.length > 0 && leader !== null) {
+    const next = `Upgrade or start ${some(upgradeWaitsFor.map(({ id }) => id))}.`
+    return warning('listener-failing', `${whose} gets no commands until all members run release 0.7 or later.`, next)
+  }
+  if (unansweredMs !== null && unansweredMs >= maxLagMs)
+    return { ...warning('listener-failing', `${whose} does not answer. ${kept}`, null), ageMs: unansweredMs }
+  // In a full pool, each timeout frees a worker for a moment. So no single request waits long enough to hang.
+  if (listener.isStarving)
+    return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
+  if ((lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null) return null
+  const state = lagMs === null ? 'has not caught up since its node started' : 'is behind'
+  const what = `${whose} ${state}. It has every command through index ${deliveredIndex}. ${kept}`
+  return { ...warning('listener-behind', what, null), ageMs: lagMs ?? 0 }
+}

@@ -1,0 +1,151 @@
+// Whether the store has room, what takes it, and what frees it. Advice that deletes something says what is lost.
+
+import { since } from '../../../../common/cluster-version.ts'
+import { jobStates } from '../../../store/commands/job-changes.ts'
+import { reserveShare } from '../../../store/tables.ts'
+import type { NodeStatus, QueueBytes, QueueStatus, StoreStatus } from '../../contract.ts'
+import { critical, type FoundProblem, list, plural, some, warning } from '../../shared/problem.ts'
+import { beforeRetrying } from './backups.ts'
+
+const nearlyFull = 0.9
+/** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
+const leftoverBytes = { least: 512, most: 1024 * 1024 }
+const maxParts = 3
+const keptParts: Partial<Record<keyof QueueBytes, string>> = {
+  keptData: 'the data of done jobs',
+  keptIds: 'the ids of ended jobs',
+  groupStarts: 'the recent starts of groups',
+}
+
+export const roomAdvice =
+  'Keep the workers running: the jobs continue as others end. More workers would wait, too. ' +
+  'To end the wait now, raise MAX_STORE_BYTES on every member.'
+
+interface Part {
+  readonly name: string
+  readonly bytes: number
+  readonly remedy: string
+}
+
+export function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
+  if (maxBytes === null) return false
+  return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
+}
+
+export function waitsForRoom({ waitReason, refusedAttempts }: QueueStatus): boolean {
+  return waitReason === 'no-room' || refusedAttempts !== undefined
+}
+
+/** None fails a check of /readyz: the remedies need a node that serves, or a restart of one node after the other. */
+export function roomProblems({ store, clusterVersion }: NodeStatus): readonly FoundProblem[] {
+  const { sizeBytes, maxBytes, isBeyondReserve } = store
+  if (maxBytes === null || (sizeBytes < nearlyFull * maxBytes && !isFull(store))) return []
+  const parts = largestParts(store)
+  const shares = parts.map(({ name, bytes }) => `${name} (${Math.round((100 * bytes) / sizeBytes)} %)`)
+  const room = parts.length === 0 ? '' : ` Its largest ${parts.length === 1 ? 'part' : 'parts'}: ${list(shares)}.`
+  const remedy = parts.length === 0 ? '' : `${parts[0]?.remedy} `
+  const waits = waitSentences(store)
+  const next =
+    waits === '' ? `${remedy}For more room, raise MAX_STORE_BYTES on every member.` : `${roomAdvice} ${remedy}`.trim()
+  if (isBeyondReserve) {
+    const what =
+      `The store is full, and its reserve of ${100 * reserveShare} % is used up. ` +
+      'Workers keep each outcome that needs room, and send it again until it fits.'
+    const first = `Keep the workers running, and raise MAX_STORE_BYTES on every member, or make room. ${remedy}`
+    return [critical('store-full', what + waits + room, first.trim(), [])]
+  }
+  if (isFull(store)) {
+    const records =
+      clusterVersion < since.reserve ? '' : ' Above the limit, a failed attempt leaves no record if another follows.'
+    const what = `The store is full: new keys, jobs and schedules are refused. Deletes and workers continue.${records}`
+    return [warning('store-full', what + waits + room, next)]
+  }
+  const what = `The store is ${Math.floor((100 * sizeBytes) / maxBytes)} % full. When it is full, new keys and jobs are refused.`
+  return [warning('store-nearly-full', what + room, next)]
+}
+
+/** Which jobs wait for room, and for which job. Each sentence follows a space. Empty when no job waits for room. */
+function waitSentences({ queues, lead }: StoreStatus): string {
+  const waiting = queues.filter(({ waitReason }) => waitReason === 'no-room').map(({ name }) => name)
+  const refusing = queues.filter(({ refusedAttempts }) => refusedAttempts !== undefined)
+  const refused = refusing.reduce((sum, { refusedAttempts = 0 }) => sum + refusedAttempts, 0)
+  if (waiting.length + refused === 0) return ''
+  const where = some(refusing.map(({ name }) => name))
+  return [
+    waiting.length > 0 ? ` Waiting jobs of ${some(waiting)} start when the jobs that have begun have made room.` : '',
+    refused > 0 ? ` ${plural(refused, 'running job', 'running jobs')} of ${where} cannot save a step or a result.` : '',
+    lead === undefined ? '' : ` The rest of the reserve is for one job of ${lead.queue}, which ${activityOf(lead)}.`,
+  ].join('')
+}
+
+function activityOf({ state, dueInMs }: NonNullable<StoreStatus['lead']>): string {
+  if (state === 'blocked') return 'waits for its children'
+  if (dueInMs === null) return state === 'running' ? 'runs' : 'waits for its start'
+  const minutes = Math.max(Math.ceil(dueInMs / 60_000), 1)
+  return `continues within ${minutes < 120 ? plural(minutes, 'minute', 'minutes') : `${Math.ceil(minutes / 60)} hours`}`
+}
+
+/** The largest one comes first. A part below a twentieth of the store is not worth its words. */
+function largestParts({ sizeBytes, bytes, queues, pausedByRestore }: StoreStatus): readonly Part[] {
+  const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
+  const parents = queues.filter((queue) => queue.bytes.blocked > 0).map(({ name }) => name)
+  const ofQueues = ([...jobStates, 'keptData', 'keptIds', 'groupStarts'] as const).flatMap((kind): readonly Part[] => {
+    const holders = queues.filter((queue) => queue.bytes[kind] > 0).sort((a, b) => b.bytes[kind] - a.bytes[kind])
+    const [first, ...others] = holders
+    if (first === undefined) return []
+    // Many small queues may fill the store together.
+    const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
+    const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
+    const what = keptParts[kind] ?? `${kind} jobs`
+    const remedy = kind === 'failed' && pausedByRestore.queues > 0 ? beforeRetrying : remedyFor(kind, first, parents)
+    return [{ name: `${what} of ${where}`, bytes: sum, remedy }]
+  })
+  const parts = [
+    { name: 'keys', bytes: bytes.keys, remedy: 'Delete keys that you no longer need: `raft-sidecar list` shows them.' },
+    {
+      name: 'schedules',
+      bytes: bytes.schedules,
+      remedy: 'Delete schedules that you no longer need: `raft-sidecar schedules` shows them.',
+    },
+    ...ofQueues,
+  ]
+  return parts
+    .filter((part) => counts(part.bytes))
+    .sort((a, b) => b.bytes - a.bytes)
+    .slice(0, maxParts)
+}
+
+/** `parents` are the queues with blocked jobs. The status does not know in which queues their children are. */
+function remedyFor(kind: keyof QueueBytes, status: QueueStatus, parents: readonly string[]): string {
+  const queue = status.name
+  const deleteAll = (state: string) => `\`raft-sidecar cancel ${queue} --state ${state}\``
+  const reuse = 'a job with such an id can then be added and run again'
+  const children =
+    parents.length === 0
+      ? ''
+      : ` Results of children stay until their parents in ${some(parents)} are done or cancelled.`
+  switch (kind) {
+    case 'waiting':
+      if (waitsForRoom(status) || status.waitReason === 'unhandled-failures')
+        return `${deleteAll(kind)} cancels the waiting jobs, also those that have begun, and their data is lost.`
+      return `Jobs free their room when they are done, so start more workers for ${queue}.`
+    case 'delayed':
+    case 'blocked':
+    case 'running':
+      return `Jobs free their room when they are done. To see them, run \`raft-sidecar jobs ${queue} --state ${kind}\`.`
+    case 'failed':
+      return `To try the failed jobs again, run \`raft-sidecar retry ${queue} --all\`. ${deleteAll(kind)} deletes them, and their data is lost.`
+    case 'done':
+      return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.${children}`
+    case 'cancelled':
+      return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.`
+    case 'keptData':
+      return `This data gives way first when the store is crowded. \`raft-sidecar queue ${queue} --keep-data 0\` deletes it, and keeps the results.`
+    case 'keptIds':
+      return `Each id is free 24 hours after its job has ended. ${deleteAll('done')} frees all now and deletes the results, but ${reuse}.${children}`
+    case 'groupStarts':
+      return `Each start is forgotten after the period of groupRate. \`raft-sidecar queue ${queue} --group-rate none\` forgets all now, but also ends the rate limit.`
+    default:
+      return kind satisfies never
+  }
+}

@@ -1,0 +1,422 @@
+// The status of a node and its cluster, for its clients and for its reports to the other members.
+
+import { since } from '../../../common/cluster-version.ts'
+import { hasDeparted, type Member, nodeName, withNames } from '../../raft/configuration.ts'
+import type { NodeId } from '../../raft/entry.ts'
+import { keyLifetimeMs } from '../../store/idempotency-table.ts'
+import type { Store } from '../../store/store.ts'
+import type { Instances } from '../application/instances.ts'
+import type { Listeners } from '../application/listeners.ts'
+import type { Readers } from '../applying/readers.ts'
+import type { StoreComparer } from '../applying/store-comparer.ts'
+import type { StoreDigests } from '../applying/store-digests.ts'
+import type {
+  ApplicationStatus,
+  MemberProgress,
+  MemberReport,
+  MemberStatus,
+  NodeStatus,
+  StoreStatus,
+} from '../contract.ts'
+import type { DiskWatch } from '../disk/disk-watch.ts'
+import type { Eraser } from '../disk/eraser.ts'
+import type { Installation } from '../disk/installation.ts'
+import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
+import type { Snapshots } from '../disk/snapshots.ts'
+import { viewOf } from '../disk/snapshots.ts'
+import type { Contacts } from '../members/contacts.ts'
+import { describeDepartures } from '../members/departures.ts'
+import type { Forks } from '../members/forks.ts'
+import type { MemberReports } from '../members/member-reports.ts'
+import type { Rivals } from '../members/rivals.ts'
+import type { MemberReportMessage, ReportedMember } from '../peer-messages.ts'
+import type { Peer } from '../ports.ts'
+import { describeLargestMeta } from '../services/jobs/meta-status.ts'
+import { describeQueues } from '../services/jobs/queue-status.ts'
+import { describeRoom } from '../services/jobs/room-status.ts'
+import type { ScheduleWatch } from '../services/schedules/schedule-watch.ts'
+import type { CoreWith } from '../shared/core.ts'
+import type { Duty } from '../shared/duty.ts'
+import type { Lags } from '../shared/lag.ts'
+import type { Symptoms } from '../shared/symptoms.ts'
+import type { Fetcher } from '../standby/fetcher.ts'
+import type { Proposals } from '../writes/proposals.ts'
+import { describeBackups } from './backup-status.ts'
+import { restartsInSession, unmetVoters } from './recent-start.ts'
+
+type Uses = CoreWith<
+  | 'beginning'
+  | 'clocks'
+  | 'firstIndex'
+  | 'holdsQuorum'
+  | 'isLeaving'
+  | 'isManaged'
+  | 'isStopping'
+  | 'leader'
+  | 'members'
+  | 'peer'
+  | 'raft'
+  | 'startedMs'
+  | 'store'
+  | 'unixMs'
+  | 'voters',
+  'clock' | 'delivery' | 'storage' | 'transport'
+>
+
+/** A member reports within a moment after it has connected. */
+const firstReportMs = 5_000
+/** A node whose log is older than this shows that as a problem of its own. */
+const reportLostForMs = 60_000
+/** Long enough for a person to run `status` after a timeout. */
+const starvingForMs = 30_000
+/** A proposal from the time of a replay times out within this time, by default. */
+const afterReplayMs = 5000
+const unknownProgress: MemberProgress = { matchIndex: null, lag: null, lagMs: null, snapshotPercent: null }
+
+interface Neighbours {
+  readonly proposals: Proposals
+  readonly readers: Readers
+  readonly lags: Lags
+  readonly reports: MemberReports
+  readonly rivals: Rivals
+  readonly forks: Forks
+  readonly diskWatch: DiskWatch
+  readonly snapshotTaker: SnapshotTaker
+  readonly snapshots: Snapshots
+  readonly contacts: Contacts
+  readonly eraser: Eraser
+  readonly fetcher: Fetcher
+  readonly installation: Installation
+  readonly scheduleWatch: ScheduleWatch
+  readonly storeDigests: StoreDigests
+  readonly storeComparer: StoreComparer
+  readonly instances: Instances
+  readonly listeners: Listeners
+  readonly symptoms: Symptoms
+}
+
+export class Status implements Duty {
+  readonly runsOn = 'every node'
+  readonly #core: Uses
+  readonly #neighbours: Neighbours
+  #isLeader = false
+  #hasMetVoters = false
+  /** When the application was last seen in a replay. */
+  #replayingMs = Number.NEGATIVE_INFINITY
+  #roleSinceMs: number
+
+  constructor(core: Uses, neighbours: Neighbours) {
+    this.#core = core
+    this.#neighbours = neighbours
+    this.#roleSinceMs = core.startedMs
+  }
+
+  describe(nowMs: number): NodeStatus {
+    const { readers, lags, snapshotTaker, diskWatch, proposals, rivals } = this.#neighbours
+    const { raft, store, members, options } = this.#core
+    const { newestSnapshot } = options.storage
+    const listener = this.#neighbours.listeners.describe(nowMs)
+    const machine = this.#neighbours.instances.describe(nowMs)
+    const peers = new Map(options.transport.peers().map((peer) => [peer.id, peer]))
+    const forks = this.#neighbours.forks.status
+    const unmet = this.#unmetVoters(nowMs)
+    const departures = describeDepartures(this.#core)
+    const { departed = [] } = raft.log.configuration.configuration
+    const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
+    return {
+      id: nodeName(raft.id),
+      role: isLearner ? 'learner' : raft.role.name,
+      term: raft.currentTerm,
+      clusterVersion: store.version,
+      upgradeWaitsFor: this.#upgradeWaitsFor(),
+      leader: this.#core.leader(),
+      holdsQuorum: this.#core.holdsQuorum(),
+      commitIndex: raft.commitIndex,
+      storeIndex: store.appliedIndex,
+      storeLagMs: readers.isCaughtUp ? lags.ofStore(store.appliedIndex, nowMs) : null,
+      store: this.#store(nowMs),
+      application: this.#application(nowMs),
+      ...(machine !== null && { machine }),
+      ...(listener !== null && { listener }),
+      lastIndex: raft.log.lastIndex,
+      durableIndex: raft.log.durableIndex,
+      firstIndex: this.#core.firstIndex,
+      members: members.map((member) => this.#member(member, peers.get(member.id), nowMs)),
+      configuration: withNames(raft.log.configuration.configuration),
+      maxVoters: raft.log.configuration.configuration.maxVoters ?? null,
+      mayReturn:
+        hasDeparted(raft.log.configuration.configuration, raft.id) ||
+        raft.log.configuration.index < options.joinedIndex,
+      snapshot: newestSnapshot === null ? null : viewOf(newestSnapshot),
+      compactionBlocked: snapshotTaker.compactionBlocked ?? this.#neighbours.listeners.holders(nowMs),
+      disk: diskWatch.status,
+      pendingProposals: proposals.size,
+      otherCluster: rivals.status,
+      ...(forks.length > 0 && { forks }),
+      ...(unmet.length > 0 && { unmetVoters: unmet }),
+      ...(departures !== null && { departures }),
+      ...(departed.length > 0 && { departed: departed.map(({ id }) => nodeName(id)) }),
+      uptimeMs: nowMs - this.#core.startedMs,
+    }
+  }
+
+  tick(nowMs: number): void {
+    this.#unmetVoters(nowMs)
+    const isLeader = this.#core.raft.role.name === 'leader'
+    if (this.#isLeader !== isLeader) this.#roleSinceMs = nowMs
+    this.#isLeader = isLeader
+  }
+
+  ownReport(nowMs: number): Pick<MemberReportMessage, 'report' | 'progress'> {
+    return { report: this.#ownReport(nowMs), progress: this.#ownProgress(nowMs) }
+  }
+
+  /** Changes when a member that fetches the log should report without delay. */
+  get fetchingNews(): string {
+    const { raft } = this.#core
+    return `${this.#neighbours.fetcher.source} ${raft.leader} ${raft.log.termAt(raft.commitIndex)}`
+  }
+
+  /** Changes when any member should report without delay. */
+  get instanceNews(): string {
+    const { instances, snapshotTaker } = this.#neighbours
+    return `${instances.news} ${snapshotTaker.turn?.isTaking}`
+  }
+
+  /** Once the node has been ready, a lost connection is only a warning. */
+  #unmetVoters(nowMs: number): readonly string[] {
+    if (this.#hasMetVoters) return []
+    const { reports, readers } = this.#neighbours
+    const unmet = unmetVoters(this.#core, reports, nowMs)
+    this.#hasMetVoters =
+      unmet.length === 0 && readers.isCaughtUp && (reports.current.length > 0 || this.#core.voters.length === 1)
+    return unmet
+  }
+
+  #store(nowMs: number): StoreStatus {
+    const { store } = this.#core
+    const { size, sizeBytes, maxBytes, now, sessions, locks, schedules, queues } = store
+    const unixMs = this.#core.unixMs()
+    return {
+      keys: size,
+      sizeBytes,
+      maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
+      bytes: store.bytesOf,
+      isBeyondReserve: store.version >= since.reserve && store.isBeyondReserve,
+      ...describeRoom(queues.room, unixMs),
+      ...describeLargestMeta(queues.all()),
+      shortKeyWindowMs: shortKeyWindowMs(store, unixMs),
+      timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
+      sessions: sessions.size,
+      locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
+      schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
+      comparison: this.#neighbours.storeComparer.status,
+      backups: describeBackups(this.#core, unixMs),
+      pausedByRestore: {
+        queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
+        schedules: schedules.pausedCount,
+      },
+      queues: describeQueues(queues.all(), sessions, unixMs),
+    }
+  }
+
+  #upgradeWaitsFor(): NodeStatus['upgradeWaitsFor'] {
+    const { raft, store, members, options } = this.#core
+    if (store.version >= options.version) return []
+    return members.flatMap(({ id }) => {
+      const peer = this.#core.peer(id)
+      const version = peer?.connected ? peer.version : null
+      if (id === options.id || (version ?? 0) >= options.version) return []
+      // In a managed cluster, only the leader tries to reach all members.
+      if (version === null && raft.role.name !== 'leader' && !this.#neighbours.contacts.wants(id)) return []
+      return [{ id: nodeName(id), reason: version === null ? 'unreachable' : 'older-release' }]
+    })
+  }
+
+  #ownReport(nowMs: number): MemberReport {
+    const { diskWatch, rivals, fetcher, storeDigests } = this.#neighbours
+    const { raft, members, isLeaving, options } = this.#core
+    const present = new Set(members.flatMap(({ id, lostAtMs }) => (lostAtMs === undefined ? [id] : [])))
+    const peers = options.transport.peers().filter(({ id }) => present.has(id))
+    const missed = peers.filter(({ id, connected }) =>
+      connected ? this.#isMute(id, nowMs) : this.#isMissed(id, nowMs),
+    )
+    const unreached = [...missed, ...this.#justLost(nowMs)]
+    const sharedNames = peers.flatMap(({ id, namesakeAt: address }) => (address ? [{ id: nodeName(id), address }] : []))
+    const { source } = fetcher
+    const listener = this.#neighbours.listeners.describe(nowMs)
+    const { turn: snapshotTurn } = this.#neighbours.snapshotTaker
+    const instance = this.#neighbours.instances.ownReport(nowMs)
+    const { report: erasure } = this.#neighbours.eraser
+    const failing = this.#neighbours.symptoms.describe(nowMs)
+    const dueCertificates = options.dueCertificates?.()
+    // While the store replays the log, it passes sessions that have ended long ago.
+    const restarts = this.#neighbours.readers.isCaughtUp ? restartsInSession(this.#core, nowMs) : null
+    return {
+      version: options.release,
+      settings: options.settings,
+      roleMs: nowMs - this.#roleSinceMs,
+      disk: diskWatch.status,
+      application: this.#application(nowMs),
+      leader: raft.leader && nodeName(raft.leader),
+      leaderAddress: peers.find(({ id }) => id === raft.leader)?.address ?? null,
+      unreached: unreached.map(({ id, refusal }) => ({ id: nodeName(id), refusal })),
+      otherCluster: rivals.found(nowMs),
+      ...(sharedNames.length > 0 && { sharedNames }),
+      ...(options.runtime !== undefined && { runtime: options.runtime }),
+      ...(options.isPermanent && { isPermanent: true }),
+      ...(options.allowsInsecurePeers && { allowsInsecurePeers: true }),
+      ...(typeof options.zone === 'string' && { zone: options.zone }),
+      ...(source !== undefined && { source: source && nodeName(source) }),
+      ...(isLeaving && { isLeaving }),
+      ...(storeDigests.newest.length > 0 && { digests: storeDigests.newest }),
+      ...(this.#core.isStopping && { isStopping: true }),
+      ...(instance !== null && { instance }),
+      ...(raft.unconfirmedUntilMs !== null && { unconfirmedMs: Math.max(raft.unconfirmedUntilMs - nowMs, 0) }),
+      ...(listener !== null && { listener }),
+      ...(snapshotTurn !== null && { snapshotTurn }),
+      ...(erasure !== null && { erasure }),
+      ...(dueCertificates !== undefined && { dueCertificates }),
+      ...(failing !== null && { failing }),
+      ...(restarts !== null && { restarts }),
+    }
+  }
+
+  #application(nowMs: number): ApplicationStatus | null {
+    const { options } = this.#core
+    const { delivery } = options
+    if (delivery === null) return null
+    const { appliedIndex, unanswered: asked, blocked, rejected, stopsAt } = delivery
+    const lagMs = this.#neighbours.lags.ofApplication(appliedIndex, nowMs)
+    const unanswered = asked === null ? null : { index: asked.index, forMs: nowMs - asked.sinceMs }
+    const warning = delivery.warning ?? this.#neighbours.snapshotTaker.lack
+    const { starvedMs } = this.#neighbours.proposals
+    if (lagMs === null && this.#neighbours.lags.hasRewound) this.#replayingMs = nowMs
+    // The large batches of a replay also take long, although no pool is full.
+    const isStarving = nowMs - starvedMs < starvingForMs && starvedMs > this.#replayingMs + afterReplayMs
+    const signs = { ...(stopsAt !== null && { stopsAt }), ...(isStarving && { isStarving }) }
+    return { appliedIndex, lagMs, unanswered, blocked, warning, rejected, ...signs }
+  }
+
+  #member(member: Member, peer: Peer | undefined, nowMs: number): MemberStatus {
+    const { reports, contacts } = this.#neighbours
+    const { raft, clocks, voters, options } = this.#core
+    const { id, peerAddress, role, lostAtMs = null } = member
+    const self = id === raft.id
+    const isDirect = peer?.connected === true || this.#isMissed(id, nowMs)
+    // The connection to a frozen process may stay open. That does not disprove the leader, which has found it lost.
+    const answers = peer?.connected === true && (lostAtMs === null || reports.heard(id, nowMs))
+    const reachable = self || (isDirect ? answers : this.#reachesLeader(member, nowMs))
+    const sinceMs = isDirect ? (contacts.reachability(id)?.sinceUnixMs ?? null) : null
+    const isNew = !reachable || sinceMs === null || options.clock.unixMs() - sinceMs < firstReportMs
+    // Voters do not report to the other members.
+    const isSilent = this.#core.isManaged && !voters.includes(raft.id)
+    const progress = this.#progressOf(id, nowMs) ?? reports.progressOf(id) ?? unknownProgress
+    const report = self ? this.#ownReport(nowMs) : reports.of(id)
+    return {
+      peerAddress,
+      role,
+      ...progress,
+      // A new leader does not know how old the log of a member is that has not answered it.
+      lagMs: !reachable && progress.matchIndex === 0 ? null : progress.lagMs,
+      id: nodeName(id),
+      self,
+      leader: raft.leader === id,
+      zone: report?.zone ?? null,
+      lostAtMs,
+      reachable,
+      reachesBack: self || isSilent || reports.heard(id, nowMs) || isNew,
+      sinceMs: reachable ? sinceMs : (lostAtMs ?? sinceMs),
+      appUrl: self ? options.appUrl : (peer?.appUrl ?? reports.appUrlOf(id)),
+      clockAheadMs: clocks.aheadMs(id, voters),
+      refusal: peer?.refusal ?? null,
+      report: reachable ? report : null,
+    }
+  }
+
+  /**
+   * Whether this node should be connected to the member, and is not. Connections of members that do not vote come and
+   * go, so they get some time.
+   */
+  #isMissed(id: NodeId, nowMs: number): boolean {
+    const { contacts } = this.#neighbours
+    const { raft, voters, isManaged, options } = this.#core
+    if (!isManaged || (voters.includes(id) && voters.includes(raft.id))) return true
+    const known = contacts.reachability(id)
+    return (
+      contacts.wants(id) && known?.connected === false && nowMs - known.sinceMs >= options.raft.electionTimeoutMinMs
+    )
+  }
+
+  /**
+   * Whether this leader hears nothing from a member, and must say so. Voters notice the silence of another voter
+   * themselves. As soon as there is a member without a vote, some nodes learn of a silence only from the leader.
+   */
+  #isMute(id: NodeId, nowMs: number): boolean {
+    const { raft, members, voters, isManaged } = this.#core
+    const mustTell = isManaged && raft.leader === raft.id && members.length > voters.length
+    return mustTell && !this.#neighbours.reports.heard(id, nowMs)
+  }
+
+  /**
+   * The members that this leader has just marked as lost. Its report can reach a node before that entry of the log
+   * does. If the report left them out, that node would take them for reachable.
+   */
+  #justLost(nowMs: number): readonly Pick<Peer, 'id' | 'refusal'>[] {
+    return this.#core.members.flatMap(({ id, lostAtMs }) => {
+      if (lostAtMs === undefined || !this.#isMute(id, nowMs)) return []
+      return Math.abs(this.#core.unixMs() - lostAtMs) < reportLostForMs ? [{ id, refusal: null }] : []
+    })
+  }
+
+  /** The leader connects to every member, and reports those that it does not reach. */
+  #reachesLeader({ id, lostAtMs }: Member, nowMs: number): boolean {
+    const { reports, fetcher } = this.#neighbours
+    const { raft, options } = this.#core
+    if (lostAtMs !== undefined) return false
+    if (raft.leader === raft.id) return true
+    const unreached = raft.leader === null ? undefined : reports.of(raft.leader)?.unreached
+    if (unreached !== undefined) return !unreached.some((member) => member.id === nodeName(id))
+    return !fetcher.isSearching && nowMs - reports.reportedMs(id) < 5 * options.raft.electionTimeoutMaxMs
+  }
+
+  /** What this node knows first-hand: as the leader about its followers, and about itself if it fetches the log. */
+  #progressOf(id: NodeId, nowMs: number): MemberProgress | null {
+    const { lags, snapshots, fetcher, installation } = this.#neighbours
+    const { raft } = this.#core
+    if (raft.role.name !== 'leader') {
+      if (id !== raft.id || fetcher.source === undefined || raft.leader === null) return null
+      const { commitIndex: matchIndex } = raft
+      const lagMs = lags.ofStore(matchIndex, nowMs) ?? lags.ofMember(matchIndex, nowMs)
+      const lag = Math.max(fetcher.leaderCommit - matchIndex, 0)
+      return { matchIndex, lag, lagMs, snapshotPercent: installation.percent }
+    }
+    const progress = raft.role.progress.get(id)
+    const matchIndex = id === raft.id ? raft.log.durableIndex : progress?.untilMs === null ? progress.matchIndex : null
+    if (matchIndex === null) return null
+    return {
+      matchIndex,
+      // The leader knows nothing of a member that has not answered it, and the log may begin at a high index.
+      lag: raft.log.lastIndex - Math.max(matchIndex, this.#core.beginning.index),
+      lagMs: lags.ofMember(matchIndex, nowMs),
+      snapshotPercent: snapshots.percentOf(id),
+    }
+  }
+
+  #ownProgress(nowMs: number): readonly ReportedMember[] {
+    const { raft } = this.#core
+    const ids = raft.role.name === 'leader' ? this.#core.members.map(({ id }) => id) : [raft.id]
+    return ids.flatMap((id) => {
+      const progress = this.#progressOf(id, nowMs)
+      return progress === null ? [] : [{ id: nodeName(id), ...progress }]
+    })
+  }
+}
+
+function shortKeyWindowMs({ crowdedKeysSinceMs, now }: Store, unixMs: number): number | null {
+  if (crowdedKeysSinceMs === null) return null
+  // The store learns the time only from entries, and keys also grow older while none arrives.
+  const idleMs = now.timestampMs === 0 ? 0 : Math.max(unixMs - now.timestampMs, 0)
+  const windowMs = Math.round(now.clusterTimeMs - crowdedKeysSinceMs + idleMs)
+  return windowMs < keyLifetimeMs ? windowMs : null
+}

@@ -1,0 +1,71 @@
+// All background work of a node, in the order in which a tick runs it. To add a duty, write a class that implements
+// shared/duty.ts, and add a line here.
+
+import { since } from '../../../common/cluster-version.ts'
+import { PastWatch } from '../disk/past-watch.ts'
+import { LeftSessions } from '../services/sessions/left-sessions.ts'
+import { Sweeper } from '../services/sweeper.ts'
+import type { Core } from '../shared/core.ts'
+import type { Duty } from '../shared/duty.ts'
+import { SymptomKeeper } from '../status/symptom-keeper.ts'
+import type { Parts } from './parts.ts'
+import { Unrest } from './unrest.ts'
+
+export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
+  const { raft, options } = core
+  return [
+    new Unrest(core),
+    { runsOn: 'every node', tick: () => options.transport.checkLinks?.() },
+    parts.routing,
+    parts.diskWatch,
+    new PastWatch(core),
+    // The algorithm may end the role of a leader, so it comes before the duties of that role.
+    {
+      runsOn: 'every node',
+      // It learns of a full disk only in its tick.
+      dueMs: (nowMs) => (options.storage.isFull ? nowMs : raft.tickDueMs),
+      tick: (nowMs) => tickRaft(core, parts, nowMs),
+    },
+    parts.eraser,
+    parts.snapshotTaker,
+    { runsOn: 'leader', tick: (nowMs) => parts.lags.observe(raft.commitIndex, nowMs) },
+    parts.memberChanges,
+    parts.usefulLeader,
+    parts.leaderChanges,
+    parts.roster,
+    parts.timekeeper,
+    new LeftSessions(core, parts.routing, parts.knownPeers),
+    new Sweeper(core, parts.routing),
+    parts.scheduler,
+    parts.proposals,
+    parts.resultsOfOthers,
+    parts.sessions,
+    parts.reads,
+    parts.fetcher,
+    parts.relay,
+    parts.contacts,
+    parts.status,
+    new SymptomKeeper(options, parts.symptoms),
+    parts.storeComparer,
+    ...(options.delivery === null ? [] : [parts.resultComparer, parts.repairs]),
+    // The report includes what the duties above have found.
+    parts.reporter,
+    parts.rivals,
+  ]
+}
+
+function tickRaft(
+  { raft, store, options }: Core,
+  { snapshotTaker, relay, listeners, eraser }: Parts,
+  nowMs: number,
+): void {
+  const neededFrom = Math.min(snapshotTaker.neededFrom, relay.neededFrom(nowMs), listeners.retain())
+  raft.step(nowMs, {
+    type: 'tick',
+    isFull: options.storage.isFull,
+    neededFrom,
+    fetchedFrom: relay.fetchedFrom,
+    erasureIndex: eraser.dueIndex,
+    mayCommitEarly: store.version >= since.earlyCommit,
+  })
+}

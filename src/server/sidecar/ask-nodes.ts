@@ -1,0 +1,69 @@
+// Asks nodes what they are, for `restore` and `recover`. Uses the credentials of `run`, and takes a few seconds at
+// most, whatever the nodes do.
+
+import { randomBytes } from 'node:crypto'
+import { connect } from 'node:net'
+import type { AskNodes } from '../../cli/environment.ts'
+import { messageOf } from '../base/errors.ts'
+import { type Address, formatAddress, parseAddress } from '../config/address.ts'
+import type { Asked } from '../founding/others.ts'
+import { introduce } from '../peers/introductions/introducing.ts'
+import { peerSettings } from '../peers/settings.ts'
+import { readCredentials } from './peer-credentials.ts'
+
+const patienceMs = 3000
+const connectTimeoutMs = 500
+
+export const askNodes: AskNodes = async (asking, addresses) => {
+  const { cluster, name, peerAddress, peerCredentials: source } = asking
+  const credentials = source && (await readCredentials(source, name))
+  const refuse = () => Promise.reject(new Error('This command answers no questions.'))
+  const logger = { info: () => {}, warn: () => {} }
+  const shared = peerSettings({
+    ...{ id: name, cluster, appUrl: null, hasApplication: false, foundingDigest: '', peerAddress, answer: refuse },
+    ...{ listen: { host: '', port: 0 }, decodeRecords: () => [], logger, random: Math.random },
+    security: { credentials, allowsPlain: asking.peerInsecure },
+  })
+  const introduction = { cluster, name, incarnation: randomBytes(8).toString('hex'), wantsToJoin: false }
+  async function ask(address: Address): Promise<Asked> {
+    try {
+      return await introduce(shared, address, introduction, 0)
+    } catch (error) {
+      return { type: (await isListening(address)) ? 'unclear' : 'silent', why: messageOf(error) }
+    }
+  }
+  const asked = addresses.map(async (text): Promise<[string, Asked]> => {
+    const address = parseAddress(text, 1)
+    if (address === null) return [text, { type: 'silent', why: `${text} is not host:port` }]
+    return [formatAddress(address), await atMost(patienceMs, ask(address))]
+  })
+  const answers = new Map(await Promise.all(asked))
+  for (const socket of shared.sockets) socket.destroy()
+  return answers
+}
+
+/** Whether anything accepts connections there. */
+function isListening({ host, port }: Address): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, timeout: connectTimeoutMs })
+    const end = (accepted: boolean) => {
+      socket.destroy()
+      resolve(accepted)
+    }
+    socket.once('connect', () => end(true))
+    socket.once('timeout', () => end(false))
+    socket.once('error', () => end(false))
+  })
+}
+
+/**
+ * A node that accepts the connection but does not answer may be alive, and so may one whose name cannot be resolved in
+ * time.
+ */
+async function atMost(ms: number, asked: Promise<Asked>): Promise<Asked> {
+  let timer: NodeJS.Timeout | undefined
+  const late = new Promise<Asked>((resolve) => {
+    timer = setTimeout(resolve, ms, { type: 'unclear', why: `it has not answered within ${ms / 1000} s` })
+  })
+  return await Promise.race([asked, late]).finally(() => clearTimeout(timer))
+}

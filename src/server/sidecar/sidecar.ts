@@ -1,0 +1,386 @@
+// Puts one sidecar together and keeps it running: config → lock → storage → transport, delivery, node → API. It stops
+// in the opposite order, and exits immediately after a fatal error.
+
+import { randomBytes } from 'node:crypto'
+import { constants } from 'node:os'
+import { setTimeout as delay } from 'node:timers/promises'
+import { getHeapStatistics } from 'node:v8'
+import { version } from '../../common/package.ts'
+import { type Api, createApi } from '../api/server.ts'
+import { exitCodes, FatalError } from '../base/errors.ts'
+import { allowsInsecurePeers, type Config, formatAddress, loadConfig } from '../config/config.ts'
+import { nodeOptions } from '../config/environment.ts'
+import { withReachableListeners } from '../config/own-name.ts'
+import { withPlaces } from '../config/problems.ts'
+import { readTokens } from '../config/tokens.ts'
+import type { Application } from '../delivery/application.ts'
+import { answerAsMember } from '../founding/member.ts'
+import { createNode, type RaftNode } from '../node/node.ts'
+import type { Newcomer } from '../node/peer-messages.ts'
+import type { Discovery } from '../node/shared/core.ts'
+import { defaultStoreBytes, heapShortage, memoryShortage, usableHeapBytes } from '../node/shared/heap.ts'
+import { Diagnosis, summarize } from '../node/status/diagnosis.ts'
+import { systemClock } from '../node/wiring/system-clock.ts'
+import { spokenVersions } from '../peers/handshake/protocol-version.ts'
+import { TcpTransport } from '../peers/transport.ts'
+import { nodeName } from '../raft/configuration.ts'
+import { commandDigest } from '../storage/command-digest.ts'
+import { lockDirectory, readBootId } from '../storage/directory/directory-lock.ts'
+import { beginningOf, isFounded, type WantedIdentity } from '../storage/directory/open-directory.ts'
+import { nodeDisk } from '../storage/disk/node-disk.ts'
+import { encodeEntry } from '../storage/log/record.ts'
+import { KnownPeersFile } from '../storage/small-files/known-peers.ts'
+import type { Identity } from '../storage/small-files/metafile.ts'
+import { PastFile } from '../storage/small-files/past-file.ts'
+import { openSmallCaches } from '../storage/small-files/small-caches.ts'
+import { type DurableStorage, openStorage } from '../storage/storage.ts'
+import { Activity, sampleEveryMs } from '../telemetry/activity.ts'
+import { openAuditJournal } from '../telemetry/audit-journal.ts'
+import { createLogger, type Logger } from '../telemetry/logger.ts'
+import { createMetrics } from '../telemetry/metrics.ts'
+import { createObserver } from '../telemetry/observer.ts'
+import { createServiceNotifier, type ServiceNotifier } from '../telemetry/systemd-notify.ts'
+import { describeDataDisk } from './data-disk.ts'
+import { setEngineFlags } from './engine-flags.ts'
+import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
+import { awaitOwnNames } from './late-names.ts'
+import { openFileLimit } from './open-file-limit.ts'
+import { CredentialFiles, readCredentials } from './peer-credentials.ts'
+import { cacheFileOptions, loadDelivery, openReceivers } from './receivers.ts'
+import { TokenFile } from './token-file.ts'
+
+const stopSignals = ['SIGTERM', 'SIGINT'] as const
+const mebibyte = 1024 * 1024
+const wholeHeapBytes = getHeapStatistics().heap_size_limit
+const heapLimitBytes = usableHeapBytes(wholeHeapBytes, nodeOptions())
+
+/**
+ * Limits on the messages and the memory of the Raft core. They are not settings, because no user needs other values.
+ */
+const bounds = { maxMessageBytes: mebibyte, maxUncommittedBytes: 64 * mebibyte, maxCachedBytes: mebibyte / 4 }
+
+/**
+ * How long this node still serves requests after another node has become leader, so that load balancers notice the
+ * change. See systemd/haproxy.cfg.
+ */
+const drainMs = 1000
+
+/** Shorter than the time that a node waits for the answer to its introduction. */
+const joinTimeoutMs = 10_000
+
+interface Sidecar {
+  readonly node: RaftNode
+  readonly api: Api
+  readonly diagnosis: Diagnosis
+  /** Null without APP_URL. */
+  readonly application: Application | null
+  readonly knownPeers: KnownPeersFile
+  readonly unlock: () => Promise<void>
+  /** Takes a sample of the activity, and returns the role and the worst problem for `systemctl status`. */
+  readonly sample: () => string
+}
+
+/**
+ * Resolves when the sidecar serves requests. Rejects with FatalError when it cannot start. A later fatal error ends the
+ * process.
+ */
+export async function runSidecar(): Promise<void> {
+  // The kernel drops a signal to the first process of a container, unless that process handles it. A start may wait
+  // for days, and can be ended at any moment.
+  const endStart = (signal: NodeJS.Signals) => process.exit(128 + constants.signals[signal])
+  if (process.pid === 1) for (const signal of stopSignals) process.on(signal, endStart)
+  const given = loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes))
+  const { cluster, nodeId: node, logLevel: level, serviceManager } = given
+  const logger = createLogger({ level, cluster, node, journal: serviceManager.logsToJournal })
+  await awaitOwnNames(given, logger)
+  const config = await withReachableListeners(given)
+  for (const warning of config.warnings) logger.warn({ event: 'settings' }, warning)
+  const shortage = heapShortage(node, config.maxStoreBytes, heapLimitBytes)
+  if (shortage !== null) logger.warn({ event: 'heap-small', heapLimitBytes }, `${shortage.what} ${shortage.next}`)
+  const overdraft = memoryShortage(node, wholeHeapBytes, process.constrainedMemory())
+  if (overdraft !== null) logger.warn({ event: 'memory-small', heapLimitBytes }, overdraft)
+  const notifier = createServiceNotifier({ ...serviceManager, logger })
+  let answerClients = async () => {}
+  const onFatal = (error: FatalError) => {
+    logger.fatal({ event: 'fatal', exitCode: error.exitCode, cause: String(error.cause ?? '') }, error.message)
+    // Exit immediately: nothing this process sends after a fatal error can be trusted.
+    if (error.exitCode !== exitCodes.removed) process.exit(error.exitCode)
+    // A removed node is healthy, so its clients get their answers.
+    void answerClients().finally(() => process.exit(error.exitCode))
+  }
+  // An unhandled rejection is a bug. The process stops, because its state can no longer be trusted.
+  process.on('unhandledRejection', (cause) => {
+    onFatal(
+      new FatalError(
+        exitCodes.software,
+        `Stopped because of a bug: ${cause instanceof Error ? cause.stack : String(cause)}`,
+      ),
+    )
+  })
+  const starting = `${node} of ${cluster} is starting: it reads ${config.dataDir}`
+  const slowStart = setTimeout(() => notifier.status(starting), 1000)
+  const sidecar = await assemble(config, logger, notifier, onFatal).catch((error: unknown) => {
+    if (error instanceof FatalError) error.message = withPlaces(error.message, config.places)
+    throw error
+  })
+  clearTimeout(slowStart)
+  setEngineFlags()
+  answerClients = () => sidecar.api.close()
+
+  const { apiListen, peerListen } = config
+  const api = apiListen.kind === 'unix' ? `unix:${apiListen.path}` : formatAddress(apiListen)
+  const peers = formatAddress(peerListen)
+  logger.info(
+    { event: 'started', version, api, peers, dataDir: config.dataDir },
+    `raft-sidecar ${version} serves: API on ${api}, peers on ${peers}`,
+  )
+  const shutDown = async (signal: string) => {
+    sidecar.diagnosis.noteStop()
+    const doing = sidecar.node.leader()?.self ? 'transferring leadership and stopping' : 'stopping'
+    logger.info({ event: 'stopping', signal }, `${signal}: ${doing}`)
+    await notifier.stopping()
+    await drain(config, sidecar.node, logger)
+    if (config.leaveOnStop) await leave(config, sidecar.node, logger)
+    await stop(config, sidecar)
+    notifier.close()
+    logger.info({ event: 'stopped' }, 'Stopped')
+    process.exit(0)
+  }
+  let isStopping = false
+  for (const signal of stopSignals) {
+    process.on(signal, () => {
+      if (!isStopping) void shutDown(signal)
+      isStopping = true
+    })
+    process.off(signal, endStart)
+  }
+  let told = sidecar.sample()
+  setInterval(() => {
+    const summary = sidecar.sample()
+    if (summary === told) return
+    told = summary
+    notifier.status(summary)
+  }, sampleEveryMs).unref()
+  await notifier.ready(told)
+}
+
+async function assemble(
+  config: Config,
+  logger: Logger,
+  notifier: ServiceNotifier,
+  onFatal: (error: FatalError) => void,
+): Promise<Sidecar> {
+  const unlock = await lockDirectory(config.dataDir, onFatal)
+  try {
+    const isNew = !(await isFounded(nodeDisk, config.dataDir))
+    const credentials = await openCredentials(config, logger)
+    const { apiTokensFile } = config
+    const tokens = apiTokensFile === null ? [] : readTokens(apiTokensFile)
+    // A new node may wait long for its cluster, and an upgrade of the package may replace its files meanwhile.
+    if ((config.appUrl ?? config.appWebhookUrl) !== null) await loadDelivery()
+    const firstStart = isNew ? await findCluster(config, credentials, logger, notifier) : null
+    const storage = await open(config, firstStart?.identity ?? knownIdentity(config), logger, onFatal)
+    firstStart?.announce(storage.identity)
+    const knownPeers = await KnownPeersFile.open(storage.background, config.dataDir)
+    const { application, listener } = await openReceivers(config, { storage, logger, onFatal })
+    const isCompared = application !== null && config.compareApplications
+    const past = isCompared ? await PastFile.open(cacheFileOptions(config, storage, logger)) : null
+    const caches = await openSmallCaches(storage.background, config.dataDir)
+    const { identity } = storage
+    const join = (newcomer: Newcomer) => node.join(newcomer, joinTimeoutMs)
+    const answer = answerAsMember(identity, () => node.cluster(), join)
+    const transport = new TcpTransport({
+      ...peerOptions(config, credentials, logger),
+      id: identity.nodeId,
+      foundingDigest: identity.foundingDigest,
+      answer,
+    })
+    credentials?.follow((renewed) => transport.renewCredentials(renewed))
+    const activity = new Activity()
+    const { appUrl } = config
+    const tokenFile: TokenFile | null =
+      apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
+    const apiUsage = () => api.usage()
+    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage }
+    const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
+    const metrics = createMetrics({
+      version,
+      node: () => node,
+      problems: () => diagnosis.problems(),
+      apiUsage,
+      certificates: () => credentials?.dates?.all(systemClock.unixMs()) ?? [],
+    })
+    const audit = openAuditJournal(logger, config.dataDir, storage.recovered.lastIndex)
+    const node: RaftNode = createNode({
+      id: identity.nodeId,
+      storage,
+      incarnation: storage.identity.incarnation,
+      joinedIndex: identity.joinedIndex,
+      discovery: discoveryOf(config, identity),
+      beginning: beginningOf(identity),
+      run: storage.run,
+      knownPeers,
+      transport,
+      delivery: application?.delivery ?? null,
+      listener,
+      past,
+      caches,
+      digest: commandDigest,
+      clock: systemClock,
+      random: Math.random,
+      encodeEntry,
+      observer: createObserver({ logger, metrics, activity, audit }),
+      raft: {
+        ...config,
+        ...bounds,
+        promisedMs: storage.promisedMs,
+        // A minute by default.
+        replaceAfterMs: 30 * config.electionTimeoutMaxMs,
+        // Small batches should not wait for each other. More bytes would delay heartbeats and reads on a slow link.
+        maxInFlightMessages: 16 * config.maxInflightAppends,
+        maxInFlightBytes: config.maxInflightAppends * bounds.maxMessageBytes,
+      },
+      snapshots: { threshold: config.snapshotThreshold, bytesPerSecond: config.snapshotSendBytesPerSecond },
+      limits: config,
+      compareStoresMs: config.compareStoresMs,
+      version: spokenVersions.newest,
+      release: version,
+      runtime: process.versions.node,
+      allowsInsecurePeers: allowsInsecurePeers(config),
+      dueCertificates: () => credentials?.dates?.due(systemClock.unixMs()),
+      settings: config.shared,
+      isPermanent: config.members !== null && !config.leaveOnStop,
+      zone: config.zone,
+      appUrl: config.advertiseAppUrl,
+      onFatal,
+    })
+    const api: Api = createApi({
+      node,
+      cluster: config.cluster,
+      version,
+      maxCommandBytes: config.maxCommandBytes,
+      maxPendingBytes: config.maxPendingBytes,
+      leaseReads: config.leaseReads,
+      problems: (status) => diagnosis.problems(status),
+      activity: () => activity.view(),
+      metrics: () => metrics.render(),
+      logger,
+      listen: config.apiListen.kind === 'unix' ? { path: config.apiListen.path } : config.apiListen,
+      statusListen: config.statusListen,
+      token: config.apiToken,
+      tokens,
+      openFileLimit,
+      dataDisk: () => describeDataDisk(config.dataDir),
+    })
+    await tokenFile?.follow()
+    const sample = () => {
+      const status = node.status()
+      activity.sample(status)
+      return `${config.nodeId} of ${config.cluster}, ${status.role}. ${summarize(status, diagnosis.problems(status))}`
+    }
+    const sidecar = { node, api, diagnosis, application, knownPeers, unlock, sample }
+    node.subscribe((change) => {
+      if (change.type === 'leadership') application?.leadershipChanged(change.leadership)
+    })
+    try {
+      await firstStart?.close()
+      await node.start()
+      await api.listen()
+    } catch (error) {
+      await stop(config, sidecar)
+      throw error
+    }
+    return sidecar
+  } catch (error) {
+    await unlock()
+    throw error
+  }
+}
+
+function discoveryOf({ nodeId, members, join }: Config, identity: Identity): Discovery {
+  const { foundingDigest: digest, after, foundingConfiguration } = identity
+  const founders = [...foundingConfiguration.members, ...(members ?? [])].map(({ id }) => nodeName(id))
+  const others = members?.filter(({ id }) => id !== nodeId).map(({ peerAddress }) => peerAddress)
+  return { founding: { digest, after }, addresses: others ?? join?.map(formatAddress) ?? [], founders }
+}
+
+/** Takes at most 10 s by default, which leaves time for the rest of the stop that systemd allows. */
+async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: Logger): Promise<void> {
+  const why = await node.leave(5 * electionTimeoutMaxMs)
+  if (why === null) logger.info({ event: 'left' }, 'Left the cluster. The next start joins it again')
+  else logger.warn({ event: 'stayed' }, `This node may still be a member despite LEAVE_ON_STOP, because ${why}`)
+}
+
+/** Transfers leadership, and still serves load balancers until they notice it, and workers that stop as well. */
+async function drain(config: Config, node: RaftNode, logger: Logger): Promise<void> {
+  const { statusListen, electionTimeoutMaxMs, stopGraceMs } = config
+  const endMs = performance.now() + stopGraceMs
+  const hasWorkers = stopGraceMs > 0 && node.announceStop()
+  if (statusListen === null && !hasWorkers) return
+  const hasSuccessor = await handOver(node, electionTimeoutMaxMs)
+  await Promise.all([
+    hasSuccessor && statusListen !== null && delay(drainMs),
+    hasWorkers && waitForWorkers(node, endMs - performance.now(), logger),
+  ])
+}
+
+/** Resolves with whether another node has taken over leadership from this one. */
+async function handOver(node: RaftNode, timeoutMs: number): Promise<boolean> {
+  const { role, members } = node.status()
+  // Without another voter there is nothing to wait for.
+  if (role !== 'leader' || !members.some(({ role, self, reachable }) => role === 'voter' && !self && reachable))
+    return false
+  return await node.transferLeadership(null, timeoutMs).then(
+    () => true,
+    () => false,
+  )
+}
+
+async function waitForWorkers(node: RaftNode, timeoutMs: number, logger: Logger): Promise<void> {
+  const why = await node.outlastWorkers(timeoutMs, () => {
+    const waiting = `Workers are stopping, too. Serving them until their jobs end, for up to ${Math.round(timeoutMs / 1000)} s (STOP_GRACE_MS)`
+    logger.info({ event: 'waiting-for-workers' }, waiting)
+  })
+  if (why === null) return
+  const effect = 'A job that cannot be finished loses an attempt'
+  logger.warn({ event: 'jobs-left' }, `This node stops before the jobs of its workers end, because ${why}. ${effect}`)
+}
+
+/** Requests in progress get their answers while the node transfers leadership. The lock is released last. */
+async function stop(config: Config, { node, api, application, knownPeers, unlock }: Sidecar): Promise<void> {
+  await Promise.all([api.close(), node.stop(config.electionTimeoutMaxMs)])
+  await application?.close()
+  await knownPeers.close()
+  await unlock()
+}
+
+async function open(
+  config: Config,
+  identity: WantedIdentity,
+  logger: Logger,
+  onFailure: (error: FatalError) => void,
+): Promise<DurableStorage> {
+  return await openStorage({
+    disk: nodeDisk,
+    directory: config.dataDir,
+    identity,
+    newRunId: randomBytes(8).toString('hex'),
+    bootId: await readBootId().catch(() => null),
+    leaseMs: config.leaseReads ? config.electionTimeoutMinMs : 0,
+    segmentBytes: config.segmentBytes,
+    reserveBytes: config.diskReserveBytes,
+    pastBytes: config.pastLogBytes,
+    after: systemClock.after,
+    onTornTail: (tail) => {
+      const sentence = `Cut ${tail.bytes} bytes from the end of ${tail.file}: the last write was interrupted or damaged (${tail.problem})`
+      logger.warn({ event: 'torn-tail', ...tail }, sentence)
+    },
+    onFailure,
+  })
+}
+
+/** Null when the links between peers are not protected. */
+async function openCredentials(config: Config, logger: Logger): Promise<CredentialFiles | null> {
+  const { peerCredentials: source, nodeId } = config
+  return source && new CredentialFiles(source, nodeId, await readCredentials(source, nodeId), logger)
+}

@@ -1,0 +1,85 @@
+// What the cluster knows about its backups. Only the program that saved a file knows whether it is good, so that
+// program reports the outcome. The reports are in the log, so every node has them, also after a restart.
+
+import { since } from '../../common/cluster-version.ts'
+import { isIndex } from '../json/json.ts'
+import type { BackupReport } from './commands/backup-commands.ts'
+import { failureText, name, unixMs } from './commands/fields.ts'
+import { limits } from './commands/limits.ts'
+import type { Now } from './entry-context.ts'
+import { flag, integer, listOf, object, optional, orNull, type ValueOf } from './shape.ts'
+
+/** A cluster has at most 200 members, but the names of an autoscaler's machines never repeat. */
+const maxFailing = 200
+/** Enough for two days of hourly backups on twenty machines. */
+const maxKept = 1000
+
+const Kept = object({ atMs: unixMs, member: name, index: isIndex })
+type Kept = ValueOf<typeof Kept>
+
+const Failure = object({ atMs: unixMs, member: name, reason: failureText })
+
+export const Backups = object({
+  newest: orNull(object({ atMs: unixMs, member: name, index: isIndex, sizeBytes: isIndex, isComplete: flag })),
+  lastFailure: orNull(Failure),
+  /** The last failure of each member whose regular backup has not succeeded since, oldest first. */
+  failing: listOf(Failure, maxFailing),
+  /** Null: no regular backups are expected. A single backup before a migration must not cause a warning a day later. */
+  maxAgeMs: orNull(integer(1, limits.durationMs)),
+  /** The complete regular backups that still exist according to the reports, oldest first. */
+  kept: optional(listOf(Kept, maxKept)),
+})
+export type Backups = ValueOf<typeof Backups>
+
+export const noBackups: Backups = { newest: null, lastFailure: null, failing: [], maxAgeMs: null }
+
+export function withReport(before: Backups, report: BackupReport, now: Now, version: number): Backups {
+  const after = withOutcome(before, report, now)
+  if (version < since.pastSegments || report.maxAgeMs === undefined) return after
+  return { ...after, kept: keptAfter(before.kept ?? [], report, now) }
+}
+
+/** In doubt, a backup counts as deleted. */
+function keptAfter(before: readonly Kept[], report: BackupReport, { timestampMs: atMs }: Now): readonly Kept[] {
+  const { member, outcome, maxAgeMs } = report
+  if (maxAgeMs === null) return []
+  const saved = outcome.kind === 'saved' ? outcome : null
+  // A program that does not say what it keeps may overwrite one file.
+  const { oldestIndex, hasDeleted } = report.kept ?? { oldestIndex: saved?.index ?? 0, hasDeleted: true }
+  // Members may share a directory, and then they delete each other's backups.
+  const kept = before.filter((each) => each.index >= oldestIndex || (each.member !== member && !hasDeleted))
+  if (saved?.isComplete) kept.push({ atMs, member, index: saved.index })
+  return kept.slice(-maxKept)
+}
+
+function withOutcome(before: Backups, report: BackupReport, { timestampMs: atMs }: Now): Backups {
+  const { member, outcome, maxAgeMs = before.maxAgeMs } = report
+  const isRegular = report.maxAgeMs !== undefined
+  // Only a regular backup shows whether the regular backups of its member work.
+  const failing = maxAgeMs === null ? [] : before.failing.filter((each) => !isRegular || each.member !== member)
+  if (outcome.kind === 'saved') {
+    const { index, sizeBytes, isComplete } = outcome
+    return { ...before, newest: { atMs, member, index, sizeBytes, isComplete }, failing, maxAgeMs }
+  }
+  const lastFailure = { atMs, member, reason: outcome.reason }
+  if (isRegular && maxAgeMs !== null) failing.push(lastFailure)
+  return { ...before, lastFailure, failing: failing.slice(-maxFailing), maxAgeMs }
+}
+
+/** Leaves out unknown fields, which a snapshot from elsewhere may have. */
+export function loadBackups({ newest, lastFailure, failing, maxAgeMs, kept }: Backups): Backups {
+  const failureOf = ({ atMs, member, reason }: ValueOf<typeof Failure>) => ({ atMs, member, reason })
+  return {
+    newest: newest && {
+      atMs: newest.atMs,
+      member: newest.member,
+      index: newest.index,
+      sizeBytes: newest.sizeBytes,
+      isComplete: newest.isComplete,
+    },
+    lastFailure: lastFailure && failureOf(lastFailure),
+    failing: failing.map(failureOf),
+    maxAgeMs,
+    ...(kept && { kept: kept.map(({ atMs, member, index }) => ({ atMs, member, index })) }),
+  }
+}

@@ -1,0 +1,67 @@
+// Which fields an add has, and which cluster version knows each of them. The lists follow from the table of options, so
+// that a new option is neither dropped from the log nor applied before its version.
+
+import { clusterVersions, since } from '../../../common/cluster-version.ts'
+import { addOptionRows, byName, jobSettingRows } from '../../../common/job-options.ts'
+import { compileCopy, compileHasAny } from './field-lists.ts'
+import { type AddJob, type JobSettings, type JobTarget, jobTarget } from './job-changes.ts'
+
+export type Added = Omit<AddJob, 'op'>
+
+const fieldsSince: Readonly<Record<keyof Added, number>> = {
+  queue: since.jobs,
+  json: since.jobs,
+  ...byName(addOptionRows, (row) => row.since),
+  settings: since.jobDetails,
+  meta: since.jobDetails,
+  parent: since.children,
+  numbered: since.numberedJobs,
+  toFront: since.places,
+  toBack: since.places,
+}
+const settingsSince = byName(jobSettingRows, (row) => row.since)
+
+/** Compiles a test of whether an add has any other field than these. A new field therefore counts as another one. */
+export function compileHasMoreThan(...names: readonly (keyof Added)[]): (added: Added) => boolean {
+  return compileHasAny(Object.keys(fieldsSince).filter((name) => !names.includes(name as keyof Added)))
+}
+
+function namesWhere(versions: Readonly<Record<string, number>>, test: (version: number) => boolean): readonly string[] {
+  return Object.entries(versions).flatMap(([name, version]) => (test(version) ? [name] : []))
+}
+
+function fieldsAt(version: number) {
+  const isKnown = (own: number) => own <= version
+  const isNew = (own: number) => own === version
+  return {
+    version,
+    copyKnown: compileCopy<Added>(namesWhere(fieldsSince, isKnown)),
+    copyKnownSettings: compileCopy<JobSettings>(namesWhere(settingsSince, isKnown)),
+    hasNew: compileHasAny(namesWhere(fieldsSince, isNew)),
+    hasNewSetting: compileHasAny(namesWhere(settingsSince, isNew)),
+  }
+}
+
+const first = fieldsAt(since.jobs)
+/** Oldest first. */
+const later = clusterVersions.filter((version) => version > since.jobs).map(fieldsAt)
+
+/** From this cluster version on, a cluster knows every field of an add. */
+const allFieldsSince = Math.max(...Object.values(fieldsSince), ...Object.values(settingsSince))
+
+/** Earlier releases ignore the fields that they do not know. So every node must, until their cluster version. */
+export function asKnown(added: Added, version: number): Added {
+  if (version >= allFieldsSince) return added
+  const { copyKnown, copyKnownSettings } = later.findLast((fields) => fields.version <= version) ?? first
+  const known = copyKnown(added)
+  return known.settings === undefined ? known : { ...known, settings: copyKnownSettings(known.settings) }
+}
+
+/** The first cluster version that ignores none of its fields. */
+export function versionOfAdd(added: Added | JobTarget): number {
+  const { settings = {} } = added
+  return (later.findLast(({ hasNew, hasNewSetting }) => hasNew(added) || hasNewSetting(settings)) ?? first).version
+}
+
+/** Copies what the job of a schedule takes, because a command may have any other fields. */
+export const copyTarget = compileCopy<JobTarget>(Object.keys(jobTarget))

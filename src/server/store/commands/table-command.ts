@@ -1,0 +1,71 @@
+// Every command that changes the tables of the store (../tables.ts), and the cluster version that each needs. A command
+// is one line of JSON, except in the form of ../transaction-lines.ts.
+
+import { since } from '../../../common/cluster-version.ts'
+import { isIndex } from '../../json/json.ts'
+import { either, flag, listOf, object, oneOf, optional, type ValueOf } from '../shape.ts'
+import { BackupCommand } from './backup-commands.ts'
+import { name } from './fields.ts'
+import { limits } from './limits.ts'
+import { QueueCommand } from './queue-commands.ts'
+import { ScheduleCommand } from './schedule-commands.ts'
+import { SessionCommand } from './session-commands.ts'
+import { Transaction, type TransactionChange } from './transaction.ts'
+
+export const TableCommand = either(
+  /**
+   * Independent transactions, applied in order. No two of them change the same key or job. `digest` is that of the
+   * command before `recover` rewrote it, as `Renumbered` in ../command.ts explains.
+   */
+  object({ op: oneOf('transactions'), list: listOf(Transaction, limits.transactionsPerEntry), digest: optional(name) }),
+  /** Tells the store the time, and lets it do what is due. */
+  object({ op: oneOf('sweep') }),
+  object({ op: oneOf('limit-bytes'), maxBytes: isIndex }),
+  /** While the leader's disk is full, it may refuse finishes. So `maxRun` does not count. */
+  object({ op: oneOf('disk-full'), isFull: flag }),
+  SessionCommand,
+  QueueCommand,
+  ScheduleCommand,
+  BackupCommand,
+  /** Only carries a signature. `isAction`: it stands for an action outside the store, such as a change of members. */
+  object({ op: oneOf('note'), isAction: flag }),
+)
+export type TableCommand = ValueOf<typeof TableCommand>
+
+const laterOps: Partial<Record<TableCommand['op'], number>> = {
+  'disk-full': since.fullDisks,
+  silence: since.silentSessions,
+  'delete-queue': since.deletingQueues,
+  'free-ids': since.keptIds,
+  'end-pauses': since.timedPauses,
+  backup: since.backupReports,
+  'pause-all': since.pausedRestores,
+  resume: since.pausedRestores,
+  note: since.audit,
+}
+
+/** The cluster version that a command needs. Below it, the command is as invalid as it is for an earlier release. */
+export function versionOf({ op }: Pick<TableCommand, 'op'>): number {
+  return laterOps[op] ?? since.tables
+}
+
+/**
+ * Whether the command holds more than earlier releases can ignore. They take it as invalid, so every node must, until
+ * `since.jobTransactions`.
+ */
+export function needsJobTransactions(command: TableCommand): boolean {
+  if (command.op === 'remove-jobs') return command.state === 'blocked'
+  const isLater = (change: TransactionChange) =>
+    change.op === 'finish'
+      ? change.outcome === 'snoozed' || change.outcome === 'blocked' || change.outcome === 'lost'
+      : change.op === 'take' || change.op === 'draw-number' || change.op === 'publish' || change.op.endsWith('-job')
+  return (
+    command.op === 'transactions' &&
+    command.list.some(({ conditions, changes }) => conditions?.some(({ op }) => op === 'job') || changes.some(isLater))
+  )
+}
+
+/** The same for `since.messages`. */
+export function needsMessages(command: TableCommand): boolean {
+  return command.op === 'transactions' && command.list.some(({ changes }) => changes.some(({ op }) => op === 'send'))
+}

@@ -1,0 +1,112 @@
+// The idempotency keys of the last day, in log order, so that the oldest key always expires first. Age is counted in
+// cluster time, because a wrong wall clock or an outage must not use it up. Long results have a limit of their own.
+// Above it, the oldest ones are forgotten and their keys stay, so that a repeat is refused and takes no effect.
+
+import { since } from '../../common/cluster-version.ts'
+import type { EntryId } from '../raft/entry.ts'
+
+export interface KeyedCommand {
+  readonly key: string
+  readonly id: EntryId
+  readonly timestampMs: number
+  readonly clusterTimeMs: number
+  /** Digest of kind and payload. It shows whether a later command under the same key is the same command. */
+  readonly digest: string
+  /** Result of the store. Null for a command of the application, because delivery keeps those results. */
+  readonly resultJson: string | null
+}
+
+export const keyLifetimeMs = 24 * 60 * 60 * 1000
+/** Every key is kept for at least this long, even above the limit, so that a client can repeat its request. */
+export const minKeyLifetimeMs = 60 * 1000
+
+/** Stands for a result that took too much memory. */
+export const forgottenResult = '{"forgotten":true}'
+
+/** How many keys a command counts for. The long result of a transaction takes the memory of several. */
+export function weightOf({ resultJson }: KeyedCommand): number {
+  return 1 + ((resultJson?.length ?? 0) >> 8)
+}
+
+export class IdempotencyTable {
+  readonly #byKey = new Map<string, KeyedCommand>()
+  /** In log order. Commands before `#oldest` have expired. */
+  #queue: KeyedCommand[] = []
+  #oldest = 0
+  /** No command before this position has a long result. */
+  #oldestLong = 0
+  #weight = 0
+
+  get weight(): number {
+    return this.#weight
+  }
+
+  get size(): number {
+    return this.#queue.length - this.#oldest
+  }
+
+  /** Null when the table is empty. */
+  get oldest(): KeyedCommand | null {
+    return this.#queue[this.#oldest] ?? null
+  }
+
+  find(key: string): KeyedCommand | null {
+    return this.#weight === 0 ? null : (this.#byKey.get(key) ?? null)
+  }
+
+  /** The command's entry must come after the entries of all other commands. */
+  add(command: KeyedCommand): void {
+    this.#byKey.set(command.key, command)
+    this.#queue.push(command)
+    this.#weight += weightOf(command)
+  }
+
+  /** When the table is at a limit: the cluster time of the command that must give way next. */
+  blockingSinceMs(maxKeys: number, version: number): number | undefined {
+    if (version < since.forgottenResults) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
+    if (this.#weight - this.size >= maxKeys) return this.#firstLong()?.clusterTimeMs
+    return this.size < maxKeys ? undefined : this.oldest?.clusterTimeMs
+  }
+
+  expire(clusterTimeMs: number, maxKeys: number, version: number): void {
+    if (version >= since.forgottenResults) this.#forgetLongResults(clusterTimeMs, maxKeys)
+    for (let oldest = this.oldest; oldest !== null; oldest = this.oldest) {
+      const ageMs = clusterTimeMs - oldest.clusterTimeMs
+      const count = version >= since.forgottenResults ? this.size : this.#weight
+      const isExpired = ageMs >= keyLifetimeMs || (count > maxKeys && ageMs >= minKeyLifetimeMs)
+      if (!isExpired) break
+      this.#oldest++
+      this.#weight -= weightOf(oldest)
+      if (this.#byKey.get(oldest.key) === oldest) this.#byKey.delete(oldest.key)
+    }
+    // Copies the queue only when more than half of it has expired, so that the average cost per key is constant.
+    if (this.#oldest > 1024 && this.#oldest * 2 > this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#oldest)
+      this.#oldestLong = Math.max(this.#oldestLong - this.#oldest, 0)
+      this.#oldest = 0
+    }
+  }
+
+  #forgetLongResults(clusterTimeMs: number, maxWeight: number): void {
+    while (this.#weight - this.size > maxWeight) {
+      const long = this.#firstLong() as KeyedCommand
+      if (clusterTimeMs - long.clusterTimeMs < minKeyLifetimeMs) return
+      const short = { ...long, resultJson: forgottenResult }
+      this.#queue[this.#oldestLong] = short
+      if (this.#byKey.get(long.key) === long) this.#byKey.set(long.key, short)
+      this.#weight -= weightOf(long) - 1
+    }
+  }
+
+  #firstLong(): KeyedCommand | undefined {
+    this.#oldestLong = Math.max(this.#oldestLong, this.#oldest)
+    while (this.#oldestLong < this.#queue.length && weightOf(this.#queue[this.#oldestLong] as KeyedCommand) === 1)
+      this.#oldestLong++
+    return this.#queue[this.#oldestLong]
+  }
+
+  /** All commands that have not expired, in log order. */
+  all(): readonly KeyedCommand[] {
+    return this.#queue.slice(this.#oldest)
+  }
+}

@@ -1,0 +1,181 @@
+// Adds a job, unless it matches one that exists: by its id, by its place among the children of its parent, or by its
+// unique key. A transaction first asks `growthOfAdd` for each of its adds, and calls `addJob` only if all can pass.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { RefusalCode } from '../commands/refusals.ts'
+import type { Now } from '../entry-context.ts'
+import { memoryOf } from '../size.ts'
+import { type Added, asKnown, copySettings, detailsOf, isPlain } from './added.ts'
+import { withRoot } from './begun.ts'
+import { dueMsOf } from './editing.ts'
+import { expiresFromMs } from './expiry.ts'
+import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
+import { blockedWith } from './life.ts'
+import { hasSignals, isTooLarge, patched, receivedOf } from './meta.ts'
+import type { Queue } from './queue.ts'
+import type { Queues } from './queues.ts'
+import { awaitingWith } from './signals.ts'
+
+export interface AddResult {
+  readonly id: string
+  readonly existed: boolean
+}
+
+export interface Growth {
+  readonly jobs: 0 | 1
+  readonly bytes: number
+}
+
+/** `replaced`: the job that gets the data of the add. */
+interface Match {
+  readonly id: string
+  readonly replaced?: Job
+}
+
+/** What the add would put into its queue, or why it is impossible. */
+export function growthOfAdd(queues: Queues, given: Added, version: number): Growth | RefusalCode {
+  const added = asKnown(given, version)
+  const { json, parent } = added
+  if (!queues.hasRoomFor(added.queue)) return 'too-many-queues'
+  if (parent !== undefined && !queues.isRunning(parent)) return 'job-passed-on'
+  const match = matchOf(queues, added)
+  if (match?.replaced !== undefined) return growthOfReplace(match.replaced, added, version)
+  if (match !== null) return { jobs: 0, bytes: 0 }
+  const bytes = jobOverheadBytes + (version >= since.wideCharacters ? memoryOf(json) : Buffer.byteLength(json))
+  if (isPlain(added)) return { jobs: 1, bytes }
+  const details = detailsOf(added, 0)
+  return isTooLarge(details.meta) ? 'meta-too-large' : { jobs: 1, bytes: bytes + detailsBytes(details) }
+}
+
+/** `isNamed` is false for the id of a schedule's job, which need not stay in use. */
+export function addJob(
+  queues: Queues,
+  given: Added,
+  version: number,
+  now: Now,
+  isNamed = given.id !== undefined,
+): AddResult {
+  let added = asKnown(given, version)
+  const queue = queues.change(added.queue)
+  const match = matchOf(queues, added)
+  if (match !== null) {
+    if (match.replaced !== undefined) replace(queues, match.replaced, { added, version, now })
+    return { id: match.id, existed: true }
+  }
+  if (added.numbered && added.id === undefined) added = { ...added, id: queue.nextNumber() }
+  deleteRemains(queue, added)
+  const { group = null, priority = 0, json, unique } = added
+  const sequence = ++queues.sequence
+  // The time keeps ids apart after a backup was restored. An index could not, because `recover` changes indexes.
+  let id = added.id ?? [now.timestampMs, sequence].join('-')
+  while (queue.jobs.getStored(id) !== undefined || queue.keptIds.stateOf(id) !== undefined)
+    id = [now.timestampMs, ++queues.sequence].join('-')
+  const dueMs = Math.min(dueMsOf(added, now), now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
+  const atMs = dueMs > now.timestampMs ? dueMs : (expiresFromMs(added, queue.settings, now) ?? dueMs)
+  const state = atMs > now.timestampMs ? 'delayed' : 'waiting'
+  // `addedMsOf` reads the time of adding from an id of the store, or from the `atMs` of a named job that waits.
+  const needsTime = added.id !== undefined && (atMs !== now.timestampMs || !isNamed) && version >= since.jobDetails
+  let details = noDetails
+  if (needsTime || !isPlain(added)) {
+    const isAway = unique !== undefined && queue.jobs.uniqueKeys.isHeld(unique)
+    details = detailsOf(
+      added,
+      adopt(queues, added, id),
+      added.id === undefined ? undefined : now.timestampMs,
+      isAway || undefined,
+    )
+    const { parent } = details
+    if (parent !== undefined && version >= since.roomRules)
+      details = withRoot(details, queues.get(parent.queue)?.jobs.get(parent.id))
+  }
+  queue.totals.added++
+  const job = { id, isNamed, sequence, group, priority, state, atMs, runs: noRuns, json, details } as const
+  queue.life.add(
+    hasSignals(details.meta)
+      ? jobWith(job, { state: 'blocked', atMs: now.timestampMs, details: blockedWith(details, awaitingWith(added)) })
+      : jobWith(job),
+  )
+  return { id, existed: false }
+}
+
+/** Null when the add makes a new job. */
+function matchOf(queues: Queues, { queue: name, id, parent, unique, replace }: Added): Match | null {
+  const queue = queues.get(name)
+  if (id !== undefined && queue?.usesId(id)) return { id }
+  if (parent !== undefined) {
+    const family = queues.get(parent.queue)?.jobs.get(parent.id)?.details.family
+    return (family === undefined ? undefined : queues.families.linkAt({ ...parent, family })) ?? null
+  }
+  const job = unique === undefined ? undefined : queue?.jobs.uniqueKeys.unstartedOf(unique)
+  if (job === undefined || queue?.jobs.isDeleted(job)) return null
+  return replace ? { id: job.id, replaced: job } : { id: job.id }
+}
+
+function growthOfReplace(job: Job, added: Added, version: number): Growth | RefusalCode {
+  const details = replacedDetails(job, added, version)
+  if (isTooLarge(details.meta)) return 'meta-too-large'
+  const bytes = memoryOf(added.json) - memoryOf(job.json) + detailsBytes(details) - detailsBytes(job.details)
+  return { jobs: 0, bytes }
+}
+
+/**
+ * Debounce: the job gets the data, the due time and every option that the add gives, and waits again. It keeps its id,
+ * its signals and its messages. Before `since.replacingOptions`, it gets only the data and the due time.
+ */
+function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
+  const { life, settings } = queues.change(added.queue)
+  const { timestampMs } = now
+  const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
+  const dueMs = Math.min(dueMsOf(added, now), latestMs)
+  const { group = job.group, priority = job.priority } = version >= since.replacingOptions ? added : job
+  // In another group, a later job may be running.
+  const sequence = group === job.group ? job.sequence : ++queues.sequence
+  const edit = { json: added.json, group, priority, sequence, details: replacedDetails(job, added, version) }
+  const fromMs = expiresFromMs({ ...added, settings: edit.details.settings }, settings, now)
+  const getsSignal = (edit.details.meta?.signals ?? 0) > (job.details.meta?.signals ?? 0)
+  if (job.state === 'blocked' || getsSignal) life.awaitSignals(job, { atMs: dueMs }, edit)
+  else if (dueMs > timestampMs) life.reschedule(job, dueMs, edit)
+  // A job that is due already keeps the time since which it waits, unless its new data would then expire too early.
+  else life.reschedule(job, fromMs ?? Math.min(job.atMs, timestampMs), edit)
+}
+
+function replacedDetails({ group, details }: Job, added: Added, version: number): Details {
+  const edits = (details.edits ?? 0) + 1
+  if (version < since.replacingOptions) return { ...details, edits }
+  const given = detailsOf(added, null)
+  const settings = Object.entries(given.settings ?? {}).filter(([, value]) => value !== undefined)
+  return {
+    ...details,
+    edits,
+    name: given.name ?? details.name,
+    // The copy has a fixed order of fields. Otherwise a node that has loaded a snapshot would write another row.
+    settings: details.settings
+      ? copySettings({ ...details.settings, ...Object.fromEntries(settings) })
+      : given.settings,
+    // The jobs of a group keep their order.
+    place: (added.group ?? group) === null ? (given.place ?? details.place) : undefined,
+    meta: added.meta === undefined ? details.meta : patched(given.meta, receivedOf(details.meta)),
+  }
+}
+
+/** Jobs that count as gone may still have the id or the unique key. */
+function deleteRemains({ jobs, life, isBeingDeleted }: Queue, { id, unique }: Added): void {
+  const old = id === undefined ? undefined : jobs.getStored(id)
+  if (old !== undefined) life.delete(old)
+  if (unique === undefined || !isBeingDeleted) return
+  for (const job of [jobs.uniqueKeys.holderOf(unique), jobs.uniqueKeys.unstartedOf(unique)])
+    if (job !== undefined && jobs.isDeleted(job)) life.delete(job)
+}
+
+/** Links the new job to its parent, and returns their family. Null if an earlier change has ended the parent. */
+function adopt(queues: Queues, added: Added, id: string): number | null {
+  if (added.parent === undefined) return null
+  const { queue: name, step, position } = added.parent
+  const parent = queues.get(name)?.jobs.get(added.parent.id)
+  if (parent === undefined || parent.state === 'done' || parent.state === 'cancelled') return null
+  const queue = queues.change(name)
+  const family = queue.familyOf(parent)
+  if (family !== parent.details.family) queue.life.edit(parent, { details: { ...parent.details, family } })
+  queues.families.link({ family, step, position, queue: added.queue, id })
+  return family
+}

@@ -1,0 +1,311 @@
+// The start of an attempt, and what follows each of its ends.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { AskedHold, FinishJob } from '../commands/job-changes.ts'
+import type { Budget } from '../entry-context.ts'
+import { heldRuns } from './holds.ts'
+import {
+  type Attempt,
+  type Details,
+  isSuspect,
+  type Job,
+  maxHistory,
+  type Runs,
+  unrecorded,
+  workflowVersionOf,
+} from './job.ts'
+import { hasSignals, patched } from './meta.ts'
+import type { OpenQueue, StoreState } from './open-queue.ts'
+import { withRequestedPlace } from './places.ts'
+import { stopWithinMs } from './stopping.ts'
+import { suspends, wakeMsOf, withWaits } from './waits.ts'
+import { doubled, maxPauseMs } from './workers.ts'
+
+interface Failure {
+  readonly error: string | null
+  readonly stack: string | undefined
+  readonly step?: string | undefined
+  /** Whether the worker may be the cause. */
+  readonly pausesSlot: boolean
+}
+
+const noFailure: Failure = { error: null, stack: undefined, pausesSlot: false }
+const timeOut: Failure = { ...noFailure, pausesSlot: true }
+
+export class Attempts {
+  readonly #queue: OpenQueue
+  readonly #store: StoreState
+  /**
+   * The last start and the last end of an attempt. Jobs that start and end together share their `Runs`, with or without
+   * options. That saves 230 bytes for each kept result, and about 12 % of the memory of a node with many small jobs.
+   */
+  #started: { readonly before: Runs; readonly runs: Runs } | null = null
+  #stopped: { readonly before: Runs; readonly index: number; readonly runs: Runs } | null = null
+
+  constructor(queue: OpenQueue, store: StoreState) {
+    this.#queue = queue
+    this.#store = store
+  }
+
+  start(job: Job, session: string): void {
+    this.giveToWorker(this.#queue.life.start(job, this.#runsOfStart(job.runs, session)))
+    this.#store.sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
+  }
+
+  /** Also for a running job from a snapshot. */
+  giveToWorker(job: Job): void {
+    const session = job.runs.session as string
+    this.#queue.workers.start(session, job.id, job.runs.token)
+    if (isSuspect(job)) this.#store.sessions.countSuspect(session, 1)
+  }
+
+  finish(job: Job, finish: FinishJob): void {
+    const { outcome, meta } = finish
+    const hasPatch = meta !== undefined && this.#store.version >= since.finishOptions
+    const edited = hasPatch
+      ? { ...job.details, meta: patched(job.details.meta, meta), edits: (job.details.edits ?? 0) + 1 }
+      : job.details
+    const details = this.#store.version >= since.places ? withRequestedPlace(edited, job.group, finish) : edited
+    if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
+    else if (outcome === 'failed') this.#reportFailure(job, finish, details)
+    else if (suspends(finish)) this.#suspend(job, withWaits(details, finish, this.#store.now.timestampMs))
+    else if (outcome === 'blocked') this.#block(job, details)
+    else if (outcome === 'lost') this.#lose(job, details)
+    else if (outcome === 'released') this.#tryAgain(job, this.#stopUnspent(job, outcome), 0, details)
+    else if (finish.held !== undefined && this.#store.version >= since.workflowVersions)
+      this.#hold(job, finish.held, { durationMs: finish.retryInMs ?? 0, details })
+    else if (finish.leavesGroup) this.#sleep(job, finish.retryInMs ?? 0, details)
+    else this.#snooze(job, finish.retryInMs ?? 0, details)
+  }
+
+  timeOut(job: Job): void {
+    this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts))
+  }
+
+  /** The attempt gives way to the lead. See room.ts. */
+  evict(job: Job): void {
+    const lockMs = this.#queue.workers.lockMsOf(job.runs.session as string)
+    const runs = this.#withinRoom(job, this.#stopUnspent(job, 'released'))
+    this.#keepPlace(job, lockMs, true)
+    this.#queue.life.evict(job, runs)
+  }
+
+  /** The session has ended. Takes its jobs back, as far as the budget allows. */
+  dismiss(session: string, isOrderly: boolean, budget: Budget): void {
+    const { workers, jobs } = this.#queue
+    const mayRun = this.#store.sessions.isOutOfReach(session)
+    workers.dismiss(session)
+    for (const attempt of jobs.stopping.all())
+      if (attempt.session === session && !(mayRun && attempt.isLocked)) jobs.setStopping(attempt, false)
+    for (const id of workers.jobIdsOf(session).slice(0, budget.left)) {
+      budget.left--
+      const job = jobs.getStored(id) as Job
+      if (isOrderly) this.#tryAgain(job, this.#stopUnspent(job, 'released'), 0, job.details)
+      else this.#lose(job, job.details)
+    }
+  }
+
+  /** A crash is rarely the fault of the job, so the first one causes no pause. */
+  #lose(job: Job, details: Details): void {
+    const wasLost = job.runs.history.some(({ outcome }) => outcome === 'lost')
+    this.#fail(job, this.stop(job, 'lost'), wasLost ? this.#backoffMs(job, job.runs.attempts - 1) : 0, details)
+  }
+
+  /** Takes a running job from its worker. The caller gives the job its next state, with these runs. */
+  stop(job: Job, outcome: Attempt['outcome'], { error, stack, step, pausesSlot }: Failure = noFailure): Runs {
+    const { id, runs, atMs } = job
+    const { attempts, token } = runs
+    const { sessions, now } = this.#store
+    const { name, workers } = this.#queue
+    const session = runs.session as string
+    const { clusterTimeMs, timestampMs: endedMs } = now
+    // A cancelled job never starts again, so it needs no lock.
+    const lockMs = outcome === 'timed-out' || outcome === 'lost' ? workers.lockMsOf(session) : 0
+    workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
+    if (isSuspect(job)) sessions.countSuspect(session, -1)
+    sessions.notify({ about: 'job', session, queue: name, id })
+    const mayGoOn = outcome === 'cancelled' || outcome === 'timed-out' || (lockMs > 0 && !sessions.isOpen(session))
+    if (mayGoOn && this.#store.version >= since.stoppingAttempts) this.#keepPlace(job, lockMs)
+    const last = this.#stopped?.before === runs && this.#stopped.index === now.index ? this.#stopped.runs : null
+    const same = last?.history.at(-1)
+    if (same?.outcome === outcome && same.error === error && same.stack === stack && same.step === step)
+      return last as Runs
+    const worker = this.#store.version >= since.attemptDetails ? sessions.get(session) : undefined
+    const attempt = {
+      token,
+      outcome,
+      error,
+      endedMs,
+      worker: worker?.number,
+      label: worker?.label ?? undefined,
+      startedMs: worker && atMs,
+      stack,
+    }
+    // Few attempts have a step, and a field would cost memory in every kept result.
+    const ended = step === undefined ? attempt : { ...attempt, step }
+    const history = runs.history.length === 0 ? [ended] : runs.history.slice(1 - maxHistory).concat(ended)
+    const stopped = { attempts, session: null, token: 0, clusterTimeMs, history }
+    this.#stopped = { before: runs, index: now.index, runs: stopped }
+    return stopped
+  }
+
+  /** The handler of the running job may go on for a while. */
+  #keepPlace({ id, group, runs, details: { unique } }: Job, lockMs: number, isEvicted?: true): void {
+    const { sessions, now } = this.#store
+    const session = runs.session as string
+    const isOpen = sessions.isOpen(session)
+    const attempt = {
+      id,
+      token: runs.token,
+      session,
+      group,
+      unique,
+      // A session is lost only after its process has had the time to notice.
+      untilMs: isOpen ? now.clusterTimeMs + stopWithinMs + lockMs : now.clusterTimeMs + lockMs,
+      isEvicted,
+      isLocked: lockMs > 0 || undefined,
+    }
+    if (isOpen || (lockMs > 0 && sessions.isOutOfReach(session))) this.#queue.jobs.setStopping(attempt, true)
+  }
+
+  #stopUnspent(job: Job, outcome: Attempt['outcome']): Runs {
+    return { ...this.stop(job, outcome), attempts: Math.max(job.runs.attempts - 1, 0) }
+  }
+
+  #succeed(job: Job, result: string, details: Details): void {
+    const { totals, jobs, settings } = this.#queue
+    // A crowded store deletes a whole job a second later, so its data does not hold room for long.
+    const keepsData =
+      this.#store.version >= since.keptData && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
+    totals.done++
+    const done = this.#queue.life.succeed(job, result, {
+      runs: this.#ofLastAttempt(job, this.stop(job, 'done')),
+      details,
+    })
+    if (!keepsData) return
+    jobs.keptData.add(done, job.json)
+    if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
+  }
+
+  #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep, step }: FinishJob, details: Details): void {
+    const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
+    // A handler that puts its job away has judged the job. That says nothing against the worker.
+    const isVerdict =
+      this.#store.version >= since.fairBlame &&
+      retryInMs !== undefined &&
+      (retryInMs === null || retryInMs >= maxPauseMs)
+    const runs = this.stop(job, 'failed', {
+      error,
+      stack: this.#store.version >= since.attemptDetails ? stack : undefined,
+      step,
+      pausesSlot: !isVerdict,
+    })
+    // Another attempt would only find the same failed step, or the same failed children.
+    if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.failedSteps))
+      this.#fail(job, runs, null, { ...details, failedStep })
+    else this.#fail(job, runs, pauseMs, details)
+  }
+
+  #suspend(job: Job, waiting: Details): void {
+    const hasChildren = waiting.waits?.open.at(-1)?.kind === 'children'
+    const details = hasChildren ? { ...waiting, family: this.#queue.familyOf(job) } : waiting
+    const wakeMs = wakeMsOf(details)
+    if (wakeMs === undefined) this.#block(job, details)
+    else this.#sleep(job, Math.max(wakeMs - this.#store.now.timestampMs, 0), details)
+  }
+
+  /** Release 0.5 gives the job its own details, and its snapshots show that. */
+  #snooze(job: Job, durationMs: number, details: Details): void {
+    const kept = this.#store.version >= since.sharedDetails ? details : { ...details }
+    this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
+  }
+
+  /** The job keeps its open waits, and its place in its group. */
+  #hold(job: Job, asked: AskedHold, { durationMs, details }: { durationMs: number; details: Details }): void {
+    const { workers, life } = this.#queue
+    const session = job.runs.session as string
+    if (asked.forNewerWorker) workers.noteLackOf(session, workflowVersionOf(job) ?? 1)
+    else workers.noteHold(session)
+    const runs = heldRuns(job, { stopped: this.#stopUnspent(job, 'snoozed'), asked }, this.#store)
+    life.tryAgain(job, durationMs, { runs, details })
+  }
+
+  /** The job leaves its group. Signals that were set while it ran block it now. */
+  #sleep(job: Job, durationMs: number, details: Details): void {
+    const { version, now } = this.#store
+    const runs = this.#stopUnspent(job, 'snoozed')
+    if (version >= since.signalsInSleep && hasSignals(details.meta))
+      this.#queue.life.block(
+        job,
+        { atMs: now.timestampMs + durationMs },
+        { runs: this.#withinRoom(job, runs), details },
+      )
+    else this.#tryAgain(job, runs, durationMs, { ...details, isAway: true })
+  }
+
+  #block(job: Job, details: Details): void {
+    const awaiting = hasSignals(details.meta) ? { forChildren: details.family !== undefined || undefined } : undefined
+    const family =
+      awaiting === undefined || awaiting.forChildren ? this.#queue.familyOf({ id: job.id, details }) : undefined
+    const runs = this.#withinRoom(job, this.#stopUnspent(job, 'blocked'))
+    this.#queue.life.block(job, awaiting, { runs, details: { ...details, family } })
+  }
+
+  /** `pauseMs` is null when no attempt may follow. */
+  #fail(job: Job, runs: Runs, pauseMs: number | null, details = job.details): void {
+    const { totals, settings } = this.#queue
+    if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
+      totals.failed++
+      this.#queue.life.fail(job, { runs: this.#ofLastAttempt(job, runs), details })
+    } else {
+      totals.retried++
+      this.#tryAgain(job, runs, pauseMs, details)
+    }
+  }
+
+  #tryAgain(job: Job, runs: Runs, pauseMs: number, details: Details): void {
+    this.#queue.life.tryAgain(job, pauseMs, { runs: this.#withinRoom(job, runs), details })
+  }
+
+  /**
+   * Retention bounds the other ended jobs, but a child stays as long as its parent. It must leave the lead its room.
+   */
+  #ofLastAttempt(job: Job, runs: Runs): Runs {
+    return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs
+  }
+
+  /**
+   * Leaves the attempt that has just ended out of the history if the store is full. The store never refuses a failure
+   * or a wait, because an outage could then block all slots. So these must not take more room: ten snoozes would make
+   * a small job six times as large.
+   *
+   * Lost attempts tell which job crashes its workers, so they may use the reserve, apart from the lead's part.
+   */
+  #withinRoom(job: Job, runs: Runs): Runs {
+    const { isFull, isTight, version } = this.#store
+    const outcome = runs.history.at(-1)?.outcome
+    if (version >= since.roomRules) return (outcome === 'lost' ? isTight : isFull) ? unrecorded(job, runs) : runs
+    const isLeftOut = this.#store.version >= since.reserve && isFull && (outcome === 'failed' || outcome === 'released')
+    return isLeftOut ? { ...runs, history: job.runs.history } : runs
+  }
+
+  /** Up to a quarter is added, so that jobs that have failed together do not return together. */
+  #backoffMs({ sequence, details: { settings: own } }: Job, attempts: number): number {
+    const leastMs = own?.minBackoffMs ?? this.#queue.settings.minBackoffMs
+    const mostMs = Math.max(leastMs, own?.maxBackoffMs ?? this.#queue.settings.maxBackoffMs)
+    const pauseMs = doubled(leastMs, Math.max(attempts - 1, 0), mostMs)
+    if (this.#store.version < since.backoffJitter) return pauseMs
+    const hash = Math.imul(sequence + 7919 * attempts, 0x9e3779b1) >>> 24
+    return Math.min(pauseMs + Math.floor((pauseMs * hash) / 1024), mostMs)
+  }
+
+  #runsOfStart(before: Runs, session: string): Runs {
+    const { index: token, clusterTimeMs } = this.#store.now
+    const last = this.#started
+    if (last?.before === before && last.runs.token === token && last.runs.session === session) return last.runs
+    const runs = { attempts: before.attempts + 1, session, token, clusterTimeMs, history: before.history }
+    if (before.held !== undefined) return { held: before.held, ...runs }
+    this.#started = { before, runs }
+    return runs
+  }
+}

@@ -1,0 +1,148 @@
+// Conditions on a job, and the changes that people and handlers make to one.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { JobCondition, UpdateJob } from '../commands/job-changes.ts'
+import type { RefusalCode } from '../commands/refusals.ts'
+import { restarts } from '../commands/transaction.ts'
+import type { Now } from '../entry-context.ts'
+import { memoryOf } from '../size.ts'
+import { isHeld, withoutHold } from './holds.ts'
+import { withReadMarks } from './inbox.ts'
+import { hasEnded, isPausing, type Job, jobVersion, lastEndOf, type Wait } from './job.ts'
+import { type Edit, phaseOf } from './life.ts'
+import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
+import { withRequestedPlace } from './places.ts'
+import type { Queue } from './queue.ts'
+import type { Queues } from './queues.ts'
+import { addsSignal, awaitingAfter } from './signals.ts'
+import { wakeMsOf, withEnd, withEndedBackoffs } from './waits.ts'
+
+export function holds(queues: Queues, condition: JobCondition): boolean {
+  const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
+  const job = queues.get(queue)?.jobs.get(id)
+  if (condition.isMissing) return job === undefined
+  if (job === undefined || (state !== undefined && job.state !== state)) return false
+  if (token !== undefined && (job.state !== 'running' || job.runs.token !== token)) return false
+  if (lacksMeta !== undefined && job.details.meta?.entries.has(lacksMeta)) return false
+  if (hasMeta !== undefined && !job.details.meta?.entries.has(hasMeta)) return false
+  if (awaits !== undefined && awaits !== hasSignals(job.details.meta)) return false
+  return version === undefined || version === jobVersion(job)
+}
+
+/**
+ * Gives the retry of a done job the data that is kept. An earlier change of its transaction may push that data out, so
+ * it is read before the first change.
+ */
+export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
+  const jobs = queues.get(update.queue)?.jobs
+  const job = jobs?.get(update.id)
+  return job?.state === 'done' && update.json === undefined ? { ...update, json: jobs?.keptData.of(job) } : update
+}
+
+/** The bytes that the update adds, or why it is impossible. `isOwn`: the transaction has the token of the job. */
+export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): number | RefusalCode {
+  const { json, priority, retry } = update
+  const { state } = job
+  if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
+  if (retry && !queue.mayRetry(job)) return 'unique-in-use'
+  if ((json ?? priority) !== undefined && !retry && (state === 'done' || state === 'cancelled')) return 'job-ended'
+  // Its children are released, so their results are gone.
+  if (update.keepsSteps && state === 'done') return 'job-ended'
+  // Its handler would save steps that belong to the old data.
+  if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
+  const getsDueTime =
+    state === 'waiting' ||
+    state === 'delayed' ||
+    (phaseOf(job) === 'awaiting-signals' && !job.details.awaiting?.forChildren)
+  if (hasDueTime(update) && !getsDueTime) return 'job-not-waiting'
+  const growth = growthOfMeta(job, metaAfter(queue, job, update))
+  return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
+}
+
+export function growthOfMeta({ details }: Job, meta: Meta | null): number | RefusalCode {
+  return isTooLarge(meta) ? 'meta-too-large' : (meta?.bytes ?? 0) - (details.meta?.bytes ?? 0)
+}
+
+export function update(queue: Queue, job: Job, change: UpdateJob): void {
+  const { json = job.json, priority = job.priority } = change
+  // Children and waits belong to the old data, like saved steps.
+  const restarted = restarts(change) ? { family: undefined, failedStep: undefined, waits: undefined } : {}
+  const meta = metaAfter(queue, job, change)
+  const edited = { ...job.details, ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }
+  const { now, version } = queue.store
+  const endsBackoffs = change.endsBackoffs && version >= since.endingBackoffs
+  const details = withRequestedPlace(
+    endsBackoffs ? withEndedBackoffs(edited, now.timestampMs) : edited,
+    job.group,
+    change,
+  )
+  const wakeMs = wakeMsOf(details)
+  const runs = restarts(change) ? withoutHold(job.runs) : job.runs
+  if (!hasDueTime(change) || wakeMs === undefined) applyEdit(queue, job, change, { json, priority, details, runs })
+  else {
+    // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
+    // A wait that is over keeps its time too, or it could lose a race that it has won, or accept a late message.
+    const dueMs = dueMsOf(change, now)
+    // If its children have woken the job, theirs was the earliest wait, and "run now" must not end another.
+    const isOver = wakeMs <= now.timestampMs || (job.state === 'waiting' && dueMs === now.timestampMs)
+    const moved = isOver ? details : withEnd(details, details.waits?.open[0] as Wait, dueMs)
+    const atMs = isOver ? dueMs : (wakeMsOf(moved) as number)
+    // A job that was due has returned to its group, which it must not hold up while it waits again.
+    const waiting = atMs > now.timestampMs ? { ...moved, isAway: true } : moved
+    applyEdit(queue, job, { ...change, delayMs: undefined, atMs }, { json, priority, details: waiting })
+  }
+}
+
+/** Edits the job. The change may also end or begin a wait for signals, set a due time, or retry the job. */
+export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit & Pick<Job, 'details'>): void {
+  const { now } = queue.store
+  const blocks =
+    !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, edit.details)
+  if (phaseOf(job) === 'awaiting-signals' || (blocks && job.state !== 'running' && !hasEnded(job)))
+    followSignals(queue, job, change, edit)
+  else if (endsWait(job, change)) {
+    const dueMs = dueMsOf(change, now)
+    const runsNow = dueMs === now.timestampMs
+    // "Run now" must not wait for the slot that the job's failure has paused.
+    if (runsNow && isPausing(job)) queue.workers.resume(Number.MAX_SAFE_INTEGER)
+    queue.life.reschedule(job, runsNow && job.state === 'waiting' ? job.atMs : dueMs, edit)
+  } else if (change.retry && (job.state === 'failed' || job.state === 'done') && queue.mayRetry(job)) {
+    const back = retry(queue, job, edit)
+    if (blocks) queue.life.awaitSignals(back, awaitingAfter(back, change))
+  } else queue.life.edit(job, job.state === 'done' ? { ...edit, json: job.json } : edit)
+}
+
+function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit): void {
+  const awaiting = awaitingAfter(job, change)
+  if (change.unblock || !hasSignals(edit.details?.meta ?? null)) life.unblock(job, awaiting, edit)
+  else life.awaitSignals(job, awaiting, edit)
+}
+
+/** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a wait of the handler. */
+function endsWait(job: Job, change: UpdateJob): boolean {
+  if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
+  if (job.state === 'delayed' && isHeld(job) && restarts(change)) return true
+  const sleepsOrIsBlocked = job.details.isAway === true && lastEndOf(job.runs) !== undefined && !hasEnded(job)
+  return sleepsOrIsBlocked && restarts(change)
+}
+
+function retry({ life, jobs }: Queue, job: Job, edit: Edit): Job {
+  if (job.state === 'failed') return life.retry(life.edit(job, edit))
+  // A done job holds its result in place of its data, so it must get its data and its next state in one change.
+  jobs.keptData.delete(job)
+  return life.retry(job, edit)
+}
+
+export function dueMsOf({ delayMs = 0, atMs = 0 }: Pick<UpdateJob, 'delayMs' | 'atMs'>, { timestampMs }: Now): number {
+  return Math.max(atMs, timestampMs + delayMs)
+}
+
+function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
+  return (delayMs ?? atMs) !== undefined
+}
+
+function metaAfter({ store }: Queue, { details }: Job, change: UpdateJob): Meta | null {
+  if (!restarts(change)) return patched(details.meta, change.meta)
+  const meta = store.version >= since.unreadMessages ? withReadMarks(details.meta) : details.meta
+  return patched(withoutSteps(meta, store.version), change.meta)
+}

@@ -1,0 +1,244 @@
+// Parents and their children, over all queues. A family links each step and position of a parent to one child, so that
+// no child is added twice. It counts the open children, and notes what must follow from a change of one of its jobs.
+// cascades.ts then does that, a part with each entry.
+
+import { compareTexts, Ordered } from '../../../common/ordered.ts'
+import { isIndex } from '../../json/json.ts'
+import { errorText, isPlainName, name } from '../commands/fields.ts'
+import { either, object, oneOf, optional, type ValueOf } from '../shape.ts'
+import { memoryOf, type Size } from '../size.ts'
+import { hasEnded, type Job, type Parent } from './job.ts'
+
+export const Family = object({
+  /** A sequence number. The parent's id would not do, because a new job may get it. */
+  number: isIndex,
+  queue: isPlainName,
+  id: name,
+  task: either(
+    /** `release`: the parent is done. `cancel`: it is cancelled, deleted or edited, so its open children are, too. */
+    object({ kind: oneOf('none', 'release', 'cancel') }),
+    /** The failed children of this step are tried again, from this position on. */
+    object({ kind: oneOf('retry'), step: name, position: isIndex }),
+  ),
+})
+export type Family = ValueOf<typeof Family>
+
+/** It stays when its child is deleted, which then counts as failed. */
+export const SavedLink = object({
+  family: isIndex,
+  step: name,
+  position: isIndex,
+  queue: isPlainName,
+  id: name,
+  /** How the child had ended when the parent read it, if the child has changed since. See fixed-outcomes.ts. */
+  ended: optional(oneOf('done', 'failed', 'cancelled')),
+  error: optional(errorText),
+})
+export type FamilyLink = ValueOf<typeof SavedLink> & { readonly result?: string | undefined }
+type LinkPlace = Pick<FamilyLink, 'family' | 'step' | 'position'>
+
+interface Entry {
+  readonly number: number
+  family: Family
+  open: number
+  /** The steps whose children wake the parent, each on its own. `all`: it waits for all its children. */
+  awaited: readonly string[] | 'all'
+}
+
+interface OpenChildren {
+  readonly family: number
+  readonly step: string
+  count: number
+}
+
+const noSteps: readonly string[] = []
+const fixedOutcomeBytes = 256
+const linkOverheadBytes = 192
+
+export class Families {
+  readonly #all = new Ordered<Entry, Pick<Entry, 'number'>>(byNumber)
+  /** The families again, because a copy must not visit each entry. */
+  readonly #families = new Ordered<Family>(byNumber)
+  /** Families with a task, or whose blocked parent can continue. */
+  readonly #due = new Ordered<Entry>(byNumber)
+  readonly #links = new Ordered<FamilyLink, LinkPlace>(byPlace)
+  readonly #openByStep = new Ordered<OpenChildren, Omit<OpenChildren, 'count'>>(byStep)
+  /** Children that wait for their own children. */
+  readonly #blockedChildren = new Ordered<Job, ChildPlace>(byParent)
+  readonly #total: Size
+
+  constructor(total: Size) {
+    this.#total = total
+  }
+
+  get nextDue(): Family | undefined {
+    return this.#due.first?.family
+  }
+
+  get(number: number | undefined): Family | undefined {
+    return this.#find(number)?.family
+  }
+
+  /** Number of children that have not ended. */
+  openIn(number: number | undefined): number {
+    return this.#find(number)?.open ?? 0
+  }
+
+  /** The same for one step. */
+  openAt(family: number | undefined, step: string): number {
+    return family === undefined ? 0 : (this.#findOpen(family, step)?.count ?? 0)
+  }
+
+  /** Number of children that the step has added. */
+  countAt(family: number | undefined, step: string): number {
+    if (family === undefined) return 0
+    const before = this.#links.countBefore({ family, step, position: 0 })
+    return this.#links.countBefore({ family, step, position: Number.MAX_SAFE_INTEGER }) - before
+  }
+
+  /** Adds a family, or gives it another task. */
+  set(family: Family): void {
+    let entry = this.#find(family.number)
+    if (entry === undefined) {
+      entry = { number: family.number, family, open: 0, awaited: noSteps }
+      this.#all.add(entry)
+    }
+    entry.family = family
+    this.#families.put(family)
+    this.#refresh(entry)
+  }
+
+  /** The family must have no links. */
+  delete({ number }: Family): void {
+    const entry = this.#find(number) as Entry
+    this.#due.remove(entry)
+    this.#all.remove(entry)
+    this.#families.remove(entry.family)
+  }
+
+  linkAt(place: LinkPlace): FamilyLink | undefined {
+    const link = this.#links.firstFrom(place)
+    return link !== undefined && byPlace(link, place) === 0 ? link : undefined
+  }
+
+  /** The links of one family from this place on, by step and position. They must not change meanwhile. */
+  *linksFrom(place: LinkPlace): Generator<FamilyLink, void, undefined> {
+    for (const link of this.#links.from(place)) {
+      if (link.family !== place.family) return
+      yield link
+    }
+  }
+
+  link(link: FamilyLink): void {
+    this.#links.add(link)
+    this.#countLink(link.step, 1)
+    this.#total.countFixed(bytesOf(link), 1)
+  }
+
+  unlink(link: FamilyLink): void {
+    this.#links.remove(link)
+    this.#countLink(link.step, -1)
+    this.#total.countFixed(bytesOf(link), -1)
+  }
+
+  /** Call it for each change of a job. See JobTable.replace. */
+  follow(old: Job | null, next: Job | null): void {
+    if (isBlockedChild(old)) this.#blockedChildren.remove(old as Job)
+    if (isBlockedChild(next)) this.#blockedChildren.add(next as Job)
+    if (this.#all.size === 0) return
+    if (old?.details.parent?.isPinned) this.#countLink(old.details.parent.step, 1)
+    if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
+    const opened = Number(isOpenChild(next)) - Number(isOpenChild(old))
+    const above = opened === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
+    if (above !== undefined) {
+      above.open += opened
+      this.#countOpen(above.number, (old ?? next)?.details.parent?.step as string, opened)
+      this.#refresh(above)
+    }
+    const own = this.#find(old?.details.family ?? next?.details.family)
+    if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
+    const isOver = next === null || next.state === 'cancelled' || next.details.family !== own.number
+    if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
+    own.awaited = next === null ? noSteps : awaitedBy(next)
+    this.#refresh(own)
+  }
+
+  /** The oldest child that waits for its own children. */
+  firstBlockedChildOf(family: number | undefined): Job | undefined {
+    const child = family === undefined ? undefined : this.#blockedChildren.firstFrom({ family, sequence: 0 })
+    return child?.details.parent?.family === family ? child : undefined
+  }
+
+  copy(): { readonly families: Iterable<Family>; readonly links: Iterable<FamilyLink> } {
+    return { families: this.#families.copy(), links: this.#links.copy() }
+  }
+
+  /** The count of a child covers its link. So each linked child takes this back, and only links without one count. */
+  #countLink(step: string, sign: number): void {
+    this.#total.countRemains(linkOverheadBytes + memoryOf(step), sign)
+  }
+
+  #find(number: number | undefined): Entry | undefined {
+    const entry = number === undefined ? undefined : this.#all.firstFrom({ number })
+    return entry?.number === number ? entry : undefined
+  }
+
+  #refresh(entry: Entry): void {
+    const { number, awaited } = entry
+    const mayResume = awaited === 'all' ? entry.open === 0 : awaited.some((step) => this.openAt(number, step) === 0)
+    this.#due.remove(entry)
+    if (entry.family.task.kind !== 'none' || mayResume) this.#due.add(entry)
+  }
+
+  #findOpen(family: number, step: string): OpenChildren | undefined {
+    const open = this.#openByStep.firstFrom({ family, step })
+    return open?.family === family && open.step === step ? open : undefined
+  }
+
+  #countOpen(family: number, step: string, opened: number): void {
+    const open = this.#findOpen(family, step)
+    if (open === undefined) this.#openByStep.add({ family, step, count: opened })
+    else if (open.count + opened === 0) this.#openByStep.remove(open)
+    else open.count += opened
+  }
+}
+
+function awaitedBy({ state, details: { isAway, awaiting, waits } }: Job): Entry['awaited'] {
+  if ((state !== 'blocked' && !(state === 'delayed' && isAway)) || awaiting !== undefined) return noSteps
+  if (waits?.nextOutcome === undefined) return state === 'blocked' ? 'all' : noSteps
+  return waits.open.flatMap(({ kind, name }) => (kind === 'children' ? [name] : []))
+}
+
+function bytesOf({ ended, error, result }: FamilyLink): number {
+  return ended === undefined ? 0 : fixedOutcomeBytes + memoryOf(result ?? error ?? '')
+}
+
+function byStep(a: Omit<OpenChildren, 'count'>, b: Omit<OpenChildren, 'count'>): number {
+  return a.family - b.family || compareTexts(a.step, b.step)
+}
+
+function isOpenChild(job: Job | null): boolean {
+  return job?.details.parent?.isPinned === true && !hasEnded(job)
+}
+
+function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {
+  return a.number - b.number
+}
+
+function byPlace(a: LinkPlace, b: LinkPlace): number {
+  return byStep(a, b) || a.position - b.position
+}
+
+function isBlockedChild(job: Job | null): boolean {
+  return job?.state === 'blocked' && job.details.parent?.isPinned === true && job.details.awaiting === undefined
+}
+
+type ChildPlace = Job | { readonly family: number; readonly sequence: number }
+
+function byParent(a: ChildPlace, b: ChildPlace): number {
+  return familyAt(a) - familyAt(b) || a.sequence - b.sequence
+}
+
+function familyAt(place: ChildPlace): number {
+  return 'family' in place ? place.family : (place.details.parent as Parent).family
+}

@@ -1,0 +1,93 @@
+// The messages in the meta of one job: which came first, and which no wait has received. A value may be large, so a
+// record is never parsed. It has one of three forms:
+//
+//   {"sentMs":1,"value":990}                 as it was sent
+//   {"sentMs":1,"wasRead":true,"value":990}  a wait has received it, and new data has deleted the record of that wait
+//   {"sentMs":1,"movedToOnUnread":true}      a job of `onUnread` has the value, so no wait may receive it any more
+
+import { prefixes, type Records } from '../../../common/workflow.ts'
+import { fieldsOf, parseJson } from '../../json/json.ts'
+import { type Meta, patched } from './meta.ts'
+
+export interface KeptMessage {
+  readonly name: string
+  readonly sentMs: number
+  /** The end of its record, such as `"value":990}`. */
+  readonly rest: string
+}
+
+const noMessages: readonly KeptMessage[] = []
+
+export function messageJson(valueJson: string, sentMs: number): string {
+  return `{"sentMs":${sentMs},"value":${valueJson}}`
+}
+
+/** Undefined without such a message. */
+export function sentMsOf(meta: Meta | null, name: string): number | undefined {
+  const json = meta?.entries.get(prefixes.message + name)
+  return json === undefined ? undefined : Number(/^\{"sentMs":(\d{1,15}),/.exec(json)?.[1] ?? 0)
+}
+
+export function canReceive(meta: Meta | null, name: string): boolean {
+  return meta?.entries.has(prefixes.message + name) === true && !hasMoved(meta, name)
+}
+
+export function hasMoved(meta: Meta | null, name: string): boolean {
+  return /^\{"sentMs":\d+,"movedToOnUnread":true\}$/.test(meta?.entries.get(prefixes.message + name) ?? '')
+}
+
+export type MessageOrder = (a: string, b: string) => number
+
+/** Compares the names of two messages by their places in the log. The meta has them in that order. */
+export function logOrderOf(meta: Meta | null): MessageOrder {
+  let places: ReadonlyMap<string, number> | undefined
+  function placeOf(name: string): number {
+    places ??= new Map(ofKind(meta, 'message').map(([each], at) => [each, at]))
+    return places.get(name) ?? 0
+  }
+  return (a, b) => (sentMsOf(meta, a) ?? 0) - (sentMsOf(meta, b) ?? 0) || placeOf(a) - placeOf(b)
+}
+
+/** The messages that no wait has received so far, without those that have moved. */
+export function unreceivedOf(meta: Meta | null): readonly KeptMessage[] {
+  return unmarkedOf(meta, false)
+}
+
+/** Call it before the records of the waits are deleted. */
+export function withReadMarks(meta: Meta | null): Meta | null {
+  return rewritten(meta, unmarkedOf(meta, true), (rest) => `"wasRead":true,${rest}`)
+}
+
+export function withMoved(meta: Meta | null, messages: readonly KeptMessage[]): Meta | null {
+  return rewritten(meta, messages, () => '"movedToOnUnread":true}')
+}
+
+/** The records of one kind, with their names after the prefix. */
+export function ofKind(meta: Meta | null, kind: keyof Records): readonly (readonly [name: string, json: string])[] {
+  const prefix = prefixes[kind]
+  const found: (readonly [string, string])[] = []
+  for (const [name, json] of meta?.entries ?? [])
+    if (name.startsWith(prefix)) found.push([name.slice(prefix.length), json])
+  return found
+}
+
+function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: (rest: string) => string): Meta | null {
+  return patched(
+    meta,
+    messages.map(({ name, sentMs, rest }) => [prefixes.message + name, `{"sentMs":${sentMs},${restOf(rest)}`]),
+  )
+}
+
+function unmarkedOf(meta: Meta | null, areReceived: boolean): readonly KeptMessage[] {
+  if (meta === null || meta.messages === 0) return noMessages
+  const winners = new Set(
+    ofKind(meta, 'anyEnd').map(([, json]) => fieldsOf<Records['anyEnd']>(parseJson(json)).message),
+  )
+  return ofKind(meta, 'message').flatMap(([name, json]) => {
+    const head = /^\{"sentMs":(\d{1,15}),(?="value":)/.exec(json)
+    const isReceived = winners.has(name) || meta.entries.has(prefixes.waitEnd + name)
+    return head === null || isReceived !== areReceived
+      ? []
+      : { name, sentMs: Number(head[1]), rest: json.slice(head[0].length) }
+  })
+}

@@ -1,0 +1,228 @@
+// The jobs of one queue, in every order that the queue needs. `replace` is the only change, so the orders always agree.
+// Only life.ts calls it.
+
+import { Ordered } from '../../../common/ordered.ts'
+import { type JobState, jobStates } from '../commands/job-changes.ts'
+import type { Size } from '../size.ts'
+import { Begun } from './begun.ts'
+import { expiryMsOf, hasOwnExpiry, isExempt } from './expiry.ts'
+import { Groups, type Turn } from './groups.ts'
+import { byDueTime, HeldJobs, isHeld } from './holds.ts'
+import { countJob, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
+import { JobIndex } from './job-index.ts'
+import { KeptData } from './kept-data.ts'
+import { isLarge, type Meta } from './meta.ts'
+import { byPriority, placeInLine } from './places.ts'
+import type { QueueSettings } from './settings.ts'
+import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
+import { UniqueKeys } from './unique-keys.ts'
+import { OpenVersions } from './versions.ts'
+
+/** The position of a job among those of its state. */
+export interface JobPlace extends Pick<Job, 'atMs' | 'sequence'> {}
+
+export class JobTable {
+  /** Oldest first, and delayed jobs by their due time. */
+  readonly byState = perState(() => new Ordered<Job, JobPlace>(byTime))
+  readonly bytesByState = perState(() => 0)
+  /** Delayed jobs that pause after a failed attempt. */
+  readonly pausing = new Ordered<Job, JobPlace>(byTime)
+  /** Other delayed jobs with a step that pauses between its tries. Only the status reads them. */
+  readonly backingOff = new Ordered<Job, JobPlace>(byTime)
+  /** Waiting jobs for which the `expires` of the queue does not hold, and those that expire by their own. */
+  readonly exempt = new Ordered<Job, JobPlace>(byTime)
+  readonly ownExpiring = new Ordered<Job>((a, b) => expiryMsOf(a) - expiryMsOf(b) || a.sequence - b.sequence)
+  /** Running jobs, in the order in which their time is over: by the queue's `maxRun`, or by their own. */
+  readonly timed = new Ordered<Job>(byClusterTime)
+  readonly ownTimed = new Ordered<Job>(
+    (a, b) => ownEndMs(a, 'maxRunMs') - ownEndMs(b, 'maxRunMs') || a.sequence - b.sequence,
+  )
+  /** Ended jobs, in the order in which they are deleted. A pinned child is in none of these. */
+  readonly results = new Ordered<Job>(byClusterTime)
+  readonly namedResults = new Ordered<Job>(byClusterTime)
+  readonly ownKept = new Ordered<Job>(
+    (a, b) => ownEndMs(a, 'keepMs') - ownEndMs(b, 'keepMs') || a.sequence - b.sequence,
+  )
+  readonly failures = new Ordered<Job, JobPlace>(byTime)
+  /** The meta of each unfinished job for which it `isLarge`, by the id of the job. Only the status reads it. */
+  readonly largeMeta = new Map<string, Meta>()
+  readonly held = new HeldJobs()
+  readonly versions = new OpenVersions()
+  readonly keptData: KeptData
+  readonly begun: Begun
+  readonly groups: Groups
+  readonly uniqueKeys: UniqueKeys
+  /** The jobs without a group take turns as one more group. See groups.ts. */
+  turnOfUngrouped = 0
+  /** The job that has started last was a held one. See assignment.ts. */
+  wasTurnOfHeld = false
+  /** While the queue is being deleted: jobs up to this sequence count as gone. Otherwise 0. */
+  deletedThrough = 0
+  /** The jobs without a group that may start. Suspects have their own line, so that they keep no others waiting. */
+  readonly #line = new Ordered<Job>(byPriority)
+  readonly #suspectsLine = new Ordered<Job>(byPriority)
+  readonly #heldLine = new Ordered<Job>(byDueTime)
+  readonly #stopping = new Stopping()
+  readonly #byId = new JobIndex()
+  readonly #total: Size
+  #size = 0
+
+  /** `total` counts the bytes of all queues. */
+  constructor(owner: { readonly settings: QueueSettings }, total: Size) {
+    this.keptData = new KeptData(total)
+    this.begun = new Begun(owner, this.#stopping)
+    this.groups = new Groups(owner, { stopping: this.#stopping, begun: this.begun }, total)
+    this.uniqueKeys = new UniqueKeys(this.#stopping)
+    this.#total = total
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  get stopping(): Omit<Stopping, 'add' | 'remove'> {
+    return this.#stopping
+  }
+
+  /** All waiting jobs, in lines in the order of their start. Null when some are in groups, held, or may not start. */
+  get waitingLines(): readonly Ordered<Job>[] | null {
+    const lines = [this.#line, this.#suspectsLine].filter((line) => line.size > 0)
+    return this.#line.size + this.#suspectsLine.size === this.byState.waiting.size ? lines : null
+  }
+
+  /** An empty line, for a reader that must sort the waiting jobs itself. */
+  newLine(): Ordered<Job> {
+    return new Ordered<Job>(byPriority)
+  }
+
+  get(id: string): Job | undefined {
+    const job = this.getStored(id)
+    return job !== undefined && this.isDeleted(job) ? undefined : job
+  }
+
+  /** Also finds a job that `isDeleted`. */
+  getStored(id: string): Job | undefined {
+    return this.#byId.get(id)
+  }
+
+  /** Such a job is still in the orders, until the deletion of its queue reaches it. */
+  isDeleted(job: Job): boolean {
+    return job.sequence <= this.deletedThrough
+  }
+
+  /** The job that starts next among the suspects, or among the others. */
+  next(ofSuspects: boolean): Turn | undefined {
+    const job = (ofSuspects ? this.#suspectsLine : this.#line).first
+    const grouped = this.groups.next(ofSuspects)
+    if (job === undefined) return grouped
+    const place = placeInLine(job)
+    const turn = { job, place: this.turnOfUngrouped === 0 ? place : Math.max(place, this.turnOfUngrouped) }
+    return grouped !== undefined && startsBefore(grouped, turn) ? grouped : turn
+  }
+
+  /** The job that starts next among the held ones, which `next` leaves out. */
+  get nextHeld(): Job | undefined {
+    const job = this.#heldLine.first
+    const grouped = this.groups.nextHeld
+    return job === undefined || (grouped !== undefined && byDueTime(grouped, job) < 0) ? grouped : job
+  }
+
+  /**
+   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id
+   * and unique key.
+   */
+  replace(old: Job | null, next: Job | null): void {
+    const { group, details } = (old ?? next) as Job
+    if (old !== null) {
+      this.byState[old.state].remove(old)
+      this.#clockOf(old)?.remove(old)
+      if (hasOwnExpiry(old)) this.ownExpiring.remove(old)
+      this.#waitingLineOf(old)?.remove(old)
+      this.begun.count(old, -1)
+      this.bytesByState[old.state] -= countJob(this.#total, old, -1)
+      this.#size--
+      this.held.count(old, -1)
+      if (old.details.meta !== null && isLarge(old.details.meta)) this.largeMeta.delete(old.id)
+      if (next === null && old.state === 'done') this.keptData.delete(old)
+    }
+    this.#byId.replace(old, next)
+    this.versions.replace(old, next)
+    if (next !== null) {
+      this.byState[next.state].add(next)
+      this.#clockOf(next)?.add(next)
+      if (hasOwnExpiry(next)) this.ownExpiring.add(next)
+      this.#waitingLineOf(next)?.add(next)
+      this.begun.count(next, 1)
+      this.bytesByState[next.state] += countJob(this.#total, next, 1)
+      this.#size++
+      this.held.count(next, 1)
+      const { meta } = next.details
+      if (meta !== null && isLarge(meta) && !hasEnded(next)) this.largeMeta.set(next.id, meta)
+    }
+    const nextGroup = next === null ? group : next.group
+    if (group !== null) this.groups.replace(group, old, nextGroup === group ? next : null)
+    if (nextGroup !== group && nextGroup !== null) this.groups.replace(nextGroup, null, next)
+    if (details.unique !== undefined) this.uniqueKeys.replace(details.unique, old, next)
+  }
+
+  /** The attempt keeps its place, or gives it up. */
+  setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
+    // A new job may have got the id meanwhile, in another group.
+    const job = this.getStored(attempt.id)
+    if (job !== undefined) {
+      this.#waitingLineOf(job)?.remove(job)
+      this.begun.count(job, -1)
+    }
+    if (isStopping) this.#stopping.add(attempt)
+    else this.#stopping.remove(attempt)
+    this.#total.countRemains(stoppingBytes(attempt), isStopping ? 1 : -1)
+    if (job !== undefined) {
+      this.#waitingLineOf(job)?.add(job)
+      this.begun.count(job, 1)
+    }
+    for (const group of [attempt.group, job?.group ?? null]) if (group !== null) this.groups.refresh(group)
+    if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)
+  }
+
+  /** Null when the job has a group, or may not start. */
+  #waitingLineOf(job: Job): Ordered<Job> | null {
+    if (job.state !== 'waiting' || job.group !== null || job.details.isAway) return null
+    if (this.#stopping.get(job.id) !== undefined) return null
+    if (isHeld(job)) return this.#heldLine
+    return isSuspect(job) ? this.#suspectsLine : this.#line
+  }
+
+  #clockOf(job: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
+    const { state, details } = job
+    if (state === 'waiting') return isExempt(job) ? this.exempt : null
+    if (state === 'blocked') return null
+    if (state === 'running') return details.settings?.maxRunMs === undefined ? this.timed : this.ownTimed
+    if (state === 'delayed' && isPausing(job)) return this.pausing
+    if (state === 'delayed') return details.waits?.open.some(({ kind }) => kind === 'backoff') ? this.backingOff : null
+    if (details.parent?.isPinned) return null
+    if (state === 'failed') return this.failures
+    if (details.settings?.keepMs !== undefined) return this.ownKept
+    return job.isNamed ? this.namedResults : this.results
+  }
+}
+
+export function startsBefore(a: Turn, b: Turn): boolean {
+  return (b.job.priority - a.job.priority || a.place - b.place || a.job.sequence - b.job.sequence) < 0
+}
+
+/** Cluster time at which the job's own limit for its present state is reached. */
+export function ownEndMs({ runs, details }: Job, limit: 'maxRunMs' | 'keepMs'): number {
+  return runs.clusterTimeMs + (details.settings?.[limit] ?? Number.POSITIVE_INFINITY)
+}
+
+export function byClusterTime(a: Job, b: Job): number {
+  return a.runs.clusterTimeMs - b.runs.clusterTimeMs || a.sequence - b.sequence
+}
+
+function byTime(a: JobPlace, b: JobPlace): number {
+  return a.atMs - b.atMs || a.sequence - b.sequence
+}
+
+function perState<Value>(create: () => Value): Record<JobState, Value> {
+  return Object.fromEntries(jobStates.map((state) => [state, create()])) as Record<JobState, Value>
+}

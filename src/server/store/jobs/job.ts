@@ -1,0 +1,321 @@
+// A job and its record. Jobs are immutable, so a snapshot can be written while the queue changes.
+
+import { maxAwaitedMessages, maxStepNameLength, maxWaits, waitKinds } from '../../../common/workflow.ts'
+import { isIndex } from '../../json/json.ts'
+import { errorText, holdReason, isPlainName, name, stackText, stepName, unixMs } from '../commands/fields.ts'
+import { JobSettings, type JobState, jobStates } from '../commands/job-changes.ts'
+import { limits } from '../commands/limits.ts'
+import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from '../shape.ts'
+import { memoryOf, type Size } from '../size.ts'
+import type { Meta } from './meta.ts'
+
+export const maxHistory = 10
+
+/** `lost`: the session of its worker broke off. `released`, `snoozed` and `blocked` spend no attempt. */
+export const outcomes = ['done', 'failed', 'released', 'lost', 'timed-out', 'cancelled', 'snoozed', 'blocked'] as const
+
+const Attempt = object({
+  token: isIndex,
+  outcome: oneOf(...outcomes),
+  error: orNull(errorText),
+  endedMs: unixMs,
+  /** Number of the session that ran it. This and the following fields are missing before cluster version 9. */
+  worker: optional(isIndex),
+  label: optional(name),
+  startedMs: optional(unixMs),
+  stack: optional(stackText),
+  /** The step in which it has failed. From cluster version 10 on. */
+  step: optional(name),
+})
+export type Attempt = ValueOf<typeof Attempt>
+
+/** See holds.ts. */
+const Hold = object({
+  /** Missing, like the step, if the store was short of room. */
+  reason: optional(holdReason),
+  step: optional(stepName),
+  forNewerWorker: optional(oneOf(true)),
+  /** When the first of these holds in a row began. */
+  sinceMs: unixMs,
+  /** It is unlikely to end without a person. */
+  isStuck: flag,
+  /** Number of the session that has held the job last. */
+  worker: isIndex,
+})
+export type Hold = ValueOf<typeof Hold>
+
+/** What has happened to a job since it was added. New jobs share one of these, to save memory. */
+export const Runs = object({
+  /** Started attempts, without those that were not spent. */
+  attempts: isIndex,
+  /** The session that runs it now. */
+  session: orNull(name),
+  /** Index of the entry that began the running attempt, or 0. */
+  token: isIndex,
+  /** When the running attempt began, or when the job ended. */
+  clusterTimeMs: isIndex,
+  /** The last attempts that have ended, oldest first. */
+  history: listOf(Attempt, maxHistory),
+  /** The last attempt, if the history or the store had no room for it. From cluster version 10 on. */
+  unrecorded: optional(object({ token: isIndex, outcome: oneOf(...outcomes) })),
+  /** It was cancelled because of `expires`. From cluster version 10 on. */
+  hasExpired: optional(oneOf(true)),
+  /** The last attempt has ended with a hold. It stays while the next one runs. From cluster version 12 on. */
+  held: optional(Hold),
+})
+export type Runs = ValueOf<typeof Runs>
+
+export const noRuns: Runs = { attempts: 0, session: null, token: 0, clusterTimeMs: 0, history: [] }
+
+const Parent = object({
+  queue: isPlainName,
+  id: name,
+  /** The number that the parent and its children share. See families.ts. */
+  family: isIndex,
+  step: name,
+  position: isIndex,
+  /** The parent may still read this job, so no limit deletes it. */
+  isPinned: flag,
+  /** The family of its highest ancestor, if that is not `family`. From cluster version 10 on. See begun.ts. */
+  root: optional(isIndex),
+})
+export type Parent = ValueOf<typeof Parent>
+
+/** How a job continues when its signals have come. See signals.ts. */
+const Awaiting = object({
+  /** It counts from the last signal. */
+  delayMs: optional(isIndex),
+  atMs: optional(isIndex),
+  /** It then waits for its children. */
+  forChildren: optional(flag),
+})
+export type Awaiting = ValueOf<typeof Awaiting>
+
+const Wait = object({
+  kind: oneOf(...waitKinds),
+  name: stepName,
+  startedMs: unixMs,
+  /** The Unix time at which the wait ends: its deadline, or when its message came. Null for children. */
+  untilMs: orNull(isIndex),
+  /** For `waitForAny`: the names of its messages, one on each line. A list would take three times the memory. */
+  anyOf: optional(text(0, maxAwaitedMessages * (maxStepNameLength + 1))),
+  /** The one of these that has come first, if it came in time. */
+  winner: optional(stepName),
+})
+export type Wait = ValueOf<typeof Wait>
+
+/** What the handler of a job waits for. waits.ts explains how these waits begin and end. */
+const Waits = object({
+  /** The earliest first, and children last. */
+  open: listOf(Wait, maxWaits),
+  /** Set from the end of the attempt that has asked for the waits until the next start. */
+  nextOutcome: optional(integer(0, limits.outcomeNumber)),
+})
+export type Waits = ValueOf<typeof Waits>
+
+/** The details of a job in a snapshot, without its meta. A missing field has the value of `noDetails`. */
+export const SavedDetails = object({
+  name: optional(name),
+  /** Missing when `addedMsOf` can tell it from the job. */
+  addedMs: optional(unixMs),
+  settings: optional(JobSettings),
+  unique: optional(name),
+  parent: optional(Parent),
+  /** The family of its own children. */
+  family: optional(isIndex),
+  /** The step that has failed it, or whose children have. A retry of the job runs them again. */
+  failedStep: optional(name),
+  /** Set when it fails for good, from cluster version 12 on. See failure-mark.ts. */
+  hasFailureJob: optional(flag),
+  /** It is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
+  isAway: optional(flag),
+  /** Set while signals block it. */
+  awaiting: optional(Awaiting),
+  /** Counts the updates, for `jobVersion`. */
+  edits: optional(isIndex),
+  /** Where it wishes to wait, or the sequence number with which it went to the front. See places.ts. */
+  place: optional(either(oneOf('front', 'back'), isIndex)),
+  waits: optional(Waits),
+})
+type Saved = ValueOf<typeof SavedDetails>
+
+/** All that a plain job does not have. */
+export type Details = { readonly [Name in keyof Saved]-?: Saved[Name] | undefined } & { readonly meta: Meta | null }
+
+/** Plain jobs share this. Other details begin as a copy of it, so that all have one layout in memory. */
+export const noDetails: Details = {
+  name: undefined,
+  addedMs: undefined,
+  settings: undefined,
+  unique: undefined,
+  parent: undefined,
+  family: undefined,
+  failedStep: undefined,
+  hasFailureJob: undefined,
+  isAway: undefined,
+  awaiting: undefined,
+  edits: undefined,
+  place: undefined,
+  waits: undefined,
+  meta: null,
+}
+
+export interface Job {
+  readonly id: string
+  /** Whether a client has chosen the id. */
+  readonly isNamed: boolean
+  /** Order of adding. A job that returns to its group gets a new one. */
+  readonly sequence: number
+  readonly group: string | null
+  /** Higher ones start first. */
+  readonly priority: number
+  readonly state: JobState
+  /** Unix time at which it got its state. While it is delayed: the time at which it is due. */
+  readonly atMs: number
+  readonly runs: Runs
+  /** The one JSON text that it holds. Read it with `dataOf` or `resultOf`, unless only its size matters. */
+  readonly json: string
+  readonly details: Details
+}
+
+/** Every job is created here, so that all have the same compact layout in memory. */
+export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
+  return {
+    id: job.id,
+    isNamed: job.isNamed,
+    sequence: changes.sequence ?? job.sequence,
+    group: changes.group === undefined ? job.group : changes.group,
+    priority: changes.priority ?? job.priority,
+    state: changes.state ?? job.state,
+    atMs: changes.atMs ?? job.atMs,
+    runs: changes.runs ?? job.runs,
+    json: changes.json ?? job.json,
+    details: changes.details ?? job.details,
+  }
+}
+
+const noChanges: Partial<Job> = {}
+
+/** Undefined when it is done or cancelled. The queue may still have the data of a done job: see kept-data.ts. */
+export function dataOf({ state, json }: Job): string | undefined {
+  return state === 'done' || state === 'cancelled' ? undefined : json
+}
+
+export function resultOf({ state, json }: Job): string | undefined {
+  return state === 'done' ? json : undefined
+}
+
+export function hasEnded({ state }: Job): boolean {
+  return state === 'done' || state === 'failed' || state === 'cancelled'
+}
+
+export function hasStarted({ runs }: Job): boolean {
+  return runs !== noRuns
+}
+
+/** Undefined for a plain job, and for a workflow that has not begun. */
+export function workflowVersionOf({ details: { meta, waits } }: Job): number | undefined {
+  return meta?.pinnedVersion ?? (waits !== undefined || (meta !== null && meta.records > 0) ? 1 : undefined)
+}
+
+/** A job that was lost twice may be the cause: it may crash the process that runs it. */
+export function isSuspect({ runs: { history } }: Job): boolean {
+  return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2
+}
+
+/** A result that its parent still needs. Deleting it would fail the parent, so a deletion of many jobs leaves it. */
+export function isAwaitedResult({ state, details }: Job): boolean {
+  return state === 'done' && details.parent?.isPinned === true
+}
+
+/** How the last attempt has ended. For a job that runs, it is the last one that the history has. */
+export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' | 'outcome'> | undefined {
+  return unrecorded ?? history.at(-1)
+}
+
+/** `runs` are those after the end of the job's running attempt. */
+export function unrecorded(job: Job, runs: Runs): Runs {
+  const { token, outcome } = runs.history.at(-1) as Attempt
+  return { ...runs, history: job.runs.history, unrecorded: { token, outcome } }
+}
+
+/** How the attempt with this token has ended, if the job still knows it. */
+export function outcomeOf({ unrecorded, history }: Runs, token: number): Attempt['outcome'] | undefined {
+  return unrecorded?.token === token ? unrecorded.outcome : history.find((ended) => ended.token === token)?.outcome
+}
+
+/** Whether it waits for its next attempt after a failed one, and not because it has asked for the time. */
+export function isPausing({ state, runs }: Job): boolean {
+  return state === 'delayed' && runs.attempts > 0 && lastEndOf(runs)?.outcome !== 'snoozed'
+}
+
+/**
+ * Unix time of its adding. Null for some jobs of earlier releases. Most jobs need no memory for it: an id of the store
+ * begins with that time, and a job that has never changed has got its state then.
+ */
+export function addedMsOf(job: Job): number | null {
+  if (job.details.addedMs !== undefined) return job.details.addedMs
+  if (!job.isNamed && /^\d+-\d+$/.test(job.id)) return Number.parseInt(job.id, 10)
+  return job.state === 'waiting' && !hasStarted(job) ? job.atMs : null
+}
+
+/** A text that changes with the job. It holds no index, because `recover` changes indexes. */
+export function jobVersion({ sequence, state, atMs, runs, details }: Job): string {
+  return [sequence, details.edits ?? 0, jobStates.indexOf(state), runs.attempts, atMs]
+    .map((n) => n.toString(36))
+    .join('-')
+}
+
+/** Approximate memory of the parts of a job, without their texts. */
+export const jobOverheadBytes = 256
+const attemptOverheadBytes = 192
+const holdOverheadBytes = 128
+const runningOverheadBytes = 128
+const detailsOverheadBytes = 128
+const partOverheadBytes = { settings: 96, onFailure: 96, unique: 64, parent: 256, waits: 256, wait: 224, anyOf: 40 }
+
+/** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
+export function countJob(size: Size, { id, isNamed, group, state, runs, json, details }: Job, sign: number): number {
+  // An id that the store has made is ASCII.
+  const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
+  let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
+  if (isNamed) bytes += size.countName(id, sign)
+  // An id without a time needs details for the time of adding. The overhead covers them only without runs and a group.
+  const needsTime = isNamed || details.addedMs !== undefined
+  if (needsTime && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
+  if (group !== null) bytes += size.countName(group, sign)
+  if (state === 'running') bytes += size.countNew(runningOverheadBytes, sign)
+  if (runs.held?.reason !== undefined)
+    bytes += size.countFixed(holdOverheadBytes + memoryOf(runs.held.reason) + memoryOf(runs.held.step ?? ''), sign)
+  for (const { error, stack, step } of runs.history) {
+    bytes += size.countFixed(attemptOverheadBytes, sign)
+    if (error !== null) bytes += size.countName(error, sign)
+    if (stack !== undefined) bytes += size.countName(stack, sign)
+    if (step !== undefined) bytes += size.countName(step, sign)
+  }
+  return bytes
+}
+
+/** Only what a user has given counts. */
+export function detailsBytes({ name, settings, unique, parent, place, waits, meta }: Details): number {
+  if ((name ?? settings ?? unique ?? parent ?? place ?? waits ?? meta) === null) return 0
+  let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)
+  if (name !== undefined) bytes += memoryOf(name)
+  if (settings !== undefined) bytes += partOverheadBytes.settings
+  const target = settings?.onFailure
+  if (target) bytes += partOverheadBytes.onFailure + target.queue.length + memoryOf(target.name ?? '')
+  if (unique !== undefined) bytes += partOverheadBytes.unique + memoryOf(unique)
+  if (parent !== undefined) bytes += partOverheadBytes.parent + memoryOf(parent.step)
+  if (waits !== undefined) bytes += waitsBytes(waits)
+  return bytes
+}
+
+/** A wait counts for more than the record that it leaves in the meta, so the start of its job needs no room for it. */
+function waitsBytes({ open }: Waits): number {
+  let bytes = partOverheadBytes.waits
+  for (const { name, anyOf } of open) {
+    bytes += partOverheadBytes.wait + memoryOf(name)
+    if (anyOf !== undefined) bytes += partOverheadBytes.anyOf + memoryOf(anyOf)
+  }
+  return bytes
+}

@@ -1,0 +1,376 @@
+// The life of a job: its phases, the transitions between them, and one method for each transition. Every change of a
+// job passes here. The callers decide which transition happens. The simulator checks each one against the table, and
+// docs/reference/job-life.md is generated from it.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { FailureTarget } from '../../../common/failure-target.ts'
+import type { JobState } from '../commands/job-changes.ts'
+import type { Now } from '../entry-context.ts'
+import { withFailureMark } from './failure-mark.ts'
+import type { Families } from './families.ts'
+import { withoutHold } from './holds.ts'
+import { type KeptMessage, unreceivedOf, withMoved } from './inbox.ts'
+import { type Awaiting, type Details, hasStarted, isPausing, type Job, jobWith, type Runs } from './job.ts'
+import type { JobTable } from './job-table.ts'
+import { withoutFailures } from './meta.ts'
+import { placed } from './places.ts'
+import { canRead } from './unread.ts'
+import { withEndedWaits } from './waits.ts'
+
+/** A phase says more than the state that users see. It is derived from the job, and never stored. */
+export const phases = {
+  waiting: { states: ['waiting'], about: 'It is due, and waits for its turn.' },
+  scheduled: { states: ['delayed'], about: 'It waits for its due time, or for the end of a snooze.' },
+  pausing: { states: ['delayed'], about: 'It waits for the end of the backoff after a failed attempt.' },
+  sleeping: {
+    states: ['delayed'],
+    about: 'Its handler sleeps, waits for a message, or pauses a step. The later jobs of its group run meanwhile.',
+  },
+  successor: { states: ['waiting', 'delayed'], about: 'It waits until the job that holds its unique key has ended.' },
+  'awaiting-children': { states: ['blocked'], about: 'It waits until its children have ended.' },
+  'awaiting-signals': { states: ['blocked'], about: 'It waits until its meta has no entry `awaits:NAME`.' },
+  running: { states: ['running'], about: 'A worker runs its handler.' },
+  done: { states: ['done'], about: 'Its handler has returned.' },
+  failed: { states: ['failed'], about: 'It has no attempt left.' },
+  cancelled: { states: ['cancelled'], about: 'It was cancelled before it ended, or has expired.' },
+} as const satisfies Record<string, { readonly states: readonly JobState[]; readonly about: string }>
+export type Phase = keyof typeof phases
+
+export function phaseOf(job: Job): Phase {
+  const { state, details } = job
+  if (state === 'blocked') return details.awaiting === undefined ? 'awaiting-children' : 'awaiting-signals'
+  if (state !== 'waiting' && state !== 'delayed') return state
+  if (details.isAway && details.unique !== undefined && !hasStarted(job)) return 'successor'
+  if (state === 'waiting') return 'waiting'
+  if (details.isAway && hasStarted(job)) return 'sleeping'
+  return isPausing(job) ? 'pausing' : 'scheduled'
+}
+
+export interface TransitionRule {
+  /** `none` is a job that does not exist. */
+  readonly from: readonly (Phase | 'none')[]
+  readonly to: readonly (Phase | 'none')[] | 'same'
+  readonly about: string
+  /** A transition of the usual course has a label, and is drawn in the manual's picture. */
+  readonly label?: string
+}
+
+const queued = ['waiting', 'scheduled', 'pausing', 'sleeping', 'successor'] as const
+const blocked = ['awaiting-children', 'awaiting-signals'] as const
+const ended = ['done', 'failed', 'cancelled'] as const
+
+export const transitions = {
+  add: {
+    from: ['none'],
+    to: ['waiting', 'scheduled', 'successor', 'awaiting-signals'],
+    about: 'A client, a schedule or a parent adds the job.',
+    label: 'add',
+  },
+  becomeDue: {
+    from: ['scheduled', 'pausing', 'sleeping', 'successor'],
+    to: ['waiting', 'successor'],
+    about: 'Its time has come.',
+    label: 'due',
+  },
+  returnToGroup: {
+    from: ['waiting', 'scheduled', 'successor'],
+    to: ['waiting', 'scheduled'],
+    about: 'It has stopped sleeping, being blocked or being a successor, and goes to the end of its group.',
+  },
+  start: {
+    from: ['waiting'],
+    to: ['running'],
+    about: 'A worker gets it. Its waits that are over end.',
+    label: 'start',
+  },
+  succeed: { from: ['running'], to: ['done'], about: 'Its handler returns.', label: 'returns' },
+  fail: { from: ['running'], to: ['failed'], about: 'Its last attempt fails.', label: 'last attempt fails' },
+  tryAgain: {
+    from: ['running'],
+    to: ['waiting', 'scheduled', 'pausing', 'sleeping'],
+    about: 'Its attempt fails, is lost or released, snoozes or waits. Another attempt follows.',
+    label: 'fails or sleeps',
+  },
+  evict: {
+    from: ['running'],
+    to: ['waiting'],
+    about:
+      'It waits for room in a full store, and gives its slot to the job that goes first. Its attempt is not spent.',
+  },
+  block: {
+    from: ['running'],
+    to: blocked,
+    about: 'Its handler waits for children or signals.',
+    label: 'waits for children',
+  },
+  resume: {
+    from: ['awaiting-children', 'sleeping'],
+    to: ['waiting'],
+    about: 'The last of the children that it waits for ends.',
+    label: 'children end',
+  },
+  awaitSignals: {
+    from: [...queued, ...blocked],
+    to: ['awaiting-signals'],
+    about: 'An update or an add with `replace` leaves it with a signal.',
+  },
+  unblock: {
+    from: ['awaiting-signals'],
+    to: [...queued, 'awaiting-children'],
+    about: 'An update deletes its last signal.',
+  },
+  reschedule: {
+    from: [...queued, 'awaiting-children'],
+    to: queued,
+    about: 'It gets another due time, an add replaces it, or a message or new data ends its wait.',
+  },
+  retry: {
+    from: ['failed', 'done'],
+    to: ['waiting', 'awaiting-children'],
+    about: 'It gets all its attempts again. The step or the children that have failed it run again.',
+  },
+  edit: {
+    from: [...queued, ...blocked, 'running', ...ended],
+    to: 'same',
+    about: 'Its data, meta, priority or family changes.',
+  },
+  cancel: {
+    from: [...queued, ...blocked, 'running'],
+    to: ['cancelled'],
+    about: 'A client cancels it, or its parent is cancelled or deleted.',
+  },
+  expire: {
+    from: ['waiting', 'successor'],
+    to: ['cancelled'],
+    about: 'It has not had its first start within `expires` after it was due.',
+  },
+  keepId: {
+    from: ['failed'],
+    to: ['cancelled'],
+    about: 'Before cluster version 9: it exceeds `maxFailed`, and only its chosen id is kept.',
+  },
+  delete: {
+    from: [...queued, ...blocked, ...ended],
+    to: ['none'],
+    about: 'A client deletes it, or it has ended and is not kept any longer. A running job is cancelled first.',
+  },
+} as const satisfies Record<Exclude<keyof Life, 'load'>, TransitionRule>
+export type Transition = keyof typeof transitions
+
+/** What changes together with a transition. A missing field stays as it is. */
+export type Edit = Partial<Pick<Job, 'runs' | 'json' | 'details' | 'priority' | 'group' | 'sequence'>>
+
+interface QueueOfJobs {
+  readonly name: string
+  readonly jobs: JobTable
+  readonly settings: { readonly onUnread: FailureTarget | null; readonly onFailure: FailureTarget | null }
+  readonly attempts: { stop(job: Job, outcome: 'cancelled'): Runs }
+}
+
+/** queues.ts describes these. */
+export interface AllQueues {
+  readonly families: Families
+  sequence: number
+  noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void
+  reportUnread(queue: string, job: Job, messages: readonly KeptMessage[]): void
+}
+
+/** Each method takes a job that is in the queue, and most return the job as it is afterwards. */
+export class Life {
+  readonly #queue: QueueOfJobs
+  readonly #store: { readonly now: Now; readonly version: number }
+  readonly #queues: AllQueues
+
+  constructor(queue: QueueOfJobs, store: { readonly now: Now; readonly version: number }, queues: AllQueues) {
+    this.#queue = queue
+    this.#store = store
+    this.#queues = queues
+  }
+
+  add(job: Job): void {
+    this.#replace('add', null, placed(null, job, this.#queues))
+  }
+
+  becomeDue(job: Job): Job {
+    return this.#enqueue('becomeDue', job, job.atMs, noEdit)
+  }
+
+  /** It goes to the end of its group, because a later job may be running. */
+  returnToGroup(job: Job): Job {
+    const sequence = job.group === null ? job.sequence : ++this.#queues.sequence
+    return this.#move('returnToGroup', job, { sequence, details: { ...job.details, isAway: undefined } })
+  }
+
+  start(job: Job, runs: Runs): Job {
+    const details = withEndedWaits(job, this.#queues.families, this.#store)
+    return this.#move('start', job, { state: 'running', atMs: this.#nowMs, runs, details })
+  }
+
+  /** The result takes the place of the data. */
+  succeed(job: Job, result: string, { runs, details }: Pick<Job, 'runs' | 'details'>): Job {
+    return this.#close('succeed', job, { state: 'done', atMs: this.#nowMs, runs, json: result, details })
+  }
+
+  fail(job: Job, edit: Edit): Job {
+    const given = edit.details ?? job.details
+    const details = this.#store.version >= since.failureMarks ? withFailureMark(given, this.#queue.settings) : given
+    return this.#move('fail', job, { ...edit, state: 'failed', atMs: this.#nowMs, details })
+  }
+
+  tryAgain(job: Job, pauseMs: number, edit: Edit): Job {
+    return this.#enqueue('tryAgain', job, this.#nowMs + pauseMs, edit)
+  }
+
+  evict(job: Job, runs: Runs): Job {
+    return this.#enqueue('evict', job, this.#nowMs, { runs })
+  }
+
+  /** `awaiting` is undefined for a job that waits only for its children. */
+  block(job: Job, awaiting: Awaiting | undefined, edit: Edit): Job {
+    const details = blockedWith(edit.details ?? job.details, awaiting)
+    return this.#move('block', job, { ...edit, state: 'blocked', atMs: this.#nowMs, details })
+  }
+
+  resume(job: Job): Job {
+    return this.#enqueue('resume', job, this.#nowMs, noEdit)
+  }
+
+  awaitSignals(job: Job, awaiting: Awaiting, edit: Edit = noEdit): Job {
+    const atMs = job.state === 'blocked' ? job.atMs : this.#nowMs
+    const details = blockedWith(edit.details ?? job.details, awaiting)
+    return this.#move('awaitSignals', job, { ...edit, state: 'blocked', atMs, details })
+  }
+
+  /** Lets the job continue as `awaiting` says. */
+  unblock(job: Job, { delayMs = 0, atMs = 0, forChildren }: Awaiting, edit: Edit): Job {
+    const details = { ...(edit.details ?? job.details), awaiting: undefined }
+    if (forChildren) return this.#move('unblock', job, { ...edit, state: 'blocked', details })
+    const next = this.#enqueue('unblock', job, Math.max(atMs, this.#nowMs + delayMs), { ...edit, details })
+    // A job that has started returns when it is due, and one with a unique key when that is free.
+    return hasStarted(next) || details.unique !== undefined ? next : this.returnToGroup(next)
+  }
+
+  reschedule(job: Job, dueMs: number, edit: Edit = noEdit): Job {
+    return this.#enqueue('reschedule', job, dueMs, edit)
+  }
+
+  /** It goes to the end of its group. */
+  retry(job: Job, edit: Edit = noEdit): Job {
+    const { families } = this.#queues
+    const edited = edit.details ?? job.details
+    const { failedStep: step } = edited
+    const retriesStep = this.#store.version >= since.failedSteps
+    const given = retriesStep && edited.meta !== null ? { ...edited, meta: withoutFailures(edited.meta, step) } : edited
+    const hasChildren = step !== undefined && (!retriesStep || families.countAt(given.family, step) > 0)
+    const family = hasChildren ? families.get(given.family) : undefined
+    const next = this.#move('retry', job, {
+      ...edit,
+      state: family === undefined ? 'waiting' : 'blocked',
+      atMs: this.#nowMs,
+      sequence: ++this.#queues.sequence,
+      runs: { ...job.runs, attempts: 0 },
+      details: step === undefined ? given : { ...given, failedStep: undefined, isAway: family && true },
+    })
+    if (family !== undefined) families.set({ ...family, task: { kind: 'retry', step: step as string, position: 0 } })
+    return next
+  }
+
+  edit(job: Job, edit: Edit): Job {
+    return this.#move('edit', job, edit)
+  }
+
+  cancel(job: Job): Job {
+    const runs = job.state === 'running' ? this.#queue.attempts.stop(job, 'cancelled') : this.#endedRuns(job)
+    return this.#close('cancel', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
+  }
+
+  expire(job: Job): Job {
+    // With the new field after the spread, V8 would give each object its own hidden class.
+    const runs = { hasExpired: true, ...this.#endedRuns(job) } as const
+    return this.#close('expire', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
+  }
+
+  keepId(job: Job): Job {
+    return this.#move('keepId', job, {
+      state: 'cancelled',
+      atMs: this.#nowMs,
+      runs: this.#endedRuns(job),
+      json: 'null',
+    })
+  }
+
+  /** Its id is free at once. */
+  delete(job: Job): void {
+    const last = job.state === 'running' ? this.cancel(job) : job
+    this.#replace('delete', last, null)
+    if (canRead(last) && this.#mayLeaveUnread(last.details))
+      this.#queues.reportUnread(this.#queue.name, last, unreceivedOf(last.details.meta))
+  }
+
+  /** This is not a transition: the job comes from a snapshot, in any phase. */
+  load(job: Job): void {
+    this.#queue.jobs.replace(null, job)
+    this.#queues.families.follow(null, job)
+  }
+
+  get #nowMs(): number {
+    return this.#store.now.timestampMs
+  }
+
+  #endedRuns({ runs }: Job): Runs {
+    return { ...withoutHold(runs), clusterTimeMs: this.#store.now.clusterTimeMs }
+  }
+
+  /** Lets the job wait until it is due. A job that has slept or was blocked returns to its group then. */
+  #enqueue(transition: Transition, job: Job, dueMs: number, edit: Edit): Job {
+    const next = this.#move(transition, job, {
+      ...edit,
+      state: dueMs > this.#nowMs ? 'delayed' : 'waiting',
+      atMs: dueMs,
+    })
+    return next.state === 'waiting' && next.details.isAway && hasStarted(next) ? this.returnToGroup(next) : next
+  }
+
+  /** The job becomes done or cancelled, and receives no more messages. See unread.ts. */
+  #close(transition: Transition, job: Job, changes: Partial<Job>): Job {
+    const { details = job.details } = changes
+    if (!this.#mayLeaveUnread(details)) return this.#move(transition, job, changes)
+    const unread = unreceivedOf(details.meta)
+    const meta = this.#queue.settings.onUnread === null ? details.meta : withMoved(details.meta, unread)
+    const closed = this.#move(transition, job, { ...changes, details: { ...details, meta } })
+    this.#queues.reportUnread(this.#queue.name, closed, unread)
+    return closed
+  }
+
+  #mayLeaveUnread({ meta }: Details): boolean {
+    return meta !== null && meta.messages > 0 && this.#store.version >= since.unreadMessages
+  }
+
+  #move(transition: Transition, job: Job, changes: Partial<Job>): Job {
+    const next = placed(job, jobWith(job, this.#keepingAddedMs(job, changes)), this.#queues)
+    this.#replace(transition, job, next)
+    return next
+  }
+
+  /**
+   * A new job with a chosen id has the time of its adding only in `atMs`, which saves memory in a large backlog. Its
+   * first transition may overwrite `atMs`, so the time moves into the details then. `addedMsOf` reads both places.
+   */
+  #keepingAddedMs(job: Job, changes: Partial<Job>): Partial<Job> {
+    if (!job.isNamed || job.state !== 'waiting' || hasStarted(job) || this.#store.version < since.jobDetails)
+      return changes
+    const details = changes.details ?? job.details
+    return details.addedMs === undefined ? { ...changes, details: { ...details, addedMs: job.atMs } } : changes
+  }
+
+  #replace(transition: Transition, old: Job | null, next: Job | null): void {
+    this.#queue.jobs.replace(old, next)
+    this.#queues.noteChange(this.#queue.name, transition, old, next)
+  }
+}
+
+const noEdit: Edit = {}
+
+export function blockedWith(details: Details, awaiting: Awaiting | undefined): Details {
+  return { ...details, isAway: true, awaiting }
+}

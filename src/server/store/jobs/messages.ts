@@ -1,0 +1,96 @@
+// Messages to a job. A message is a record in the job's meta, so it is kept even if the handler does not wait for it
+// yet. The first message of a name counts, and none is kept once its `waitFor` has timed out. So such a wait has
+// received its message exactly if the record exists. A `waitForAny` closes no message, and so notes its winner.
+
+import { since } from '../../../common/cluster-version.ts'
+import { type MessageStatus, prefixes } from '../../../common/workflow.ts'
+import type { SendMessage } from '../commands/job-changes.ts'
+import type { RefusalCode } from '../commands/refusals.ts'
+import type { Now } from '../entry-context.ts'
+import { applyEdit, growthOfMeta } from './editing.ts'
+import { logOrderOf, messageJson } from './inbox.ts'
+import type { Details, Job, Wait } from './job.ts'
+import { type Meta, patched } from './meta.ts'
+import type { Queue } from './queue.ts'
+import type { Queues } from './queues.ts'
+import { unreadTestOf } from './unread.ts'
+import { awaitedNamesOf, firstMessageFor, lacksMessage, wakeMsOf, winnerOf, withEachWait, wonBy } from './waits.ts'
+
+export interface SendResult {
+  readonly id: string
+  readonly status: MessageStatus
+  /** With `duplicate`: the earlier message is unread. */
+  readonly unread?: true
+}
+
+/**
+ * The bytes that the message adds, or why it is impossible. A job of which only the id is kept counts as unknown. The
+ * message may be a repeat of one that the job has used, and `late` could make its sender refund a shipped order.
+ */
+export function growthOfSend(queues: Queues, message: SendMessage, now: Now): number | RefusalCode {
+  const queue = queues.get(message.queue)
+  const job = queue?.jobs.get(message.id)
+  if (queue === undefined || job === undefined) return 'job-not-found'
+  return statusOf(queue, job, message.name) === 'accepted' ? growthOfMeta(job, metaWith(job, message, now)) : 0
+}
+
+export function send(queues: Queues, message: SendMessage, now: Now): SendResult {
+  const { id, name } = message
+  const queue = queues.get(message.queue)
+  const job = queue?.jobs.get(id)
+  const status = queue === undefined || job === undefined ? 'late' : statusOf(queue, job, name)
+  queues.observer?.sent(message.queue, status, now.timestampMs)
+  if (queue === undefined || job === undefined || status === 'late') return { id, status }
+  if (status === 'duplicate')
+    return queue.store.version >= since.unreadMessages && unreadTestOf(job)(name)
+      ? { id, status, unread: true }
+      : { id, status }
+  const told = { ...job.details, meta: metaWith(job, message, now), edits: (job.details.edits ?? 0) + 1 }
+  const ended = new Set(waitsFor(job, name).filter((wait) => isInTime(queue, wait)))
+  const details = ended.size === 0 ? told : withWon(told, ended, arrivalMsOf(queue, job))
+  const atMs = ended.size === 0 ? undefined : wakeMsOf(details)
+  applyEdit(queues.change(message.queue), job, { op: 'update-job', queue: message.queue, id, atMs }, { details })
+  return { id, status }
+}
+
+function statusOf(queue: Queue, job: Job, name: string): MessageStatus {
+  const entries = job.details.meta?.entries
+  if (entries?.has(prefixes.message + name)) return 'duplicate'
+  if (job.state === 'done' || job.state === 'cancelled' || entries?.has(prefixes.waitEnd + name)) return 'late'
+  const own = job.details.waits?.open.find(
+    (wait) => wait.kind === 'message' && wait.name === name && wait.anyOf === undefined,
+  )
+  return own === undefined || isInTime(queue, own) ? 'accepted' : 'late'
+}
+
+function waitsFor({ details: { waits, meta } }: Job, name: string): readonly Wait[] {
+  return waits?.open.filter((wait) => awaitedNamesOf(wait).includes(name) && lacksMessage(wait, meta)) ?? []
+}
+
+function withWon(details: Details, won: ReadonlySet<Wait>, atMs: number): Details {
+  const order = logOrderOf(details.meta)
+  return withEachWait(details, (wait) =>
+    won.has(wait) ? wonBy(wait, firstMessageFor(wait, details.meta, order), atMs) : wait,
+  )
+}
+
+function isInTime(queue: Queue, { untilMs }: Wait): boolean {
+  return (untilMs ?? Number.POSITIVE_INFINITY) > queue.store.now.timestampMs || takesLostMessages(queue)
+}
+
+/** A restore loses the messages that came after its backup. An operator sends them again, long after their time. */
+function takesLostMessages({ isPausedByRestore, store }: Queue): boolean {
+  return isPausedByRestore && store.version >= since.messagesAfterRestore
+}
+
+/** A lost message counts as earlier than every deadline of its job, because a sleep may race against it. */
+function arrivalMsOf(queue: Queue, { details: { waits, meta } }: Job): number {
+  const nowMs = queue.store.now.timestampMs
+  if (!takesLostMessages(queue)) return nowMs
+  const deadlineMs = waits?.open.find((wait) => winnerOf(wait, meta) === undefined)?.untilMs ?? nowMs
+  return Math.min(nowMs, Math.max(deadlineMs - 1, 0))
+}
+
+function metaWith({ details }: Job, { name, json }: SendMessage, now: Now): Meta | null {
+  return patched(details.meta, [[prefixes.message + name, messageJson(json, now.timestampMs)]])
+}

@@ -1,0 +1,450 @@
+// One queue: its limits, and what time does to its jobs. Only `#assign` starts jobs, and it runs once, at the end of an
+// entry. So no job gets the same token twice.
+
+import { since } from '../../../common/cluster-version.ts'
+import { isIndex } from '../../json/json.ts'
+import { isPlainName } from '../commands/fields.ts'
+import { jobStates } from '../commands/job-changes.ts'
+import { limits } from '../commands/limits.ts'
+import { SettingsShape } from '../commands/queue-commands.ts'
+import type { Budget, Now } from '../entry-context.ts'
+import { flag, listOf, object, optional, text, type ValueOf } from '../shape.ts'
+import { type Assignment, isAtConcurrency, nextAssignment } from './assignment.ts'
+import { Attempts } from './attempts.ts'
+import { expiryMsOf, nextExpired } from './expiry.ts'
+import type { GroupRecord } from './groups.ts'
+import { isHeld } from './holds.ts'
+import { hasEnded, type Job } from './job.ts'
+import { JobTable, ownEndMs } from './job-table.ts'
+import type { DataOfJob } from './kept-data.ts'
+import { KeptIds } from './kept-ids.ts'
+import { Life } from './life.ts'
+import type { OpenQueue, Shared, StoreState } from './open-queue.ts'
+import { drop, ifBefore, nextFreeId, nextOutdated } from './retention.ts'
+import type { Room } from './room.ts'
+import { type Eviction, nextWhenShort } from './room-starts.ts'
+import { defaultSettings, knownSettings, type QueueSettings, type SomeQueueSettings } from './settings.ts'
+import type { StoppingAttempt } from './stopping.ts'
+import { type NextStart, Takes } from './takes.ts'
+import { doubled, SavedWorker, WorkerPool } from './workers.ts'
+
+export const QueueHead = object({
+  name: isPlainName,
+  settings: SettingsShape,
+  totals: object({ added: isIndex, done: isIndex, failed: isIndex, retried: isIndex, expired: optional(isIndex) }),
+  startsMs: listOf(isIndex, 2 * limits.rate),
+  workers: listOf(SavedWorker, 2 * limits.sessions),
+  turnOfUngrouped: optional(isIndex),
+  deletedThrough: optional(isIndex),
+  reviewedThrough: optional(text(0, limits.nameLength)),
+  isPausedByRestore: optional(flag),
+  droppedFailed: optional(object({ count: isIndex, lastMs: isIndex })),
+  lastNumber: optional(isIndex),
+  pausedUntilMs: optional(isIndex),
+  wasTurnOfHeld: optional(flag),
+})
+export type QueueHead = ValueOf<typeof QueueHead>
+
+export interface QueueCopy {
+  readonly head: QueueHead
+  readonly jobs: readonly Iterable<Job>[]
+  readonly stopping: readonly StoppingAttempt[]
+  readonly keptIds: Iterable<string>
+  readonly keptData: Iterable<DataOfJob>
+  readonly groups: Iterable<GroupRecord>
+}
+
+const never = Number.POSITIVE_INFINITY
+/** Results are deleted this much later than they could be, so that one entry deletes many. */
+const lazyMs = 1000
+/** See `nextNumber`. These tries pass a run of 80 million ids. */
+const numberSearch = { singleSteps: 100, tries: 200, longestLeap: 2 ** 20 }
+
+export class Queue implements OpenQueue {
+  readonly name: string
+  readonly jobs: JobTable
+  readonly attempts: Attempts
+  readonly life: Life
+  readonly workers = new WorkerPool()
+  readonly takes = new Takes(this.workers)
+  /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
+  readonly totals = { added: 0, done: 0, failed: 0, retried: 0, expired: 0 }
+  keptIds: KeptIds
+  /** `restore --paused` has paused it, so resuming all queues resumes this one. */
+  isPausedByRestore = false
+  /** Failed jobs that were deleted because of `maxFailed`, and the timestamp of the last deletion. */
+  droppedFailed: QueueHead['droppedFailed']
+  readonly #store: StoreState
+  readonly #shared: Shared & { readonly room: Room }
+  #settings: QueueSettings = defaultSettings
+  /** Cluster times of the last starts, while there is a rate. */
+  #startsMs: number[] = []
+  /**
+   * After a setting of groups has changed: the last group that follows it. No job starts until all do, because a node
+   * that has loaded a snapshot meanwhile has other lines. Otherwise null.
+   */
+  #reviewedThrough: string | null = null
+  /** The id of the last numbered job. */
+  #lastNumber = 0
+  /** Cluster time at which a timed pause ends. 0 without one. */
+  #pausedUntilMs = 0
+
+  constructor(name: string, store: StoreState, shared: Shared & { readonly room: Room }) {
+    this.name = name
+    this.jobs = new JobTable(this, shared.memory)
+    this.keptIds = new KeptIds(shared.memory)
+    this.attempts = new Attempts(this, store)
+    this.life = new Life(this, store, shared)
+    this.#store = store
+    this.#shared = shared
+  }
+
+  get store(): StoreState {
+    return this.#store
+  }
+
+  get room(): Room {
+    return this.#shared.room
+  }
+
+  get settings(): QueueSettings {
+    return this.#settings
+  }
+
+  get isBeingDeleted(): boolean {
+    return this.jobs.deletedThrough > 0
+  }
+
+  /** Cluster time before which a timed pause or the rate lets no job start. */
+  get limitedUntilMs(): number {
+    const { rate } = this.#settings
+    const byRateMs = rate === null ? 0 : (this.#startsMs.at(-rate.jobs) ?? -never) + rate.perMs
+    return Math.max(byRateMs, this.#pausedUntilMs)
+  }
+
+  /** What kept jobs from starting at the last entry, if time alone ends it. */
+  get limitedBy(): 'pause' | 'rate' | null {
+    if (this.#pausedUntilMs > 0) return 'pause'
+    return this.limitedUntilMs > this.#store.now.clusterTimeMs ? 'rate' : null
+  }
+
+  /** Whether nothing is lost when the queue is forgotten. */
+  get isUnused(): boolean {
+    const { jobs } = this
+    return (
+      jobs.size + jobs.stopping.size + jobs.groups.size + this.keptIds.size + this.workers.size === 0 &&
+      this.#lastNumber + this.#pausedUntilMs === 0 &&
+      JSON.stringify(this.#settings) === JSON.stringify(defaultSettings)
+    )
+  }
+
+  /** Whether `maxWaiting` and `maxBytes` allow so many more jobs, of so many bytes together. */
+  hasRoomFor(count: number, bytes: number): boolean {
+    const { maxWaiting, maxBytes } = this.#settings
+    const { byState, bytesByState } = this.jobs
+    const { waiting, delayed, running, blocked } = bytesByState
+    if (this.isBeingDeleted) return true
+    if (maxWaiting !== null && count > 0 && byState.waiting.size + byState.delayed.size + count > maxWaiting)
+      return false
+    return maxBytes === null || bytes <= 0 || waiting + delayed + running + blocked + bytes <= maxBytes
+  }
+
+  configure(changed: SomeQueueSettings): void {
+    const before = ofGroups(this.#settings)
+    this.#settings = { ...this.#settings, ...knownSettings(changed, this.#store.version) } as QueueSettings
+    if (changed.paused !== undefined) this.isPausedByRestore = false
+    if (this.#settings.rate === null) this.#startsMs = []
+    if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
+    if (this.#settings.wholeJobs) this.#freeKeptIds()
+    if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
+  }
+
+  pauseFor(durationMs: number): void {
+    this.#pausedUntilMs = this.#store.now.clusterTimeMs + durationMs
+  }
+
+  /**
+   * Skips the numbers that clients have chosen as ids. Trying a million of them would block every node, so from
+   * `since.leapingNumbers` on, it leaps over a long run of them. Undefined when even that finds no free number.
+   */
+  nextNumber(): string | undefined {
+    const isBounded = this.#store.version >= since.leapingNumbers
+    for (let tries = 0; !isBounded || tries < numberSearch.tries; tries++) {
+      const doublings = isBounded ? Math.max(tries - numberSearch.singleSteps, 0) : 0
+      this.#lastNumber += doubled(1, doublings, numberSearch.longestLeap)
+      if (!this.usesId(String(this.#lastNumber))) return String(this.#lastNumber)
+    }
+    return undefined
+  }
+
+  /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */
+  delete(): void {
+    if (this.jobs.size > 0) this.jobs.deletedThrough = this.#shared.sequence
+    this.#freeKeptIds()
+    this.droppedFailed = undefined
+    this.#lastNumber = this.#pausedUntilMs = 0
+    this.configure(defaultSettings)
+  }
+
+  #freeKeptIds(): void {
+    this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
+    this.keptIds = new KeptIds(this.#shared.memory)
+  }
+
+  /** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */
+  usesId(id: string): boolean {
+    const job = this.jobs.get(id)
+    if (job === undefined) return this.keptIds.stateOf(id) !== undefined
+    return !hasEnded(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > this.#store.now.clusterTimeMs
+  }
+
+  /** A job with a unique key must not return beside another job with that key, or beside its handler. */
+  mayRetry({ id, details: { unique } }: Job): boolean {
+    if (unique === undefined) return true
+    const { uniqueKeys, stopping } = this.jobs
+    return (
+      (uniqueKeys.holderOf(unique) ?? uniqueKeys.unstartedOf(unique)) === undefined &&
+      (stopping.withKey(unique)?.id ?? id) === id
+    )
+  }
+
+  /** The number of the family of the job's children. For a new family, the caller must put it into the job. */
+  familyOf({ id, details }: Pick<Job, 'id' | 'details'>): number {
+    if (this.#shared.families.get(details.family) !== undefined) return details.family as number
+    const number = ++this.#shared.sequence
+    this.#shared.families.set({ number, queue: this.name, id, task: { kind: 'none' } })
+    return number
+  }
+
+  // What time does
+
+  /** Whether `advance` has something to do at this time. */
+  isDue({ clusterTimeMs, timestampMs }: Omit<Now, 'index'>): boolean {
+    const { stopping, groups, uniqueKeys, keptData } = this.jobs
+    return (
+      this.isBeingDeleted ||
+      this.#reviewedThrough !== null ||
+      Math.min(stopping.first?.untilMs ?? never, groups.nextWakeMs, this.workers.nextResumeMs) <= clusterTimeMs ||
+      (this.#pausedUntilMs || never) <= clusterTimeMs ||
+      uniqueKeys.nextFreed !== undefined ||
+      keptData.size > this.#settings.keepData ||
+      this.#nextDelayed(timestampMs) !== undefined ||
+      this.#nextOverdue(clusterTimeMs) !== undefined ||
+      nextExpired(this.jobs, this.#settings, timestampMs) !== undefined ||
+      nextOutdated(this, this.#store.version, clusterTimeMs - lazyMs) !== undefined ||
+      nextFreeId(this, clusterTimeMs - lazyMs) !== undefined ||
+      this.#nextAssignment(clusterTimeMs) !== null
+    )
+  }
+
+  /** Whether something in it ends at a cluster time, and a user waits for that. */
+  get countsTime(): boolean {
+    const { byState, stopping, groups } = this.jobs
+    const isLimited = this.#settings.rate !== null || groups.nextWakeMs < never
+    return (
+      byState.running.size + stopping.size > 0 || this.#pausedUntilMs > 0 || (isLimited && byState.waiting.size > 0)
+    )
+  }
+
+  /** Does what is due, as far as the budget allows. */
+  advance(budget: Budget): void {
+    const { clusterTimeMs } = this.#store.now
+    this.workers.resume(clusterTimeMs)
+    if (this.#pausedUntilMs <= clusterTimeMs) this.#pausedUntilMs = 0
+    // Half of the budget stays for starts. Otherwise a million due jobs would keep all workers idle until the last one
+    // waits.
+    const kept = budget.left >> 1
+    if (this.isBeingDeleted) this.#continueDeletion(budget)
+    while (budget.left > kept && !this.isBeingDeleted && (this.#doNextChore() || this.#doNextDue())) budget.left--
+    this.#assign(budget)
+    if (!this.takes.isEmpty) this.takes.settle(this.#nextStart())
+  }
+
+  /** For the takes that want more jobs than they have got. */
+  #nextStart(): NextStart {
+    const { clusterTimeMs, timestampMs } = this.#store.now
+    if (this.limitedUntilMs > clusterTimeMs) return { nextInMs: this.limitedUntilMs - clusterTimeMs, limited: true }
+    if (this.#settings.paused) return {}
+    // The budget of the entry was too small.
+    if (this.isBeingDeleted || this.#reviewedThrough !== null || this.#nextAssignment(clusterTimeMs) !== null)
+      return { nextInMs: 0 }
+    const delayed = this.jobs.byState.delayed.first
+    return delayed === undefined ? {} : { nextInMs: Math.max(delayed.atMs - timestampMs, 0) }
+  }
+
+  #continueDeletion(budget: Budget): void {
+    const doomed: Job[] = []
+    for (const state of ['running', ...jobStates.filter((each) => each !== 'running')] as const) {
+      for (const job of this.jobs.byState[state].from({ atMs: 0, sequence: 0 })) {
+        if (doomed.length === budget.left) break
+        if (this.jobs.isDeleted(job)) doomed.push(job)
+      }
+    }
+    for (const job of doomed) this.life.delete(job)
+    if (doomed.length < budget.left) this.jobs.deletedThrough = 0
+    budget.left -= doomed.length
+  }
+
+  /** What the queue must do for itself. Returns false when there is nothing. */
+  #doNextChore(): boolean {
+    const { clusterTimeMs } = this.#store.now
+    const { stopping, groups, uniqueKeys, keptData } = this.jobs
+    if ((stopping.first?.untilMs ?? never) <= clusterTimeMs)
+      this.jobs.setStopping(stopping.first as StoppingAttempt, false)
+    else if (this.#reviewedThrough !== null)
+      this.#reviewedThrough = groups.reviewAfter(this.#reviewedThrough, clusterTimeMs)
+    else if (groups.nextWakeMs <= clusterTimeMs) groups.wake(clusterTimeMs)
+    else if (uniqueKeys.nextFreed !== undefined) this.life.returnToGroup(uniqueKeys.nextFreed)
+    else if (keptData.size > this.#settings.keepData) keptData.deleteOldest()
+    else return false
+    return true
+  }
+
+  /** Returns false when no job and no id is due. */
+  #doNextDue(): boolean {
+    const { version, now } = this.#store
+    const { clusterTimeMs, timestampMs } = now
+    const job =
+      this.#nextOverdue(clusterTimeMs) ??
+      this.#nextDelayed(timestampMs) ??
+      nextExpired(this.jobs, this.#settings, timestampMs) ??
+      nextOutdated(this, version, clusterTimeMs)
+    if (job === undefined) {
+      const id = nextFreeId(this, clusterTimeMs)
+      return id !== undefined && this.keptIds.delete(id)
+    }
+    if (job.state === 'failed' && version >= since.droppedFailures)
+      this.droppedFailed = { count: (this.droppedFailed?.count ?? 0) + 1, lastMs: timestampMs }
+    if (job.state === 'running') this.attempts.timeOut(job)
+    else if (job.state === 'delayed') this.life.becomeDue(job)
+    else if (job.state === 'waiting') this.#expire(job)
+    else drop(this, job, version, now)
+    return true
+  }
+
+  #assign(budget: Budget): void {
+    const { sessions, now } = this.#store
+    for (; budget.left > 0; budget.left--) {
+      const next = this.#nextAssignment(now.clusterTimeMs)
+      if (next === null) return
+      if ('evicted' in next) {
+        this.attempts.evict(next.evicted)
+        this.room.evictions++
+        continue
+      }
+      const { job, session } = next
+      if (!sessions.isOpen(session)) this.workers.dismiss(session)
+      else if (this.#shared.isDoomed(job)) this.life.cancel(job)
+      else if (expiryMsOf(job, this.#settings.expiresMs) <= now.timestampMs) this.#expire(job)
+      else {
+        this.attempts.start(job, session)
+        // The start may have ended thousands of waits.
+        if (job.details.waits !== undefined)
+          budget.left = Math.max(budget.left - (job.details.waits.open.length >> 3), 1)
+        this.jobs.wasTurnOfHeld = isHeld(job)
+        this.takes.noteStart(session, job.id)
+        this.#noteStart(job, now.clusterTimeMs)
+      }
+    }
+  }
+
+  #expire(job: Job): void {
+    this.totals.expired++
+    this.life.expire(job)
+  }
+
+  #noteStart({ group }: Job, clusterTimeMs: number): void {
+    const { rate, fair, groupRate } = this.#settings
+    if (rate !== null && this.#startsMs.push(clusterTimeMs) >= 2 * rate.jobs)
+      this.#startsMs = this.#startsMs.slice(-rate.jobs)
+    const turn = fair ? ++this.#shared.sequence : 0
+    if (group === null) this.jobs.turnOfUngrouped = turn
+    else if (fair || groupRate !== null) this.jobs.groups.noteStart(group, turn, clusterTimeMs)
+  }
+
+  /** Null when no job can start at this time. */
+  #nextAssignment(clusterTimeMs: number): Assignment | Eviction | null {
+    if (this.#settings.paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
+    if (this.limitedUntilMs > clusterTimeMs) return null
+    if (this.#store.isShort) return nextWhenShort(this, this.room, this.#store)
+    if (isAtConcurrency(this)) return null
+    return nextAssignment(this.jobs, this.workers, this.#store.sessions, this.#store.version)
+  }
+
+  #nextDelayed(timestampMs: number): Job | undefined {
+    const job = this.jobs.byState.delayed.first
+    return job !== undefined && job.atMs <= timestampMs ? job : undefined
+  }
+
+  /**
+   * The running job whose `maxRun` is over.
+   *
+   * While the store or the disk refuses finishes, a worker may hold a result that it cannot save. A timeout would then
+   * run finished work again, so no job is overdue. `runsCountFromMs` is the time at which workers could resend. The
+   * queue's `maxRun` begins again from then, because the jobs in `timed` stay in order that way. A job's own `maxRun`
+   * only waits until then.
+   */
+  #nextOverdue(clusterTimeMs: number): Job | undefined {
+    const latestStartMs = clusterTimeMs - this.#settings.maxRunMs
+    const job = ifBefore(this.jobs.timed.first, latestStartMs)
+    if (job !== undefined && this.#store.runsCountFromMs <= latestStartMs) return job
+    const own = this.jobs.ownTimed.first
+    if (own === undefined || ownEndMs(own, 'maxRunMs') > clusterTimeMs) return undefined
+    return this.#store.runsCountFromMs <= clusterTimeMs ? own : undefined
+  }
+
+  // Snapshots
+
+  copy(): QueueCopy {
+    const { byState, stopping, keptData, groups, turnOfUngrouped, deletedThrough } = this.jobs
+    const head = {
+      name: this.name,
+      settings: knownSettings(this.#settings, this.#store.version),
+      totals: { ...this.totals, expired: this.totals.expired || undefined },
+      startsMs: [...this.#startsMs],
+      workers: this.workers.save(),
+      turnOfUngrouped: turnOfUngrouped || undefined,
+      deletedThrough: deletedThrough || undefined,
+      reviewedThrough: this.#reviewedThrough ?? undefined,
+      isPausedByRestore: this.isPausedByRestore || undefined,
+      droppedFailed: this.droppedFailed,
+      lastNumber: this.#lastNumber || undefined,
+      pausedUntilMs: this.#pausedUntilMs || undefined,
+      wasTurnOfHeld: this.jobs.wasTurnOfHeld || undefined,
+    }
+    const jobs = jobStates.map((state) => byState[state].copy())
+    return {
+      head,
+      jobs,
+      stopping: stopping.all(),
+      keptIds: this.keptIds.copy(),
+      keptData: keptData.copy(),
+      groups: groups.copy(),
+    }
+  }
+
+  loadHead({ settings, totals, startsMs, workers, ...more }: QueueHead): void {
+    this.configure(settings)
+    const { added, done, failed, retried, expired = 0 } = totals
+    Object.assign(this.totals, { added, done, failed, retried, expired })
+    this.#startsMs = [...startsMs]
+    this.#reviewedThrough = more.reviewedThrough ?? null
+    this.isPausedByRestore = more.isPausedByRestore ?? false
+    this.droppedFailed = more.droppedFailed && { count: more.droppedFailed.count, lastMs: more.droppedFailed.lastMs }
+    this.#lastNumber = more.lastNumber ?? 0
+    this.#pausedUntilMs = more.pausedUntilMs ?? 0
+    this.jobs.turnOfUngrouped = more.turnOfUngrouped ?? 0
+    this.jobs.wasTurnOfHeld = more.wasTurnOfHeld ?? false
+    this.jobs.deletedThrough = more.deletedThrough ?? 0
+    for (const worker of workers) this.workers.load(worker, this.#store.sessions.isSilent(worker.session))
+  }
+
+  loadJob(job: Job): void {
+    this.life.load(job)
+    if (job.runs.session !== null) this.attempts.giveToWorker(job)
+  }
+}
+
+function ofGroups({ fair, groupConcurrency, groupRate }: QueueSettings): string {
+  return [fair, groupConcurrency, groupRate?.jobs, groupRate?.perMs].join()
+}

@@ -1,0 +1,209 @@
+// All queues. A queue exists while it has jobs, workers or settings of its own.
+
+import { since } from '../../../common/cluster-version.ts'
+import { compareTexts } from '../../../common/ordered.ts'
+import type { MessageStatus } from '../../../common/workflow.ts'
+import type { FinishJob } from '../commands/job-changes.ts'
+import { limits } from '../commands/limits.ts'
+import type { RefusalCode } from '../commands/refusals.ts'
+import type { Budget } from '../entry-context.ts'
+import type { Session } from '../sessions.ts'
+import { Size } from '../size.ts'
+import { Families, type FamilyLink } from './families.ts'
+import { keepOutcome } from './fixed-outcomes.ts'
+import type { KeptMessage } from './inbox.ts'
+import { type Details, hasEnded, type Job, outcomeOf } from './job.ts'
+import type { Transition } from './life.ts'
+import { addFailureJob } from './on-failure.ts'
+import type { Shared, StoreState } from './open-queue.ts'
+import { Queue } from './queue.ts'
+import { Room } from './room.ts'
+import { unreadJobOf } from './unread.ts'
+
+type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
+
+export interface JobChange {
+  readonly queue: string
+  readonly index: number
+  readonly transition: Transition
+  /** Null for a new job. */
+  readonly old: Job | null
+  /** Null for a deleted job. */
+  readonly next: Job | null
+  /** No job of the queue waits or runs after the change. */
+  readonly isIdle: boolean
+}
+
+/** An event that a client has sent to the listeners of a queue. */
+export interface Publication {
+  readonly queue: string
+  readonly event: string
+  readonly json: string
+}
+
+export interface JobObserver {
+  attempted(queue: string, old: Job, next: Job, timestampMs: number): void
+  sent(queue: string, status: MessageStatus | 'unread', timestampMs: number): void
+}
+
+export class Queues implements Shared {
+  /** The last number that a job, a turn of a group or a family has got. */
+  sequence = 0
+  readonly memory = new Size()
+  readonly families = new Families(this.memory)
+  readonly room: Room
+  /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
+  jobChanges: (JobChange | Publication)[] | null = null
+  /** It hears the start and the end of each attempt, and each message. It is not part of the replicated state. */
+  observer: JobObserver | null = null
+  readonly #store: StoreState
+  readonly #byName = new Map<string, Queue>()
+  #sorted: readonly Queue[] = []
+  /** The queues that the current entry has changed. */
+  readonly #changed = new Set<Queue>()
+
+  constructor(store: StoreState) {
+    this.#store = store
+    this.room = new Room(store, this)
+  }
+
+  get(name: string): Queue | undefined {
+    return this.#byName.get(name)
+  }
+
+  /** In the order of their names. */
+  all(): readonly Queue[] {
+    return this.#sorted
+  }
+
+  hasRoomFor(name: string): boolean {
+    return this.#byName.size < limits.queues || this.#byName.has(name)
+  }
+
+  /** Returns the queue for a change by the current entry, and creates it if necessary. */
+  change(name: string): Queue {
+    let queue = this.#byName.get(name)
+    if (queue === undefined) {
+      queue = new Queue(name, this.#store, this)
+      this.#byName.set(name, queue)
+      this.#sorted = [...this.#sorted, queue].sort((a, b) => compareTexts(a.name, b.name))
+    }
+    this.#changed.add(queue)
+    return queue
+  }
+
+  /** Ends the current entry: starts the jobs that can start now. */
+  advance(budget: Budget): void {
+    this.room.settle()
+    for (const queue of this.#changed) {
+      queue.advance(budget)
+      if (!queue.isUnused) continue
+      this.#byName.delete(queue.name)
+      this.#sorted = this.#sorted.filter((other) => other !== queue)
+    }
+    this.endChanges()
+  }
+
+  endChanges(): void {
+    if (this.#changed.size > 0) this.#changed.clear()
+  }
+
+  noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
+    this.families.follow(old, next)
+    this.room.follow(queue, old, next)
+    const parent = old?.details.parent
+    if (
+      old !== null &&
+      parent?.isPinned &&
+      hasEnded(old) &&
+      next?.state !== old.state &&
+      this.#store.version >= since.fixedOutcomes
+    )
+      keepOutcome(this.families, this.get(parent.queue)?.jobs.get(parent.id), old)
+    this.jobChanges?.push({
+      queue,
+      index: this.#store.now.index,
+      transition,
+      old,
+      next,
+      isIdle: isIdle(this.get(queue)),
+    })
+    if (old !== null && next !== null && (old.state === 'running') !== (next.state === 'running'))
+      this.observer?.attempted(queue, old, next, this.#store.now.timestampMs)
+    if (transition === 'fail') addFailureJob(this.#store, this.get(queue) as Queue, next as Job)
+  }
+
+  reportUnread(queue: string, job: Job, messages: readonly KeptMessage[]): void {
+    const { settings, jobs } = this.get(queue) as Queue
+    const target = jobs.isDeleted(job) ? null : settings.onUnread
+    for (const message of messages) {
+      this.observer?.sent(queue, 'unread', this.#store.now.timestampMs)
+      if (target !== null) this.#store.addJob(unreadJobOf(target, { queue, job }, message))
+    }
+  }
+
+  /** Whether a cancel is on its way to the job, from its parent or from further up. Such a job must not start. */
+  isDoomed(job: Job): boolean {
+    if (job.details.parent === undefined || this.families.nextDue === undefined) return false
+    // The bound keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node.
+    for (let { parent } = job.details as Details, depth = 0; parent?.isPinned && depth < 100; depth++) {
+      if (this.families.get(parent.family)?.task.kind === 'cancel') return true
+      parent = this.get(parent.queue)?.jobs.get(parent.id)?.details.parent
+    }
+    return false
+  }
+
+  /** Undefined when the child was deleted. `isStoredEnough`: also a job that its queue has yet to remove. */
+  childOf({ queue, id, family }: FamilyLink, isStoredEnough = false): Job | undefined {
+    const jobs = this.get(queue)?.jobs
+    const job = isStoredEnough ? jobs?.getStored(id) : jobs?.get(id)
+    return job?.details.parent?.family === family ? job : undefined
+  }
+
+  isRunning({ queue, id, token }: { readonly queue: string; readonly id: string; readonly token: number }): boolean {
+    const job = this.get(queue)?.jobs.get(id)
+    return job?.state === 'running' && job.runs.token === token
+  }
+
+  /** The running job that a worker wants to finish, or why it cannot. */
+  findRunning(finish: FinishJob): Found {
+    if (finish.queue !== undefined) return attemptIn(this.get(finish.queue), finish) ?? 'job-passed-on'
+    const found = this.#sorted.flatMap((queue) => attemptIn(queue, finish) ?? [])
+    return found.length > 1 ? 'job-ambiguous' : (found[0] ?? 'job-passed-on')
+  }
+
+  /** A finish with the token of a cancelled or timed-out attempt shows that its handler has stopped. */
+  confirmStop({ queue, id, token }: FinishJob): void {
+    for (const each of queue === undefined ? this.#sorted : [this.get(queue)]) {
+      const attempt = each?.jobs.stopping.get(id)
+      if (each !== undefined && attempt?.token === token) this.change(each.name).jobs.setStopping(attempt, false)
+    }
+  }
+
+  /** Lets the workers follow the silence of their sessions. */
+  followSilence(): void {
+    for (const { name, workers } of this.#sorted) {
+      if (workers.setSilent((session) => this.#store.sessions.isSilent(session))) this.change(name)
+    }
+  }
+
+  /** Takes back the jobs of an ended session, as far as the budget allows. */
+  dismiss({ id, state }: Session, budget: Budget): void {
+    for (const { name, workers, jobs } of this.#sorted) {
+      if (workers.has(id) || jobs.stopping.size > 0) this.change(name).attempts.dismiss(id, state === 'closed', budget)
+    }
+  }
+}
+
+function isIdle(queue: Queue | undefined): boolean {
+  return queue === undefined || queue.jobs.byState.waiting.size + queue.jobs.byState.running.size === 0
+}
+
+/** Null when the queue does not know this attempt. */
+function attemptIn(queue: Queue | undefined, { id, token, outcome }: FinishJob): Found | null {
+  const job = queue?.jobs.get(id)
+  if (queue === undefined || job === undefined) return null
+  if (job.state === 'running' && job.runs.token === token) return { queue, job }
+  const ended = outcomeOf(job.runs, token)
+  return ended === undefined ? null : ended === outcome ? 'job-finished' : 'job-passed-on'
+}

@@ -1,0 +1,128 @@
+// The settings of a queue. The store's check, the API's schema, the flags of the command line and the defaults all come
+// from this table. Users see each name without `Ms`. A default decides what `apply` does, so it never changes.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { FailureTarget } from '../../../common/failure-target.ts'
+
+const hourMs = 60 * 60 * 1000
+
+export interface Rate {
+  readonly jobs: number
+  readonly perMs: number
+}
+
+export interface Setting {
+  readonly kind: 'count' | 'duration' | 'size' | 'rate' | 'flag' | 'target'
+  /** Null: no limit, or none. Such a setting also takes null. */
+  readonly initial: number | boolean | null
+  /** The least value of a count or a duration, if it is not 1 for a count and 0 for a duration. */
+  readonly least?: number
+  readonly about: string
+  /** The cluster version that has brought it, if that is later than queues. */
+  readonly since?: number
+}
+
+export const queueSettings = {
+  attempts: { kind: 'count', initial: 10, about: 'How many attempts each job gets' },
+  minBackoffMs: {
+    kind: 'duration',
+    initial: 1000,
+    about: 'The backoff before the first retry, which doubles with each retry',
+  },
+  maxBackoffMs: { kind: 'duration', initial: hourMs, about: 'The longest backoff' },
+  maxRunMs: { kind: 'duration', initial: hourMs, least: 1, about: 'The timeout of each attempt' },
+  keepResultsMs: { kind: 'duration', initial: hourMs, about: 'How long done and cancelled jobs are kept' },
+  maxResults: { kind: 'count', initial: 100_000, about: 'How many done and cancelled jobs are kept' },
+  maxFailed: { kind: 'count', initial: 10_000, about: 'How many failed jobs are kept' },
+  concurrency: { kind: 'count', initial: null, about: 'How many jobs may run at once, over all workers' },
+  rate: { kind: 'rate', initial: null, about: 'How many jobs may start per period' },
+  paused: { kind: 'flag', initial: false, about: 'No job starts. Running jobs continue' },
+  keepData: {
+    kind: 'count',
+    initial: 1000,
+    least: 0,
+    about: 'How many of the newest done jobs also keep their data',
+    since: since.keptData,
+  },
+  fair: {
+    kind: 'flag',
+    initial: false,
+    about: 'Groups take turns among jobs of equal priority',
+    since: since.fairGroups,
+  },
+  groupConcurrency: {
+    kind: 'count',
+    initial: 1,
+    about: 'How many jobs of one group may run at once',
+    since: since.queueLimits,
+  },
+  groupRate: {
+    kind: 'rate',
+    initial: null,
+    about: 'How many jobs of one group may start per period',
+    since: since.queueLimits,
+  },
+  maxWaiting: {
+    kind: 'count',
+    initial: null,
+    about: 'How many jobs may be waiting or delayed before adds are refused',
+    since: since.queueLimits,
+  },
+  maxBytes: {
+    kind: 'size',
+    initial: null,
+    about: 'How much memory unfinished jobs may use before adds are refused',
+    since: since.queueLimits,
+  },
+  expiresMs: {
+    kind: 'duration',
+    initial: null,
+    least: 1,
+    about: 'How long a due job may wait for its first start before it is cancelled',
+    since: since.jobExpiry,
+  },
+  onFailure: {
+    kind: 'target',
+    initial: null,
+    about: 'The queue that gets a job with the id, error and data of each job that fails for good',
+    since: since.onFailure,
+  },
+  wholeJobs: {
+    kind: 'flag',
+    initial: false,
+    about: 'An ended job is deleted together with its data and its id, as BullMQ expects',
+    since: since.wholeJobs,
+  },
+  onUnread: {
+    kind: 'target',
+    initial: null,
+    about: 'The queue that gets a job for each message that a job has not read by its end',
+    since: since.unreadMessages,
+  },
+} as const satisfies Readonly<Record<string, Setting>>
+
+export type QueueSetting = keyof typeof queueSettings
+type ValueOfKind = { count: number; duration: number; size: number; rate: Rate; flag: boolean; target: FailureTarget }
+type ValueOf<Row extends Setting> = ValueOfKind[Row['kind']] | (Row['initial'] extends null ? null : never)
+export type QueueSettings = { readonly [Name in QueueSetting]: ValueOf<(typeof queueSettings)[Name]> }
+/** A missing setting stays as it is. */
+export type SomeQueueSettings = { readonly [Name in QueueSetting]?: QueueSettings[Name] | undefined }
+
+export const settingRows = Object.entries(queueSettings) as readonly (readonly [QueueSetting, Setting])[]
+
+export const defaultSettings = Object.fromEntries(
+  settingRows.map(([name, { initial }]) => [name, initial]),
+) as QueueSettings
+
+export function publicName(name: QueueSetting): string {
+  return name.replace(/Ms$/, '')
+}
+
+/** The settings that this cluster version knows. */
+export function knownSettings(settings: SomeQueueSettings, version: number): SomeQueueSettings {
+  // A copy of the store calls this for 1,000 queues in one turn, and `Object.fromEntries` is too slow for that.
+  const known: Partial<Record<QueueSetting, unknown>> = {}
+  for (const [name, row] of settingRows)
+    if (settings[name] !== undefined && version >= (row.since ?? 0)) known[name] = settings[name]
+  return known as SomeQueueSettings
+}

@@ -1,0 +1,64 @@
+// Unread messages, and `onUnread`. A message is unread when its job is done, cancelled or deleted, and no wait has
+// received it. With `onUnread`, its value moves to a new job in the same entry. So a retry of the old job can neither
+// use a payment that is being refunded, nor report it again. The value needs no new room, and no limit refuses the job.
+
+import type { FailureTarget } from '../../../common/failure-target.ts'
+import { isoTextOf, type UnreadMessage } from '../../../common/workflow.ts'
+import type { Added } from './added.ts'
+import { hasMoved, type KeptMessage, unreceivedOf } from './inbox.ts'
+import type { Job } from './job.ts'
+import type { SomeQueueSettings } from './settings.ts'
+
+/** A failed job still can, after a retry. */
+export function canRead({ state }: Job): boolean {
+  return state !== 'done' && state !== 'cancelled'
+}
+
+/** Returns a function that tells whether the job's message with a name is unread. */
+export function unreadTestOf(job: Job): (name: string) => boolean {
+  const { meta } = job.details
+  const names = new Set(canRead(job) ? [] : unreceivedOf(meta).map(({ name }) => name))
+  return (name) => names.has(name) || hasMoved(meta, name)
+}
+
+export function unreadJobOf(
+  target: FailureTarget,
+  { queue, job }: { readonly queue: string; readonly job: Job },
+  { name: message, sentMs, rest }: KeptMessage,
+): Added {
+  const head: Omit<UnreadMessage, 'value'> = {
+    queue,
+    id: job.id,
+    name: job.details.name ?? null,
+    message,
+    sentAt: isoTextOf(sentMs),
+  }
+  return { queue: target.queue, name: target.name, json: `${JSON.stringify(head).slice(0, -1)},${rest}` }
+}
+
+interface ConfiguredQueues {
+  get(name: string): { readonly settings: SomeQueueSettings } | undefined
+}
+
+const targetSettings = ['onUnread', 'onFailure'] as const
+
+/**
+ * The loop that the changed settings would close, such as `orders -onUnread-> refunds -onFailure-> orders`, or null.
+ * A loop of `onFailure` alone is allowed, because the job that it adds has no `onFailure`.
+ */
+export function unreadLoopOf(queues: ConfiguredQueues, start: string, changed: SomeQueueSettings): string | null {
+  if (!(changed.onUnread ?? changed.onFailure)) return null
+  const ways = new Map([['', { queue: start, hasUnread: false, text: start }]])
+  for (const { queue, hasUnread, text } of ways.values()) {
+    if (queue === start && hasUnread) return text
+    for (const setting of targetSettings) {
+      const isChanged = queue === start && changed[setting] !== undefined
+      const next = (isChanged ? changed : queues.get(queue)?.settings)?.[setting]?.queue
+      if (next === undefined) continue
+      const way = { queue: next, hasUnread: hasUnread || setting === 'onUnread', text: `${text} -${setting}-> ${next}` }
+      const key = `${next} ${way.hasUnread}`
+      if (!ways.has(key)) ways.set(key, way)
+    }
+  }
+  return null
+}

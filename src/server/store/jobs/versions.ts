@@ -1,0 +1,35 @@
+// The versions of the workflows in one queue that may still run, which tell users when an old branch can be deleted.
+
+import { Ordered } from '../../../common/ordered.ts'
+import { type Job, workflowVersionOf } from './job.ts'
+
+export class OpenVersions {
+  readonly #counts = new Ordered<{ readonly version: number; jobs: number }, { readonly version: number }>(
+    (a, b) => a.version - b.version,
+  )
+
+  get oldest(): number | undefined {
+    return this.#counts.first?.version
+  }
+
+  /** See JobTable.replace. */
+  replace(old: Job | null, next: Job | null): void {
+    const before = openVersionOf(old)
+    const after = openVersionOf(next)
+    if (before === after) return
+    if (before !== undefined) this.#count(before, -1)
+    if (after !== undefined) this.#count(after, 1)
+  }
+
+  #count(version: number, sign: 1 | -1): void {
+    const count = this.#counts.firstFrom({ version })
+    if (count?.version !== version) this.#counts.add({ version, jobs: 1 })
+    else if (count.jobs + sign === 0) this.#counts.remove(count)
+    else count.jobs += sign
+  }
+}
+
+/** The retry of a failed job keeps its version. The retry of a done job starts over. */
+function openVersionOf(job: Job | null): number | undefined {
+  return job === null || job.state === 'done' || job.state === 'cancelled' ? undefined : workflowVersionOf(job)
+}

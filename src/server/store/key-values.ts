@@ -1,0 +1,243 @@
+// The key-value data. A copy is created in constant time and never changes. It reads the live data, one shard after the
+// other. Before an item in a later shard is replaced or deleted, the copy gets the old item.
+
+import { compareTexts, Ordered } from '../../common/ordered.ts'
+import { KeyOrder } from './key-order.ts'
+import { Size } from './size.ts'
+
+/** Immutable: a write replaces the whole item. */
+export interface StoredValue {
+  readonly key: string
+  /**
+   * JSON text as the client sent it, with spaces for line breaks. Unlike the parsed value, it loses no precision, takes
+   * less memory, and makes less work for the garbage collector.
+   */
+  readonly valueJson: string
+  readonly createdIndex: number
+  readonly modifiedIndex: number
+  /** Missing when the key stays until it is deleted. */
+  readonly lifetime?: Lifetime
+}
+
+/** The key ends at this cluster time or with this session, whichever comes first. */
+export interface Lifetime {
+  readonly expiresMs: number | null
+  readonly session: string | null
+  /** Index of the entry that set or extended it. */
+  readonly index: number
+}
+
+type SessionPlace = { readonly key: string; readonly lifetime?: Pick<Lifetime, 'session'> }
+
+/** Approximate memory of an item without its key and its value. */
+const overheadBytes = 192
+
+type Shard = Map<string, StoredValue>
+
+/**
+ * A single Map of a million keys blocks the event loop for 50 to 100 ms when it grows. The growth of one shard takes no
+ * noticeable time.
+ */
+const shardCount = 256
+
+export class KeyValues {
+  readonly #shards: readonly Shard[] = Array.from({ length: shardCount }, () => new Map())
+  /** Copies that may still be read. A weak reference lets the memory of an abandoned copy go. */
+  #copies: readonly WeakRef<KeyValuesCopy>[] = []
+  readonly #order = new KeyOrder()
+  readonly #byExpiry = new Ordered<StoredValue>(
+    (a, b) => (a.lifetime?.expiresMs ?? 0) - (b.lifetime?.expiresMs ?? 0) || compareTexts(a.key, b.key),
+  )
+  readonly #bySession = new Ordered<StoredValue, SessionPlace>(
+    (a, b) => compareTexts(a.lifetime?.session ?? '', b.lifetime?.session ?? '') || compareTexts(a.key, b.key),
+  )
+  readonly memory = new Size()
+  #size = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  get hasLifetimes(): boolean {
+    return this.#byExpiry.size + this.#bySession.size > 0
+  }
+
+  /** How much the memory would grow if the key got this value. Null: if it was deleted. */
+  growthOf(key: string, valueJson: string | null, version: number): number {
+    const growth = new Size()
+    const old = this.get(key)
+    if (valueJson !== null) count(growth, key, valueJson, 1)
+    if (old !== undefined) count(growth, key, old.valueJson, -1)
+    return growth.total(version)
+  }
+
+  firstExpired(clusterTimeMs: number): StoredValue | undefined {
+    const item = this.#byExpiry.first
+    return (item?.lifetime?.expiresMs ?? 0) <= clusterTimeMs ? item : undefined
+  }
+
+  firstOf(session: string): StoredValue | undefined {
+    const item = this.#bySession.firstFrom({ key: '', lifetime: { session } })
+    return item?.lifetime?.session === session ? item : undefined
+  }
+
+  get(key: string): StoredValue | undefined {
+    return this.#shard(key).get(key)
+  }
+
+  /**
+   * Items whose keys begin with the prefix, in key order, starting after the key `after`. The data must not change
+   * during the iteration.
+   */
+  *list(prefix: string, after: string | null): Generator<StoredValue, void, undefined> {
+    for (const key of this.#order.above(after, prefix)) yield this.get(key) as StoredValue
+  }
+
+  /** Returns the new item. */
+  set(givenKey: string, valueJson: string, modifiedIndex: number, lifetime?: Lifetime): StoredValue {
+    const shard = this.#shard(givenKey)
+    const old = shard.get(givenKey)
+    // The shard and the order keep the first string, so a second one would double the memory of the key.
+    const key = old?.key ?? givenKey
+    if (old === undefined) this.#order.add(key)
+    else this.#takeOut(shard, old)
+    const createdIndex = old?.createdIndex ?? modifiedIndex
+    const item =
+      lifetime === undefined
+        ? { key, valueJson, createdIndex, modifiedIndex }
+        : { key, valueJson, createdIndex, modifiedIndex, lifetime }
+    this.#putIn(shard, item)
+    return item
+  }
+
+  /** Lets a key live at least until this cluster time, without a new version. */
+  extend({ key, valueJson, modifiedIndex, lifetime }: StoredValue, expiresMs: number, index: number): void {
+    if (lifetime === undefined || lifetime.expiresMs === null || lifetime.expiresMs >= expiresMs) return
+    this.set(key, valueJson, modifiedIndex, { expiresMs, session: lifetime.session, index })
+  }
+
+  delete(key: string): boolean {
+    const shard = this.#shard(key)
+    const old = shard.get(key)
+    if (old === undefined) return false
+    this.#takeOut(shard, old)
+    shard.delete(key)
+    this.#order.remove(key)
+    return true
+  }
+
+  /** Adds an item from a snapshot. Returns false when the key exists already. Call `order` after the last item. */
+  load(item: StoredValue): boolean {
+    const shard = this.#shard(item.key)
+    if (shard.has(item.key)) return false
+    this.#putIn(shard, item)
+    return true
+  }
+
+  /** Sorts the loaded keys. The data must not be listed before, or changed before this resolves. */
+  async order(giveWay: () => Promise<void>): Promise<void> {
+    // A hash distributes the keys over the shards, so the first keys of all shards are a random sample.
+    const sample = this.#shards.flatMap((shard) => [...take(shard.keys(), 16)])
+    await this.#order.fill(this.#keys(), sample, giveWay)
+  }
+
+  /**
+   * The current items, after the entry at `index`. Later changes of the data do not change them. They can be read once.
+   */
+  copy(index: number): Iterable<StoredValue> {
+    const copy = new KeyValuesCopy(this.#shards, index, () => this.#forgetCopies())
+    this.#forgetCopies()
+    this.#copies = [...this.#copies, new WeakRef(copy)]
+    return copy
+  }
+
+  /** Forgets the copies that were read or abandoned, because each one slows down every write. */
+  #forgetCopies(): void {
+    this.#copies = this.#copies.filter((each) => each.deref()?.isRead === false)
+  }
+
+  *#keys(): Generator<string, void, undefined> {
+    for (const shard of this.#shards) yield* shard.keys()
+  }
+
+  #shard(key: string): Shard {
+    return this.#shards[shardOf(key)] as Shard
+  }
+
+  #putIn(shard: Shard, item: StoredValue): void {
+    const { key, valueJson, lifetime } = item
+    shard.set(key, item)
+    this.#size++
+    count(this.memory, key, valueJson, 1)
+    if (lifetime === undefined) return
+    if (lifetime.expiresMs !== null) this.#byExpiry.add(item)
+    if (lifetime.session !== null) this.#bySession.add(item)
+  }
+
+  /** Call it before this item is replaced or deleted. */
+  #takeOut(shard: Shard, old: StoredValue): void {
+    const { key, valueJson, lifetime } = old
+    for (const copy of this.#copies) copy.deref()?.preserve(shard, old)
+    this.#size--
+    count(this.memory, key, valueJson, -1)
+    if (lifetime === undefined) return
+    if (lifetime.expiresMs !== null) this.#byExpiry.remove(old)
+    if (lifetime.session !== null) this.#bySession.remove(old)
+  }
+}
+
+class KeyValuesCopy implements Iterable<StoredValue> {
+  readonly #index: number
+  /** Shards that the copy has not read yet, each with the items that were replaced or deleted there since. */
+  readonly #unread: Map<Shard, StoredValue[]>
+  readonly #onRead: () => void
+
+  constructor(shards: readonly Shard[], index: number, onRead: () => void) {
+    this.#index = index
+    this.#unread = new Map(shards.map((shard) => [shard, []]))
+    this.#onRead = onRead
+  }
+
+  get isRead(): boolean {
+    return this.#unread.size === 0
+  }
+
+  /** Call it before this item is replaced or deleted. */
+  preserve(shard: Shard, old: StoredValue): void {
+    if (changedIndexOf(old) <= this.#index) this.#unread.get(shard)?.push(old)
+  }
+
+  *[Symbol.iterator](): Generator<StoredValue, void, undefined> {
+    for (const [shard, old] of this.#unread) {
+      this.#unread.delete(shard)
+      // The array is complete before the first item is used, because the shard may change after that.
+      yield* [...shard.values(), ...old].filter((item) => changedIndexOf(item) <= this.#index)
+    }
+    this.#onRead()
+  }
+}
+
+function* take<T>(values: Iterable<T>, count: number): Generator<T, void, undefined> {
+  let left = count
+  for (const value of values) {
+    if (left-- === 0) return
+    yield value
+  }
+}
+
+function changedIndexOf({ lifetime, modifiedIndex }: StoredValue): number {
+  return lifetime?.index ?? modifiedIndex
+}
+
+function count(size: Size, key: string, valueJson: string, sign: number): void {
+  size.countFixed(overheadBytes, sign)
+  size.countName(key, sign)
+  size.countJson(valueJson, sign)
+}
+
+/** Only so many characters of the key count. */
+export function shardOf(key: string): number {
+  let hash = 0
+  for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
+  return (hash ^ (hash >>> 8) ^ (hash >>> 16)) & (shardCount - 1)
+}

@@ -1,0 +1,49 @@
+// What the cluster must know about listeners even when their members are down, or when a snapshot has replaced the log.
+
+import { since } from '../../common/cluster-version.ts'
+import { isIndex } from '../json/json.ts'
+import { listOf, object, oneOf, optional, orNull, text, type ValueOf } from './shape.ts'
+
+const fields = {
+  /** The members that have a listener. Every node keeps the log for them. */
+  members: listOf(text(1, 200), 200),
+  /** The newest command of the application, or 0. After a snapshot, it is `after` in the next request. */
+  lastCommand: isIndex,
+  /** For each of `members`, an index through which it needs no entry again. Absent before `since.lulls`. */
+  safeIndexes: optional(listOf(isIndex, 200)),
+}
+
+/** A part of the log without commands. It begins after `after`, and lasts until `nextCommand`, if there is one yet. */
+const Lull = object({ after: isIndex, nextCommand: orNull(isIndex) })
+
+export const ListenerRecord = object({ ...fields, lull: optional(Lull) })
+export type ListenerRecord = ValueOf<typeof ListenerRecord>
+export type ListenerTable = { -readonly [Name in keyof ListenerRecord]: ListenerRecord[Name] }
+
+/**
+ * The store counts commands only from `since.listeners` on, because earlier snapshots lack that index. So the leader
+ * adds the newest command that a listener has got.
+ */
+export const ListenersCommand = object({ op: oneOf('listeners'), ...fields })
+export type ListenersCommand = ValueOf<typeof ListenersCommand>
+
+export function noteCommand(table: ListenerTable, index: number): void {
+  table.lastCommand = index
+  if (table.lull?.nextCommand === null) table.lull = { after: table.lull.after, nextCommand: index }
+}
+
+export function changeListeners(
+  table: ListenerTable,
+  { members, lastCommand, safeIndexes = [] }: ListenersCommand,
+  { index, version }: { readonly index: number; readonly version: number },
+): void {
+  table.members = members
+  table.lastCommand = Math.max(table.lastCommand, lastCommand)
+  if (version < since.lulls) return
+  table.safeIndexes = members.map((_, at) => safeIndexes[at] ?? 0)
+  // The first lull cannot begin at `lastCommand`, because commands that the store has not counted may follow it.
+  if (table.lull === undefined) table.lull = { after: index, nextCommand: null }
+  // A lull is forgotten only when every listener has left it.
+  else if (table.lull.nextCommand !== null && table.safeIndexes.every((safe) => safe >= table.lastCommand))
+    table.lull = { after: table.lastCommand, nextCommand: null }
+}

@@ -1,0 +1,134 @@
+// Schedules, and how far the log has dealt with the due times of each. The store knows no calendar, because two
+// machines may have different rules for a time zone. The leader finds the due times
+// (node/services/schedules/scheduler.ts).
+
+import { since } from '../../common/cluster-version.ts'
+import type { Proposal } from '../raft/entry.ts'
+import { unixMs } from './commands/fields.ts'
+import { scheduleFields } from './commands/schedule-commands.ts'
+import type { Now } from './entry-context.ts'
+import { object, oneOf, optional, orNull, type ValueOf } from './shape.ts'
+import { Size } from './size.ts'
+
+export const ScheduleHead = object({
+  ...scheduleFields,
+  /** When it got its timing. Intervals count from here. */
+  startMs: unixMs,
+  /** Every due time through this one has run or was missed. */
+  throughMs: unixMs,
+  /** The due time that ran last. */
+  lastMs: orNull(unixMs),
+  /** See restore-pause.ts. Setting the schedule again does not resume it. */
+  isPaused: optional(oneOf(true)),
+})
+export type Schedule = ValueOf<typeof ScheduleHead> & { readonly json: string }
+
+export interface Due {
+  readonly name: string
+  /** Null: missed due times are skipped, and nothing runs. */
+  readonly dueMs: number | null
+  /** Later than `dueMs` when this run stands for several missed ones. */
+  readonly throughMs: number
+}
+
+/** Approximate memory of a schedule without its command or data. */
+const overheadBytes = 512
+
+export class Schedules {
+  readonly #byName = new Map<string, Schedule>()
+  readonly memory = new Size()
+  #changeCount = 0
+  readonly #paused = new Set<string>()
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  get pausedCount(): number {
+    return this.#paused.size
+  }
+
+  /** How much the memory would grow if this schedule was set. */
+  growthOf(schedule: Pick<Schedule, 'name' | 'json'>, version: number): number {
+    const growth = new Size()
+    count(growth, schedule, 1)
+    count(growth, this.get(schedule.name), -1)
+    return growth.total(version)
+  }
+
+  /** Rises with every change. It is not part of the replicated state. */
+  get changeCount(): number {
+    return this.#changeCount
+  }
+
+  get(name: string): Schedule | undefined {
+    return this.#byName.get(name)
+  }
+
+  all(): readonly Schedule[] {
+    return [...this.#byName.values()]
+  }
+
+  /**
+   * With the same timing, the due times stay. So every instance of an application can set its schedules at each start.
+   */
+  define(
+    { name, timing, missed, job, json }: Omit<Schedule, 'startMs' | 'throughMs' | 'lastMs'>,
+    now: Now,
+    version: number,
+  ): void {
+    const old = this.get(name)
+    const isSame = old !== undefined && JSON.stringify(old.timing) === JSON.stringify(timing)
+    // An older instance of the application may set a time again that has run already.
+    const ranMs = version >= since.pastScheduleTimes ? (old?.lastMs ?? 0) : 0
+    const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, ranMs) : now.timestampMs
+    const { startMs, throughMs } = isSame ? old : { startMs: now.timestampMs, throughMs: fromMs }
+    const pause = old?.isPaused && { isPaused: old.isPaused }
+    this.put({ name, timing, missed, job, startMs, throughMs, lastMs: old?.lastMs ?? null, json, ...pause })
+  }
+
+  /** Returns the schedule. Undefined when it does not exist, or when the due time is dealt with already. */
+  advance({ name, dueMs, throughMs }: Due): Schedule | undefined {
+    const schedule = this.get(name)
+    if (schedule === undefined || (dueMs ?? throughMs) <= schedule.throughMs) return undefined
+    this.put({ ...schedule, throughMs, lastMs: dueMs ?? schedule.lastMs })
+    return schedule
+  }
+
+  put(schedule: Schedule): void {
+    count(this.memory, this.get(schedule.name), -1)
+    count(this.memory, schedule, 1)
+    this.#byName.set(schedule.name, schedule)
+    if (schedule.isPaused) this.#paused.add(schedule.name)
+    else this.#paused.delete(schedule.name)
+    this.#changeCount++
+  }
+
+  delete(name: string): boolean {
+    count(this.memory, this.get(name), -1)
+    this.#changeCount++
+    this.#paused.delete(name)
+    return this.#byName.delete(name)
+  }
+}
+
+function count(size: Size, schedule: Pick<Schedule, 'json'> | undefined, sign: number): void {
+  if (schedule === undefined) return
+  size.countFixed(overheadBytes, sign)
+  size.countJson(schedule.json, sign)
+}
+
+/**
+ * The key of the entry of a due command. Only the leader's own entries have the origin 0, so no client can imitate it.
+ */
+export function dueKey({ name, dueMs, throughMs }: Due): string {
+  return `schedule/${name}/${dueMs}/${throughMs}`
+}
+
+/** Null when no schedule has proposed this command. */
+export function dueOf(entry: Pick<Proposal, 'origin' | 'key'>): (Due & { readonly dueMs: number }) | null {
+  if (entry.origin !== 0) return null
+  const [, name, due, through] = /^schedule\/([\w.:-]+)\/(\d+)\/(\d+)$/.exec(entry.key ?? '') ?? []
+  const [dueMs, throughMs] = [Number(due), Number(through)]
+  return name !== undefined && unixMs(dueMs) && unixMs(throughMs) ? { name, dueMs, throughMs } : null
+}

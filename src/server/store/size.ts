@@ -1,0 +1,61 @@
+// Counts approximate memory. The count decides what `apply` refuses, so each cluster version keeps its own. What a
+// later version has added is kept apart, and an upgrade needs no new count.
+//
+// Version 9 has added wide characters: the engine stores a text with two bytes per character as soon as one character
+// needs that. Version 10 has added what outlasts its job.
+
+import { since } from '../../common/cluster-version.ts'
+
+/** The heap that the store takes is at most this multiple of its count. test/store/heap.test.ts measures it. */
+export const heapPerCountedByte = 1.5
+
+export class Size {
+  bytes = 0
+  /** The part of `bytes` that counts only from `since.wideCharacters` on. */
+  wideBytes = 0
+  /** The part of `bytes` that counts only from `since.countedRemains` on. */
+  remainsBytes = 0
+
+  /** `sign` is 1 to add, and -1 to take away. Returns the bytes of the text. */
+  countJson(json: string, sign: number): number {
+    const utf8Bytes = Buffer.byteLength(json)
+    return this.#count(memoryOf(json, utf8Bytes), utf8Bytes, sign)
+  }
+
+  /** For keys, ids, groups and errors. Earlier versions counted their characters. */
+  countName(name: string, sign: number): number {
+    return this.#count(memoryOf(name), name.length, sign)
+  }
+
+  countFixed(bytes: number, sign: number): number {
+    return this.#count(bytes, bytes, sign)
+  }
+
+  /** For memory that counts from `since.wideCharacters` on. */
+  countNew(bytes: number, sign: number): number {
+    return this.#count(bytes, 0, sign)
+  }
+
+  /** For what may stay when its job is gone, such as a group's starts. It counts from `since.countedRemains` on. */
+  countRemains(bytes: number, sign: number): number {
+    this.remainsBytes += sign * bytes
+    return this.countFixed(bytes, sign)
+  }
+
+  /** The count of this cluster version. */
+  total(version: number): number {
+    if (version >= since.countedRemains) return this.bytes
+    return this.bytes - this.remainsBytes - (version >= since.wideCharacters ? 0 : this.wideBytes)
+  }
+
+  #count(bytes: number, earlierBytes: number, sign: number): number {
+    this.bytes += sign * bytes
+    this.wideBytes += sign * (bytes - earlierBytes)
+    return bytes
+  }
+}
+
+/** Never less than the text takes in memory, or in a snapshot. */
+export function memoryOf(text: string, utf8Bytes = Buffer.byteLength(text)): number {
+  return utf8Bytes === text.length ? utf8Bytes : Math.max(utf8Bytes, 2 * text.length)
+}

@@ -1,0 +1,387 @@
+// The lines that cluster version 6 has added to the store in a snapshot (snapshot.ts), in this order:
+//
+//   n ["client",floor,clusterTimeMs]          a record of numbered keys; its commands follow as lines `k`
+//   e {Session}
+//   l {Claim}
+//   c {ScheduleHead}<tab>command or data
+//   q {QueueHead}                             its jobs follow
+//   j ["id",isNamed,sequence,group,priority,"state",atMs,{Runs} or null]<tab>data or result
+//
+// From cluster version 8 on, a job leaves out its last three values if they are those of the job before it. Version 9
+// has added these:
+//
+//   f {Family}                                both before the first queue
+//   r {SavedLink}                                from version 10 on, a fixed result follows after a tab
+//   x {SavedDetails}                          both before the job that they belong to
+//   m "name"<tab>an entry of its meta
+//   p {StoppingAttempt}                       these four after the jobs of their queue
+//   d ["id","state",untilS]                   a kept id
+//   a "id"<tab>data of a done job
+//   g {GroupRecord}
+//   b {Backups}                               both after the last queue
+//   u {AuditLine}
+//
+// Version 10 has added these, after all others:
+//
+//   o {RoomHead}
+//   w {RefusedAttempt}
+//   v {ApplicationRecord}
+//
+// Version 11 has added:
+//
+//   t {ListenerRecord}
+//
+// Version 12 has added:
+//
+//   y {RosterRecord}
+//   z index                                   the newest erasure
+
+import { since } from '../../common/cluster-version.ts'
+import { isIndex, stringJson } from '../json/json.ts'
+import { ApplicationRecord, fitsLog, noApplication } from './application.ts'
+import { AuditLine } from './audit/audit.ts'
+import { Backups, loadBackups, noBackups } from './backups.ts'
+import { jsonText, name, priority } from './commands/fields.ts'
+import { jobStates } from './commands/job-changes.ts'
+import { Family, type FamilyLink, SavedLink } from './jobs/families.ts'
+import { GroupRecord } from './jobs/groups.ts'
+import {
+  type Details,
+  hasEnded,
+  hasStarted,
+  type Job,
+  jobWith,
+  noDetails,
+  noRuns,
+  Runs,
+  SavedDetails,
+} from './jobs/job.ts'
+import { KeptId, unpackId } from './jobs/kept-ids.ts'
+import { patched } from './jobs/meta.ts'
+import { type Queue, type QueueCopy, QueueHead } from './jobs/queue.ts'
+import { RefusedAttempt } from './jobs/refused.ts'
+import { RoomHead } from './jobs/room.ts'
+import { StoppingAttempt } from './jobs/stopping.ts'
+import { ListenerRecord } from './listeners.ts'
+import { Claim } from './locks.ts'
+import { noRoster, RosterRecord } from './roster.ts'
+import { type Schedule, ScheduleHead } from './schedules.ts'
+import { Session } from './sessions.ts'
+import { flag, oneOf, orNull, tuple, type ValueOf } from './shape.ts'
+import type { Tables } from './tables.ts'
+
+export interface RowsCopy {
+  readonly sessions: readonly Session[]
+  readonly claims: Iterable<Claim>
+  readonly schedules: readonly Schedule[]
+  readonly families: Iterable<Family>
+  readonly links: Iterable<FamilyLink>
+  readonly queues: readonly QueueCopy[]
+  readonly backups: Backups
+  readonly audit: readonly AuditLine[]
+  readonly room: RoomHead | undefined
+  readonly refused: Iterable<RefusedAttempt>
+  readonly application: ApplicationRecord
+  readonly listeners: ListenerRecord
+  readonly roster: RosterRecord
+  readonly erasureIndex: number
+}
+
+const NumberedRecord = tuple(name, isIndex, isIndex)
+const identity = [name, flag, isIndex, orNull(name), priority] as const
+const ShortJobHead = tuple(...identity)
+const JobHead = tuple(...identity, oneOf(...jobStates), isIndex, orNull(Runs))
+
+export function copyRows({
+  sessions,
+  locks,
+  schedules,
+  queues,
+  backups,
+  audit,
+  application,
+  listeners,
+  roster,
+  erasureIndex,
+}: Tables): RowsCopy {
+  return {
+    sessions: sessions.all(),
+    claims: locks.copy(),
+    schedules: schedules.all(),
+    ...queues.families.copy(),
+    queues: queues.all().map((queue) => queue.copy()),
+    backups,
+    audit: audit.lines,
+    ...queues.room.copy(),
+    application,
+    listeners: { ...listeners },
+    roster,
+    erasureIndex,
+  }
+}
+
+export function* encodeRows(copy: RowsCopy, version: number): Generator<string, void, undefined> {
+  const { sessions, claims, schedules, families, links, queues, backups, audit, room, refused } = copy
+  const { application, listeners, roster } = copy
+  for (const session of sessions) yield `e ${JSON.stringify(session)}\n`
+  for (const claim of claims) yield `l ${JSON.stringify(claim)}\n`
+  for (const { json, ...head } of schedules) yield `c ${JSON.stringify(head)}\t${json}\n`
+  for (const family of families) yield `f ${JSON.stringify(family)}\n`
+  for (const { result, ...link } of links)
+    yield `r ${JSON.stringify(link)}${result === undefined ? '' : `\t${result}`}\n`
+  for (const { head, jobs, stopping, keptIds, keptData, groups } of queues) {
+    yield `q ${JSON.stringify(head)}\n`
+    for (const ofState of jobs) yield* jobLines(ofState, version >= since.shortJobRows)
+    for (const attempt of stopping) yield `p ${JSON.stringify(attempt)}\n`
+    for (const packed of keptIds) yield `d ${JSON.stringify(unpackId(packed))}\n`
+    for (const { id, json } of keptData) yield `a ${stringJson(id)}\t${json}\n`
+    for (const record of groups) yield `g ${JSON.stringify(record)}\n`
+  }
+  if (backups !== noBackups) yield `b ${JSON.stringify(backups)}\n`
+  for (const line of audit) yield `u ${JSON.stringify(line)}\n`
+  if (room !== undefined) yield `o ${JSON.stringify(room)}\n`
+  for (const attempt of refused) yield `w ${JSON.stringify(attempt)}\n`
+  if (application !== noApplication) yield `v ${JSON.stringify(application)}\n`
+  if (listeners.lastCommand > 0 || listeners.members.length > 0 || listeners.lull !== undefined)
+    yield `t ${JSON.stringify(listeners)}\n`
+  if (roster !== noRoster) yield `y ${JSON.stringify(roster)}\n`
+  if (copy.erasureIndex > 0) yield `z ${copy.erasureIndex}\n`
+}
+
+/** Neighbours usually share their time and their runs, which take most of the time to print. */
+function* jobLines(jobs: Iterable<Job>, mayShorten: boolean): Generator<string, void, undefined> {
+  let last: Job | undefined
+  let end = ''
+  for (const job of jobs) {
+    const { id, isNamed, sequence, group, priority, state, atMs, runs, json, details } = job
+    if (details !== noDetails) {
+      yield `x ${JSON.stringify({ ...details, meta: undefined })}\n`
+      for (const [name, value] of details.meta?.entries ?? []) yield `m ${stringJson(name)}\t${value}\n`
+    }
+    const before = end
+    if (last?.runs !== runs || last.atMs !== atMs)
+      end = `,${JSON.stringify([state, atMs, runs === noRuns ? null : runs]).slice(1)}`
+    last = job
+    const rest = mayShorten && end === before ? ']' : end
+    yield `j [${stringJson(id)},${isNamed},${sequence},${group && stringJson(group)},${priority}${rest}\t${json}\n`
+  }
+}
+
+/** Refuses every row that would break a rule of its table, because a snapshot may come from anywhere. */
+export class RowReader {
+  readonly #tables: Tables
+  #queue: Queue | null = null
+  #lastSession = 0
+  #lastClaim: Claim | null = null
+  #lastJob: ValueOf<typeof JobHead> | null = null
+  /** These two belong to the next job. */
+  #details: ValueOf<typeof SavedDetails> | null = null
+  readonly #meta: [string, string][] = []
+  readonly #sequences = new Set<number>()
+  readonly #texts = new Map<string, string>()
+
+  constructor(tables: Tables) {
+    this.#tables = tables
+  }
+
+  /** Returns whether the row was valid. `json` is the valid JSON text after the tab, or null. */
+  read(kind: string, head: unknown, json: string | null): boolean {
+    switch (kind) {
+      case 'j ':
+        return jsonText(json) && this.#job(head, json)
+      case 'n ':
+        if (!NumberedRecord(head) || head[2] > this.#tables.now.clusterTimeMs) return false
+        this.#tables.numberedKeys.use(...head)
+        return true
+      case 'e ':
+        return Session(head) && this.#session(head)
+      case 'l ':
+        return Claim(head) && this.#claim(head)
+      case 'c ':
+        if (!ScheduleHead(head) || !jsonText(json)) return false
+        this.#tables.schedules.put(Object.assign(head, { json }))
+        return true
+      case 'q ':
+        return QueueHead(head) && this.#queueHead(head)
+      case 'b ':
+        if (this.#tables.version < since.backupReports || !Backups(head)) return false
+        this.#tables.backups = loadBackups(head)
+        return true
+      case 'u ':
+        return this.#tables.version >= since.audit && AuditLine(head) && this.#tables.audit.load(head, this.#tables.now)
+      case 'o ':
+        return this.#tables.version >= since.roomRules && RoomHead(head) && this.#tables.queues.room.loadHead(head)
+      case 'w ':
+        return (
+          this.#tables.version >= since.roomRules && RefusedAttempt(head) && this.#tables.queues.room.loadRefused(head)
+        )
+      case 't ':
+        if (this.#tables.version < since.listeners || !ListenerRecord(head)) return false
+        Object.assign(this.#tables.listeners, { members: head.members, lastCommand: head.lastCommand })
+        if (this.#tables.version >= since.lulls && head.lull !== undefined)
+          Object.assign(this.#tables.listeners, { safeIndexes: head.safeIndexes, lull: head.lull })
+        return head.lastCommand <= this.#tables.now.index
+      case 'y ':
+        if (this.#tables.version < since.keptMembers || !RosterRecord(head)) return false
+        this.#tables.roster = head
+        return true
+      case 'z ':
+        if (this.#tables.version < since.erasures || !isIndex(head)) return false
+        this.#tables.erasureIndex = head
+        return head <= this.#tables.now.index
+      case 'v ':
+        if (this.#tables.version < since.instances || !ApplicationRecord(head)) return false
+        this.#tables.application = head
+        return fitsLog(head, this.#tables.now.index)
+      default:
+        return this.#tables.version >= since.laterJobRows && this.#laterRow(kind, head, json)
+    }
+  }
+
+  #session(session: Session): boolean {
+    const { sessions, now } = this.#tables
+    if (session.number <= this.#lastSession || session.number > now.index || this.#hasSession(session.id)) return false
+    this.#lastSession = session.number
+    sessions.add(session)
+    return true
+  }
+
+  #claim(claim: Claim): boolean {
+    const { locks, now } = this.#tables
+    const before = this.#lastClaim
+    const isInLine =
+      claim.state === 'waiting'
+        ? before?.lock === claim.lock && before.index < claim.index
+        : locks.holderOf(claim.lock) === undefined
+    if (!isInLine || Math.max(claim.index, claim.token) > now.index) return false
+    if (!this.#hasSession(claim.session) || locks.find(claim) !== undefined) return false
+    this.#lastClaim = claim
+    locks.add(claim)
+    return true
+  }
+
+  #queueHead(head: QueueHead): boolean {
+    const { queues } = this.#tables
+    if (queues.get(head.name) !== undefined || !head.workers.every(({ session }) => this.#hasSession(session)))
+      return false
+    this.#queue = queues.change(head.name)
+    this.#queue.loadHead(head)
+    this.#lastJob = null
+    return true
+  }
+
+  #job(head: unknown, json: string): boolean {
+    const { queues, now } = this.#tables
+    if (JobHead(head)) this.#lastJob = head
+    else if (!ShortJobHead(head) || this.#tables.version < since.shortJobRows) return false
+    if (this.#queue === null || this.#lastJob === null) return false
+    const { jobs, keptIds, workers } = this.#queue
+    const [id, isNamed, sequence, group, priority] = head
+    const { 5: state, 6: atMs } = this.#lastJob
+    const runs = this.#lastJob[7] ?? noRuns
+    for (const attempt of runs.history)
+      if (attempt.label !== undefined) Object.assign(attempt, { label: this.#shared(attempt.label) })
+    const job = jobWith({
+      id,
+      isNamed,
+      sequence,
+      group,
+      priority,
+      state,
+      atMs,
+      runs,
+      json,
+      details: this.#takeDetails(),
+    })
+    if (sequence === 0 || sequence > queues.sequence || this.#sequences.has(sequence)) return false
+    if (jobs.getStored(id) !== undefined || keptIds.stateOf(id) !== undefined || !this.#fits(job, this.#queue))
+      return false
+    const hasRightWorker =
+      runs.session === null ? state !== 'running' : state === 'running' && workers.has(runs.session)
+    if (!hasRightWorker || runs.token > now.index) return false
+    this.#sequences.add(sequence)
+    this.#queue.loadJob(job)
+    return true
+  }
+
+  #takeDetails(): Details {
+    if (this.#details === null) return noDetails
+    const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits } =
+      this.#details
+    const { hasFailureJob } = this.#details
+    const meta = patched(null, this.#meta.splice(0))
+    this.#details = null
+    if (parent !== undefined) Object.assign(parent, { id: this.#shared(parent.id) })
+    return {
+      name,
+      addedMs,
+      settings,
+      unique,
+      parent,
+      family,
+      failedStep,
+      hasFailureJob,
+      isAway,
+      awaiting,
+      edits,
+      place,
+      waits,
+      meta,
+    }
+  }
+
+  /** Many jobs have the same worker's label or parent's id, and do not count it. So they must share one string. */
+  #shared(text: string): string {
+    if (!this.#texts.has(text)) this.#texts.set(text, text)
+    return this.#texts.get(text) as string
+  }
+
+  /** Whether its state and its details agree with the jobs and attempts so far. */
+  #fits(job: Job, { jobs }: Queue): boolean {
+    const { unique, isAway, family, awaiting } = job.details
+    if (job.state === 'running' && (isAway || jobs.stopping.get(job.id) !== undefined)) return false
+    if (awaiting !== undefined && job.state !== 'blocked' && job.state !== 'cancelled') return false
+    const waitsForChildren = awaiting === undefined || awaiting.forChildren
+    if (job.state === 'blocked' && (!isAway || (waitsForChildren && (family === undefined || !hasStarted(job)))))
+      return false
+    if (unique === undefined || hasEnded(job)) return true
+    return (hasStarted(job) ? jobs.uniqueKeys.holderOf(unique) : jobs.uniqueKeys.unstartedOf(unique)) === undefined
+  }
+
+  /** The rows that cluster version 9 has added, apart from those of a job. */
+  #laterRow(kind: string, head: unknown, json: string | null): boolean {
+    const { families, sequence } = this.#tables.queues
+    const queue = this.#queue
+    if (kind === 'f ') {
+      if (!Family(head) || queue !== null || head.number > sequence || families.get(head.number)) return false
+      families.set(head)
+    } else if (kind === 'r ') {
+      if (!SavedLink(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
+      if (head.ended === 'done' && !jsonText(json)) return false
+      const { family, step, position, id, ended, error } = head
+      const result = ended === 'done' ? (json as string) : undefined
+      // A spread would give each link its own hidden class in V8.
+      const link = { family, step, position, queue: head.queue, id }
+      families.link(ended === undefined ? link : { ...link, ended, error, result })
+    } else if (queue === null) return false
+    else if (kind === 'x ' && SavedDetails(head) && this.#details === null) this.#details = head
+    else if (kind === 'm ' && name(head) && jsonText(json) && this.#details !== null) this.#meta.push([head, json])
+    else if (kind === 'g ' && GroupRecord(head)) queue.jobs.groups.load(head)
+    else if (kind === 'd ' && KeptId(head) && !queue.jobs.getStored(head[0]) && !queue.usesId(head[0]))
+      queue.keptIds.add(head)
+    else if (kind === 'p ' && StoppingAttempt(head) && (head.isLocked || this.#hasSession(head.session))) {
+      if (queue.jobs.stopping.get(head.id) || queue.jobs.getStored(head.id)?.state === 'running') return false
+      if (head.isEvicted && queue.jobs.stopping.evicted !== undefined) return false
+      queue.jobs.setStopping(head, true)
+    } else {
+      const job = kind === 'a ' && name(head) ? queue.jobs.getStored(head) : undefined
+      if (job?.state !== 'done' || !jsonText(json) || queue.jobs.keptData.of(job) !== undefined) return false
+      queue.jobs.keptData.add(job, json)
+    }
+    return true
+  }
+
+  #hasSession(id: string): boolean {
+    return this.#tables.sessions.get(id) !== undefined
+  }
+}

@@ -1,0 +1,238 @@
+// All data of the store, and the rules that concern several tables: which keys are alive, what is due, and how large
+// the store is.
+
+import { since } from '../../common/cluster-version.ts'
+import { noApplication } from './application.ts'
+import { Audit } from './audit/audit.ts'
+import { noBackups } from './backups.ts'
+import { Changes } from './changes.ts'
+import type { Budget, Now } from './entry-context.ts'
+import { IdempotencyTable } from './idempotency-table.ts'
+import type { Added } from './jobs/added.ts'
+import { addJob } from './jobs/adding.ts'
+import type { Job } from './jobs/job.ts'
+import type { Queue } from './jobs/queue.ts'
+import { Queues } from './jobs/queues.ts'
+import { drop, nextSpare } from './jobs/retention.ts'
+import { roomLevels } from './jobs/room.ts'
+import { KeyValues, type Lifetime, type StoredValue } from './key-values.ts'
+import type { ListenerTable } from './listeners.ts'
+import { Locks } from './locks.ts'
+import { NumberedKeys } from './numbered-keys.ts'
+import { noRoster } from './roster.ts'
+import { Schedules } from './schedules.ts'
+import { Sessions } from './sessions.ts'
+import { Skips } from './skips.ts'
+
+const crowdedShare = 0.75
+/** Finishes and their changes may exceed the limit of the store by this share of it, so that a backlog can drain. */
+export const reserveShare = roomLevels.reserve - 1
+/** A worker that has kept an outcome gets this long to send it again, before `maxRun` counts. */
+const resendWithinMs = 5000
+
+export class Tables {
+  readonly idempotencyKeys = new IdempotencyTable()
+  readonly numberedKeys = new NumberedKeys()
+  readonly skips = new Skips()
+  readonly values = new KeyValues()
+  readonly sessions = new Sessions()
+  readonly locks = new Locks(this.sessions)
+  readonly queues = new Queues(this)
+  readonly schedules = new Schedules()
+  readonly audit = new Audit()
+  readonly changes: Changes
+  readonly now: { -readonly [Name in keyof Now]: Now[Name] }
+  /** The cluster version: what every member supports. 0 until the first leader has written it. */
+  version = 0
+  /** Both limits apply until an entry in the log sets others. */
+  maxKeys = 250_000
+  maxBytes = Number.MAX_SAFE_INTEGER
+  /** The leader's disk is full. */
+  isDiskFull = false
+  /** Cluster time from which `maxRun` counts again, after finishes were refused. 0 if that never happened. */
+  resumedMs = 0
+  backups = noBackups
+  application = noApplication
+  /** See listeners.ts. */
+  readonly listeners: ListenerTable = { members: [], lastCommand: 0 }
+  roster = noRoster
+  /** The newest erasure, or 0. After a restore, it may be an entry of the earlier cluster. */
+  erasureIndex = 0
+
+  /** Empty tables after the entry at this index. */
+  constructor(index: number) {
+    this.now = { index, clusterTimeMs: 0, timestampMs: 0 }
+    this.changes = new Changes(index)
+  }
+
+  /** Approximate memory of keys, jobs and schedules. The other tables have limits in numbers. */
+  get sizeBytes(): number {
+    const { values, queues, schedules, version } = this
+    return values.memory.total(version) + queues.memory.total(version) + schedules.memory.total(version)
+  }
+
+  get isCrowded(): boolean {
+    return this.sizeBytes > this.maxBytes * crowdedShare
+  }
+
+  get isFull(): boolean {
+    return this.sizeBytes > this.maxBytes
+  }
+
+  /** Queues hold their new jobs back. See jobs/room.ts for this and the next. */
+  get isShort(): boolean {
+    return this.sizeBytes > this.maxBytes * roomLevels.short && this.version >= since.roomRules
+  }
+
+  /** Only the lead may grow. */
+  get isTight(): boolean {
+    return this.sizeBytes > this.queues.room.bytesAt('tight') && this.version >= since.roomRules
+  }
+
+  /** Finishes that need room are refused now. The last one that was accepted may have passed the reserve. */
+  get isBeyondReserve(): boolean {
+    return this.sizeBytes > this.queues.room.bytesAt('reserve')
+  }
+
+  /** No attempt counts as started before this cluster time. Its worker may be waiting for room for the outcome. */
+  get runsCountFromMs(): number {
+    return this.#mayRefuseFinishes ? Number.POSITIVE_INFINITY : this.resumedMs
+  }
+
+  get #mayRefuseFinishes(): boolean {
+    if (this.version < since.roomRules)
+      return this.version >= since.reserve && (this.isDiskFull || this.isBeyondReserve)
+    return this.isDiskFull || this.isTight || this.queues.room.refused.size > 0
+  }
+
+  raiseVersion(version: number): void {
+    const getsRules = this.version < since.roomRules && version >= since.roomRules
+    this.version = Math.max(this.version, version)
+    if (getsRules) this.queues.room.inherit()
+  }
+
+  /** Call it before each entry, because the entry may make room. */
+  noteRefusals(): void {
+    if (this.#mayRefuseFinishes) this.resumedMs = this.now.clusterTimeMs + resendWithinMs
+  }
+
+  hasRoom(growthBytes: number): boolean {
+    return growthBytes <= 0 || this.sizeBytes + growthBytes <= this.maxBytes
+  }
+
+  /** Adds a job that no client has asked for, whatever the limits say. */
+  addJob(added: Added): void {
+    addJob(this.queues, added, this.version, this.now)
+  }
+
+  // Keys. A key whose lifetime is over is absent at once, even if a later entry removes it.
+
+  get(key: string): StoredValue | null {
+    const item = this.values.get(key)
+    return item !== undefined && this.isAlive(item) ? item : null
+  }
+
+  isAlive({ lifetime }: StoredValue): boolean {
+    if (lifetime === undefined) return true
+    const { expiresMs, session } = lifetime
+    return (
+      (expiresMs === null || expiresMs > this.now.clusterTimeMs) && (session === null || this.sessions.isOpen(session))
+    )
+  }
+
+  set(key: string, valueJson: string, lifetime?: Lifetime): StoredValue {
+    const { index } = this.now
+    this.#expireIfOver(key)
+    const item = this.values.set(key, valueJson, index, lifetime)
+    this.changes.add({ index, key, item })
+    return item
+  }
+
+  /** Returns whether the key existed. */
+  delete(key: string): boolean {
+    this.#expireIfOver(key)
+    const existed = this.values.delete(key)
+    if (existed) this.changes.add({ index: this.now.index, key, item: null })
+    return existed
+  }
+
+  #expireIfOver(key: string): void {
+    const item = this.values.hasLifetimes ? this.values.get(key) : undefined
+    if (item !== undefined && !this.isAlive(item)) this.#expire(key)
+  }
+
+  #expire(key: string): void {
+    this.values.delete(key)
+    this.changes.add({ index: this.now.index, key, item: null, isExpired: true })
+  }
+
+  // What is due
+
+  /** Whether a sweep at this time would do something. */
+  isDue(time: Omit<Now, 'index'>): boolean {
+    if (this.sessions.firstEnded !== undefined || this.values.firstExpired(time.clusterTimeMs) !== undefined)
+      return true
+    if (this.queues.families.nextDue !== undefined || this.audit.isDue(time.clusterTimeMs)) return true
+    return this.queues
+      .all()
+      .some(
+        (queue) =>
+          queue.isDue(time) ||
+          this.#hasSpareData(queue) ||
+          this.#crowdingResult(queue, time.clusterTimeMs) !== undefined,
+      )
+  }
+
+  /** Whether something ends at a cluster time. */
+  get countsTime(): boolean {
+    const hasExpiring = this.values.firstExpired(Number.POSITIVE_INFINITY) !== undefined
+    return hasExpiring || this.audit.hasRunning || this.queues.all().some((queue) => queue.countsTime)
+  }
+
+  /** Frees what ended sessions held. */
+  freeEnded(budget: Budget): void {
+    for (; budget.left > 0; budget.left--) {
+      const session = this.sessions.firstEnded
+      if (session === undefined) return
+      const [claim] = this.locks.of(session.id)
+      const item = this.values.firstOf(session.id)
+      if (claim !== undefined) this.locks.leave(claim, this.now)
+      else if (item !== undefined) this.#expire(item.key)
+      else {
+        this.queues.dismiss(session, budget)
+        if (budget.left === 0) return
+        this.sessions.forget(session)
+      }
+    }
+  }
+
+  /** When room is short, the data of done jobs gives way, and then results. They never keep new jobs and keys out. */
+  dropResults(budget: Budget): void {
+    for (const queue of this.queues.all()) {
+      for (; budget.left > 0 && this.#hasSpareData(queue); budget.left--) queue.jobs.keptData.deleteOldest()
+    }
+    for (const queue of this.queues.all()) {
+      for (; budget.left > 0; budget.left--) {
+        const job = this.#crowdingResult(queue, this.now.clusterTimeMs)
+        if (job === undefined) break
+        drop(this.queues.change(queue.name), job, this.version, this.now)
+      }
+    }
+  }
+
+  #hasSpareData(queue: Queue): boolean {
+    return queue.jobs.keptData.size > 0 && this.isCrowded && !queue.settings.wholeJobs
+  }
+
+  #crowdingResult(queue: Queue, clusterTimeMs: number): Job | undefined {
+    return this.isCrowded ? nextSpare(queue, this.version, clusterTimeMs) : undefined
+  }
+
+  expireKeys(budget: Budget): void {
+    for (; budget.left > 0; budget.left--) {
+      const item = this.values.firstExpired(this.now.clusterTimeMs)
+      if (item === undefined) return
+      this.#expire(item.key)
+    }
+  }
+}
