@@ -13,26 +13,34 @@ import { readImports } from '../scripts/check-imports/source.ts'
 describe('the check reports', () => {
   const cases: readonly (readonly [file: string, source: string, violation: string])[] = [
     [
-      'src/raft/a.ts',
+      'src/server/raft/a.ts',
       "import assert from 'node:assert'",
       'raft/ is pure: it imports no package and no node: module, such as node:assert',
     ],
     [
-      'src/raft/a.ts',
+      'src/server/raft/a.ts',
       "import { x } from 'msgpackr'",
       'raft/ is pure: it imports no package and no node: module, such as msgpackr',
     ],
-    ['src/raft/a.ts', "import type { Node } from '../node/contract.ts'", 'raft may not import node/contract.ts'],
-    ['src/raft/a.ts', 'const now = Date.now()', 'raft/ is pure: pass Date in, or return work for the caller'],
-    ['src/raft/a.ts', 'const x = Math.random()', 'raft/ is pure: pass Math.random in, or return work for the caller'],
-    ['src/raft/a.ts', 'setTimeout(f, 1)', 'raft/ is pure: pass setTimeout in, or return work for the caller'],
+    ['src/server/raft/a.ts', "import type { Node } from '../node/contract.ts'", 'raft may not import node/contract.ts'],
+    ['src/server/raft/a.ts', 'const now = Date.now()', 'raft/ is pure: pass Date in, or return work for the caller'],
     [
-      'src/raft/a.ts',
+      'src/server/raft/a.ts',
+      'const x = Math.random()',
+      'raft/ is pure: pass Math.random in, or return work for the caller',
+    ],
+    ['src/server/raft/a.ts', 'setTimeout(f, 1)', 'raft/ is pure: pass setTimeout in, or return work for the caller'],
+    [
+      'src/server/raft/a.ts',
       'const x = `$' + '{performance.now()}`',
       'raft/ is pure: pass performance in, or return work for the caller',
     ],
-    ['src/raft/a.ts', 'export async function f() {}', 'raft/ is pure: pass async in, or return work for the caller'],
-    ['src/raft/a.ts', 'process.exit(1)', 'raft/ is pure: pass process in, or return work for the caller'],
+    [
+      'src/server/raft/a.ts',
+      'export async function f() {}',
+      'raft/ is pure: pass async in, or return work for the caller',
+    ],
+    ['src/server/raft/a.ts', 'process.exit(1)', 'raft/ is pure: pass process in, or return work for the caller'],
     ...[
       ['writes', 'status'],
       ['application', 'services'],
@@ -47,53 +55,65 @@ describe('the check reports', () => {
         ] as const,
     ),
     [
-      'src/node/applying/a.ts',
+      'src/server/node/applying/a.ts',
       "import type { Job } from '../../store/jobs/job.ts'",
       'node/applying/ knows no job: put this code into node/services/',
     ],
     [
-      'src/node/new/a.ts',
+      'src/server/node/new/a.ts',
       "import type { Clock } from '../ports.ts'",
       'node/new/ is not in scripts/check-imports/node-layers.ts: add it',
     ],
     [
-      'src/node/writes/a.ts',
+      'src/server/node/writes/a.ts',
       'if (own.isSetAside) f()',
       'this file knows no findings or repairs: ask node/shared/gate.ts',
     ],
-    ['src/node/disk/a.ts', 'function f(core: Core) {}', 'a part gets only what it uses: write CoreWith<…>'],
-    ['src/node/disk/a.ts', "type Uses = Pick<Core, 'options'>", 'a part gets only what it uses: write CoreWith<…>'],
-    ['src/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
-    ['src/node/a.ts', "import type { X } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
+    ['src/server/node/disk/a.ts', 'function f(core: Core) {}', 'a part gets only what it uses: write CoreWith<…>'],
     [
-      'src/storage/a.ts',
+      'src/server/node/disk/a.ts',
+      "type Uses = Pick<Core, 'options'>",
+      'a part gets only what it uses: write CoreWith<…>',
+    ],
+    ['src/server/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
+    [
+      'src/server/node/a.ts',
+      "import type { X } from '../storage/log/log.ts'",
+      'node may not import storage/log/log.ts',
+    ],
+    [
+      'src/server/storage/a.ts',
       "import { isCommand } from '../raft/entry.ts'",
       'storage may import only types from raft/entry.ts',
     ],
     [
-      'src/storage/a.ts',
+      'src/server/storage/a.ts',
       "import { type Entry } from '../raft/entry.ts'",
       'storage may import only types from raft/entry.ts',
     ],
     [
-      'src/storage/a.ts',
+      'src/server/storage/a.ts',
       "import { decodeConfiguration, quorum } from '../raft/configuration.ts'",
       'storage may import only types from raft/configuration.ts',
     ],
     [
-      'src/peers/a.ts',
+      'src/server/peers/a.ts',
       "import { decodeConfiguration } from '../raft/configuration.ts'",
       'peers may import only types from raft/configuration.ts',
     ],
     [
-      'src/storage/a.ts',
+      'src/server/storage/a.ts',
       "import type { Frame } from '../peers/wire/frames.ts'",
       'storage may not import peers/wire/frames.ts',
     ],
-    ['src/storage/a.ts', "import type { Node } from '../node/contract.ts'", 'storage may not import node/contract.ts'],
-    ['src/delivery/a.ts', "export * from '../storage/log/log.ts'", 'delivery may not import storage/log/log.ts'],
     [
-      'src/delivery/a.ts',
+      'src/server/storage/a.ts',
+      "import type { Node } from '../node/contract.ts'",
+      'storage may not import node/contract.ts',
+    ],
+    ['src/server/delivery/a.ts', "export * from '../storage/log/log.ts'", 'delivery may not import storage/log/log.ts'],
+    [
+      'src/server/delivery/a.ts',
       "const x = await import('../peers/wire/frames.ts')",
       'delivery may not import peers/wire/frames.ts',
     ],
@@ -102,30 +122,44 @@ describe('the check reports', () => {
       "import { open } from 'node:fs/promises'",
       'storage/ reaches node:fs/promises through Disk: only src/server/storage/disk/node-disk.ts and src/server/storage/directory/directory-lock.ts import it',
     ],
-    ['src/api/a.ts', "import type { Clock } from '../node/ports.ts'", 'api may not import node/ports.ts'],
-    ['src/api/a.ts', "import { x } from '../node/contract.ts'", 'api may import only types from node/contract.ts'],
+    ['src/server/api/a.ts', "import type { Clock } from '../node/ports.ts'", 'api may not import node/ports.ts'],
+    [
+      'src/server/api/a.ts',
+      "import { x } from '../node/contract.ts'",
+      'api may import only types from node/contract.ts',
+    ],
     [
       'src/cli/a.ts',
-      "import { x } from '../api/http/schemas.ts'",
+      "import { x } from '../server/api/http/schemas.ts'",
       'cli may import only types from api/http/schemas.ts',
     ],
-    ['src/cli/a.ts', "import { x } from '../storage/log/log.ts'", 'cli may not import storage/log/log.ts'],
-    ['src/cli/a.ts', "import type { X } from '../storage/storage.ts'", 'cli may not import storage/storage.ts'],
-    ['src/client/a.ts', "import { x } from '../base/errors.ts'", 'client may import only types from base/errors.ts'],
-    ['src/config/a.ts', "import '../telemetry/logger.ts'", 'config may not import telemetry/logger.ts'],
-    ['src/base/a.ts', "import type { X } from '../json/json.ts'", 'base may not import json/json.ts'],
-    ['src/api/a.ts', "import { x } from '../client/client.ts'", 'api may not import client/client.ts'],
-    ['src/protocol/a.ts', "import { x } from '../client/clock.ts'", 'protocol may not import client/clock.ts'],
+    ['src/cli/a.ts', "import { x } from '../server/storage/log/log.ts'", 'cli may not import storage/log/log.ts'],
+    ['src/cli/a.ts', "import type { X } from '../server/storage/storage.ts'", 'cli may not import storage/storage.ts'],
     [
-      'src/cellar/a.ts',
+      'src/js/client/a.ts',
+      "import { x } from '../../server/base/errors.ts'",
+      'js/ may import only types from server/: move what both need to common/',
+    ],
+    ['src/cache/a.ts', "import 'node:fs'", 'src/cache/ does not say where its code runs: move it into server/ or js/'],
+    [
+      'src/server/store/a.ts',
+      "import '../../common/package.ts'",
+      'store/ is pure: it may not import common/package.ts',
+    ],
+    ['src/server/config/a.ts', "import '../telemetry/logger.ts'", 'config may not import telemetry/logger.ts'],
+    ['src/server/base/a.ts', "import type { X } from '../json/json.ts'", 'base may not import json/json.ts'],
+    ['src/server/api/a.ts', "import { x } from '../../js/client/client.ts'", 'server/ may not import js/'],
+    ['src/common/a.ts', "import type { X } from '../js/client/clock.ts'", 'common/ may not import js/'],
+    [
+      'src/server/cellar/a.ts',
       "import '../base/errors.ts'",
       'cellar is not in the table of scripts/check-imports/rules.ts: add it',
     ],
     ['src/cli/a.ts', 'const { env } = process; process.env.HOME', 'only config/ reads process.env'],
     [
-      'src/api/a.ts',
-      "import { x } from '../../test/helper.ts'",
-      'src/ imports nothing outside of it, such as ../../test/helper.ts',
+      'src/server/api/a.ts',
+      "import { x } from '../../../test/helper.ts'",
+      'src/ imports nothing outside of it, such as ../../../test/helper.ts',
     ],
     ['src/main.ts', 'const x = await import(name)', 'an import must name its module by a literal'],
     [
@@ -136,8 +170,8 @@ describe('the check reports', () => {
     ['test/a.test.ts', "import '../src/main.ts'", 'main.ts is never imported'],
     ['src/cli/a.ts', "import { x } from '../main.ts'", 'main.ts is never imported'],
     ['src/wiring.ts', "import { x } from './main.ts'", 'main.ts is never imported'],
-    ['src/node/a.ts', "import { x } from '../sidecar/sidecar.ts'", 'node may not import sidecar/sidecar.ts'],
-    ['src/api/a.ts', "import { x } from '../wiring.ts'", 'api may not import wiring.ts'],
+    ['src/server/node/a.ts', "import { x } from '../sidecar/sidecar.ts'", 'node may not import sidecar/sidecar.ts'],
+    ['src/server/api/a.ts', "import { x } from '../../wiring.ts'", 'api may not import wiring.ts'],
     [
       'test/sim/a.ts',
       "import { readFileSync } from 'node:fs'",
@@ -150,8 +184,8 @@ describe('the check reports', () => {
     ],
     [
       'test/sim/deep/a.ts',
-      "import { x } from '../../../src/storage/disk/node-disk.ts'",
-      'test/sim simulates network, disk and processes: it must not import ../../../src/storage/disk/node-disk.ts',
+      "import { x } from '../../../src/server/storage/disk/node-disk.ts'",
+      'test/sim simulates network, disk and processes: it must not import ../../../src/server/storage/disk/node-disk.ts',
     ],
   ]
   for (const [file, source, rule] of cases) {
@@ -163,42 +197,45 @@ describe('the check reports', () => {
 
 describe('the check accepts', () => {
   const cases: readonly (readonly [file: string, source: string])[] = [
-    ['src/raft/a.ts', "import { quorum } from './configuration.ts'"],
+    ['src/server/raft/a.ts', "import { quorum } from './configuration.ts'"],
     [
-      'src/raft/a.ts',
+      'src/server/raft/a.ts',
       "// Date.now()\n/* import 'node:fs' */ const text = 'process' + `setTimeout`; x.process(); const y = { process: 1 }",
     ],
     [
-      'src/node/a.ts',
+      'src/server/node/a.ts',
       "import { Raft } from '../raft/raft.ts'\nimport { FatalError } from '../base/errors.ts'\nawait Promise.all([])",
     ],
-    ['src/storage/a.ts', "import { decodeConfiguration, type Member } from '../raft/configuration.ts'"],
+    ['src/server/storage/a.ts', "import { decodeConfiguration, type Member } from '../raft/configuration.ts'"],
     [
-      'src/storage/a.ts',
+      'src/server/storage/a.ts',
       "import type { Storage } from '../node/ports.ts'\nimport type { Entry } from '../raft/entry.ts'",
     ],
     ['src/server/storage/disk/node-disk.ts', "import { open } from 'node:fs'"],
     ['src/server/delivery/shared/cursor.ts', "import { open } from 'node:fs/promises'"],
     [
       'src/cli/a.ts',
-      "import { createClient } from '../client/client.ts'\nimport type { X } from '../api/http/schemas.ts'",
+      "import { createClient } from '../js/client/client.ts'\nimport type { X } from '../server/api/http/schemas.ts'",
     ],
     [
       'src/cli/a.ts',
       ['snapshots/snapshot-file', 'directory/inspect-directory', 'directory/directory-lock', 'disk/node-disk']
-        .map((name) => `import { x } from '../storage/${name}.ts'`)
+        .map((name) => `import { x } from '../server/storage/${name}.ts'`)
         .join('\n'),
     ],
-    ['src/config/a.ts', 'const x = process.env'],
-    ['src/main.ts', "import { x } from './storage/log.ts'\nimport { y } from './peers/frames.ts'"],
+    ['src/server/config/a.ts', 'const x = process.env'],
+    ['src/main.ts', "import { x } from './server/storage/log.ts'\nimport { y } from './server/peers/frames.ts'"],
     ['src/main.ts', "import { x } from './wiring.ts'"],
-    ['src/wiring.ts', "import { x } from './other-wiring.ts'\nimport { y } from './node/node.ts'"],
+    ['src/wiring.ts', "import { x } from './other-wiring.ts'\nimport { y } from './server/node/node.ts'"],
     ['src/server/config/config.ts', "import { x } from './config/address.ts'"],
-    ['test/sim/a.ts', "import { x } from '../../src/storage/disk/disk.ts'\nimport assert from 'node:assert/strict'"],
+    [
+      'test/sim/a.ts',
+      "import { x } from '../../src/server/storage/disk/disk.ts'\nimport assert from 'node:assert/strict'",
+    ],
     ['test/sim/world/trap.ts', "import fs from 'node:fs'"],
     ['test/sim/driver/a.ts', "import { fork } from 'node:child_process'"],
     ['test/a.ts', "import { until } from '../scripts/harness/until.ts'"],
-    ['test/a.ts', "import { x } from '../src/storage/log/log.ts'\nprocess.env.HOME"],
+    ['test/a.ts', "import { x } from '../src/server/storage/log/log.ts'\nprocess.env.HOME"],
   ]
   for (const [file, source] of cases) {
     it(`${source} in ${file}`, () => assert.deepEqual(checkFile(file, source), []))
@@ -214,14 +251,17 @@ describe('a file that adds routes', () => {
   })
 
   it('lends nothing to another file of the API', () => {
-    const file = 'src/api/jobs/a.ts'
+    const file = 'src/server/api/jobs/a.ts'
     const rule = `${routes} adds routes, so only server.ts imports it: move what is shared to another file`
     assert.deepEqual(checkFile(file, "import { x } from '../keys/kv.ts'", [routes]), [{ file, line: 1, rule }])
   })
 
   it('is imported by the server, and gives its types to the client', () => {
     assert.deepEqual(checkFile('src/server/api/server.ts', "import { addKv } from './keys/kv.ts'", [routes]), [])
-    assert.deepEqual(checkFile('src/client/a.ts', "import type { X } from '../api/keys/kv.ts'", [routes]), [])
+    assert.deepEqual(
+      checkFile('src/js/client/a.ts', "import type { X } from '../../server/api/keys/kv.ts'", [routes]),
+      [],
+    )
   })
 })
 
@@ -243,7 +283,10 @@ it('the linter refuses a circle of type imports in src/, and names its files', (
   write('c.ts', "import type { A } from './a.ts'\nexport type C = A[]")
   const { status, stderr } = lint()
   assert.equal(status, 1)
-  assert.match(stderr, /src\/node\/b\.ts\n.*imports src\/node\/c\.ts\n.*imports src\/node\/a\.ts/)
+  assert.match(
+    stderr,
+    /src\/server\/node\/b\.ts\n.*imports src\/server\/node\/c\.ts\n.*imports src\/server\/node\/a\.ts/,
+  )
 })
 
 describe('the check of comments', () => {

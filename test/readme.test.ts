@@ -22,8 +22,9 @@ function filesIn(folder: string, pattern: RegExp): readonly string[] {
 
 for (const readme of pages) {
   const text = readFileSync(readme, 'utf8')
-  /** A file may be named from the folder of the README, from src/ or from the root. */
-  const find = (name: string) => [dirname(readme), 'src', '.'].map((from) => join(from, name)).find(existsSync)
+  /** A file may be named from the folder of the README, from the one above it, from src/ or from the root. */
+  const find = (name: string) =>
+    [dirname(readme), dirname(dirname(readme)), 'src', '.'].map((from) => join(from, name)).find(existsSync)
 
   test(`every link in ${readme} leads to a file and a heading`, () => {
     // A generic call in Go looks like a link.

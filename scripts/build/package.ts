@@ -18,7 +18,7 @@ const common = {
   metafile: true,
 } as const satisfies BuildOptions
 
-/** What applications import, as paths in src/. */
+/** What applications import, as paths in src/js/. */
 export const libraries = [
   'client/client',
   'client/hooks',
@@ -106,10 +106,10 @@ async function writeIfChanged(path: string, text: string): Promise<void> {
  */
 async function buildClient(path: (typeof libraries)[number]): Promise<void> {
   const name = basename(path)
-  const source = `./src/${path}.ts`
+  const source = `./src/js/${path}.ts`
   // Node gives CommonJS a default export with all names, so applications may import it.
   const contents = `import * as all from '${source}'; export * from '${source}'; export default all`
-  const stdin = { contents, resolveDir: project, sourcefile: `src/${path}.mjs` }
+  const stdin = { contents, resolveDir: project, sourcefile: `src/js/${path}.mjs` }
   const { outdir, ...shared } = common
   // The default backend is a variable of the application's own copy of BullMQ.
   const options = { ...shared, external: ['bullmq'] }

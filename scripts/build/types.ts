@@ -2,7 +2,7 @@
 // packages of this project, so the schemas of the API become plain types.
 
 import { execFile } from 'node:child_process'
-import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
 import { compileText, project } from './compile.ts'
@@ -11,11 +11,17 @@ import { libraries } from './package.ts'
 const compiler = join(project, 'node_modules/typescript/bin/tsc')
 const configuration = join(project, 'scripts/tsconfig.types.json')
 /** The types of the client mention only these. The compiler also writes those of the modules behind the API. */
-const published = ['api', 'base', 'bullmq', 'client', 'machine', 'protocol', 'testing']
+const published = ['api', 'base', 'bullmq', 'client', 'common', 'machine', 'testing']
 
 export async function buildTypes(): Promise<void> {
   const directory = join(project, 'dist/types')
+  await rm(directory, { recursive: true, force: true })
   await promisify(execFile)(process.execPath, [compiler, '--project', configuration, '--outDir', directory])
+  // The released paths have no folder for the side, as in dist/types/client/client.d.ts.
+  for (const side of ['js', 'server']) {
+    for (const name of await readdir(join(directory, side)))
+      await rename(join(directory, side, name), join(directory, name))
+  }
   for (const name of await readdir(directory)) {
     if (!published.includes(name)) await rm(join(directory, name), { recursive: true })
   }
@@ -23,7 +29,9 @@ export async function buildTypes(): Promise<void> {
     if (!file.endsWith('.d.ts')) continue
     const path = join(directory, file)
     // The compiler keeps the extension of the source, which older compilers refuse in a package.
-    const text = (await readFile(path, 'utf8')).replace(/(from '\..*)\.ts'/g, "$1.js'")
+    const text = (await readFile(path, 'utf8'))
+      .replace(/(from '\..*)\.ts'/g, "$1.js'")
+      .replace(/\.\.\/(?:server\/|(?=common\/))/g, '')
     const types = file.startsWith('api') ? await plainTypes(file, text) : text
     const isUnused = file.startsWith('base') && basename(file) !== 'errors.d.ts'
     if (types === '' || isUnused) await rm(path)
@@ -46,7 +54,7 @@ async function plainTypes(file: string, text: string): Promise<string> {
   if (names.length === 0) return ''
   // The schemas are compiled, because a test that builds the package runs without the loader for TypeScript.
   const name = file.replace('.d.ts', '')
-  const schemas = await import(await compileText(`types/${name}`, `export * from './src/${name}.ts'`))
+  const schemas = await import(await compileText(`types/${name}`, `export * from './src/server/${name}.ts'`))
   return names.map((name) => `export type ${name} = ${typeOf(schemas[name])};\n`).join('')
 }
 

@@ -1,4 +1,5 @@
-// The order of the folders in src/server/node/. A file imports only from its own folder and from earlier ones, also for types.
+// The order of the folders in src/server/node/. A file imports only from its own folder and from earlier ones.
+// That holds for types too.
 
 import { linesWith } from './source.ts'
 
@@ -31,12 +32,12 @@ export function checkNodeLayers(file: string, target: string): string | null {
 /** Code that some files of the node must not contain. */
 const forbidden = [
   {
-    files: /^src\/node\/(?!wiring\/|node\.ts|shared\/core\.ts)/,
+    files: /^src\/server\/node\/(?!wiring\/|node\.ts|shared\/core\.ts)/,
     code: /: Core\b|Pick<\s*Core,[^>]*'options'|Core\['options'\]|: NodeOptions\b/g,
     rule: 'a part gets only what it uses: write CoreWith<…>',
   },
   {
-    files: /^src\/node\/(reads\/|writes\/|disk\/|shared\/core\.ts)/,
+    files: /^src\/server\/node\/(reads\/|writes\/|disk\/|shared\/core\.ts)/,
     code: /finding|repair|setAside|\binstanceOf\(|gate\.instance|application\.instances/gi,
     rule: 'this file knows no findings or repairs: ask node/shared/gate.ts',
   },
@@ -56,6 +57,6 @@ function rankOf(folder: string): number {
 function folderOf(path: string): string | null {
   if (!path.startsWith('src/server/node/')) return null
   if (path === 'src/server/node/node.ts') return 'wiring'
-  const [, , folder = '', file] = path.split('/')
+  const [, , , folder = '', file] = path.split('/')
   return file === undefined ? 'shared' : folder
 }

@@ -1,8 +1,9 @@
-// Which folder of src/ may import which. A file beside the folders counts as `main`: it puts everything together, and
-// no folder imports it.
+// Which folder of src/ may import which. The tables name a folder without its side: `raft` is src/server/raft/.
+// A file directly in src/ counts as `main`: it puts everything together, and no folder imports it.
 
 import { posix } from 'node:path'
 import { checkNodeCode, checkNodeLayers } from './node-layers.ts'
+import { checkSides, nameOf } from './sides.ts'
 import { type Import, linesWith, readImports } from './source.ts'
 
 export interface Violation {
@@ -66,22 +67,13 @@ const nodeTypes = ['node/shared/application-views.ts', 'node/contract.ts', 'node
 const folders: Readonly<Record<string, Folder>> = {
   base: { values: [], types: [] },
   json: { values: [], types: [] },
-  protocol: { values: [], types: [] },
+  common: { values: [], types: [] },
   raft: { values: [], types: [] },
-  store: { values: ['raft/assert.ts', 'protocol', 'base/errors.ts', 'json'], types: ['raft'] },
+  store: { values: ['raft/assert.ts', 'base/errors.ts', 'json'], types: ['raft'] },
   status: { values: ['node/shared/problem.ts', 'store/commands/job-changes.ts'], types: ['raft'] },
   node: {
-    values: [
-      'protocol/machine-limits.ts',
-      'protocol/workflow.ts',
-      'raft',
-      'status/member-state.ts',
-      'store',
-      'base/errors.ts',
-      'json',
-      'base/sleeper.ts',
-    ],
-    types: ['protocol/machine-report.ts', 'status'],
+    values: ['raft', 'status/member-state.ts', 'store', 'base/errors.ts', 'json', 'base/sleeper.ts'],
+    types: ['status'],
   },
   storage: { values: ['base/errors.ts', 'json', 'base/sleeper.ts'], types: ['raft', 'node/ports.ts'] },
   peers: {
@@ -112,8 +104,8 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['raft', ...nodeTypes, 'storage/disk/disk.ts', 'store/tables.ts'],
   },
   delivery: {
-    values: ['protocol/machine-report.ts', 'base/errors.ts', 'json', 'base/sleeper.ts', 'storage/log/record.ts'],
-    types: ['raft', 'store', 'protocol', 'node/ports.ts', 'node/shared/application-views.ts'],
+    values: ['base/errors.ts', 'json', 'base/sleeper.ts', 'storage/log/record.ts'],
+    types: ['raft', 'store', 'node/ports.ts', 'node/shared/application-views.ts'],
   },
   telemetry: {
     values: ['base/errors.ts', 'base/without-ids.ts', 'node/status/problems/limits.ts'],
@@ -127,7 +119,6 @@ const folders: Readonly<Record<string, Folder>> = {
       'base/schema.ts',
       'status',
       'telemetry',
-      'protocol',
       'config/address.ts',
       'store/audit/effects.ts',
       'store/audit/signature.ts',
@@ -150,22 +141,19 @@ const folders: Readonly<Record<string, Folder>> = {
       'node/status/diagnosis.ts',
       'node/status/erasure-holders.ts',
       'node/status/queue-diagnosis.ts',
-      'base/package.ts',
     ],
     types: ['node/contract.ts', 'node/status/problems/limits.ts', 'raft/configuration.ts', 'store'],
   },
-  dashboard: { values: ['protocol', 'status/equal-problems.ts', 'status/member-state.ts'], types: ['api'] },
-  client: { values: ['protocol'], types: ['api', 'base/errors.ts'] },
-  bullmq: { values: ['client', 'protocol'], types: ['api'] },
-  machine: { values: ['client', 'protocol', 'store/ordered.ts', 'base/cluster-version.ts'], types: [] },
-  testing: { values: ['client', 'protocol', 'machine', 'config/child-environment.ts', 'base/package.ts'], types: [] },
+  dashboard: { values: ['status/equal-problems.ts', 'status/member-state.ts'], types: ['api'] },
+  client: { values: [], types: ['api', 'base/errors.ts'] },
+  bullmq: { values: ['client'], types: ['api'] },
+  machine: { values: ['client'], types: [] },
+  testing: { values: ['client', 'machine'], types: [] },
   cli: {
     values: [
       'client',
-      'protocol',
       'config',
       'base/errors.ts',
-      'base/package.ts',
       'store/jobs/settings.ts',
       'status/equal-problems.ts',
       'status/member-state.ts',
@@ -206,6 +194,7 @@ const simulatorDriver = 'test/sim/driver/'
 
 /** Folders whose code depends on nothing but its arguments. */
 const pureFolders = ['raft', 'store']
+const impureCommon = ['common/package.ts', 'common/child-environment.ts']
 const impure =
   /(?<![.\w$])(?:Date|performance|setTimeout|setInterval|setImmediate|queueMicrotask|process|globalThis|console|crypto|fetch)\b(?!\??:)|\bMath\s*\.\s*random\b/g
 /** `raft/` is synchronous. `store/` is not, because its snapshots yield to other work. */
@@ -231,19 +220,21 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     if (folder === 'api' && file !== 'src/server/api/server.ts' && target !== null && routeFiles.includes(target))
       add(imported.line, `${target} adds routes, so only server.ts imports it: move what is shared to another file`)
     if (target !== null) add(imported.line, checkNodeLayers(file, target))
-    if (folder !== null) add(imported.line, checkFolder(file, folder, imported, target))
+    if (folder !== null)
+      add(imported.line, checkSides(file, imported, target) ?? checkFolder(file, folder, imported, target))
     if (file.startsWith('test/sim/') && !file.startsWith(simulatorDriver) && !simulatorTrap.includes(file))
       add(imported.line, checkSimulator(imported, target))
   }
   for (const { line, rule } of checkNodeCode(file, source)) add(line, rule)
   const folder = folderOf(file) ?? ''
-  if (pureFolders.includes(folder)) {
+  if (pureFolders.includes(folder) || file === 'src/common/ordered.ts') {
     const found = [...linesWith(source, impure), ...(folder === 'raft' ? linesWith(source, asynchronous) : [])]
     for (const { line, text } of found) add(line, `${folder}/ is pure: pass ${text} in, or return work for the caller`)
   }
   if (
     file.startsWith('src/') &&
     folder !== 'config' &&
+    file !== 'src/common/child-environment.ts' &&
     file !== 'src/js/client/calls/addresses.ts' &&
     file !== 'src/js/client/credential.ts' &&
     file !== 'src/js/machine/environment.ts' &&
@@ -275,18 +266,19 @@ function checkFolder(file: string, from: string, imported: Import, target: strin
     return null
   }
   const to = folderOf(target)
-  // Every folder may ask what a cluster version brings.
-  if (to === null || to === from || target === 'src/common/cluster-version.ts' || target === 'src/main.ts') return null
+  const name = nameOf(target)
+  if (pureFolders.includes(from) && impureCommon.includes(name)) return `${from}/ is pure: it may not import ${name}`
+  if (to === null || to === from || to === 'common' || target === 'src/main.ts') return null
   const folder = folders[from]
   if (folder === undefined) return `${from} is not in the table of scripts/check-imports/rules.ts: add it`
-  const covers = (each: string) => each === '*' || target === `src/${each}` || target.startsWith(`src/${each}/`)
+  const covers = (each: string) => each === '*' || name === each || name.startsWith(`${each}/`)
   if (folder.values.some(covers)) return null
   const allowedAsType = folder.types.some(covers)
-  if (!allowedAsType) return `${from} may not import ${target.slice('src/'.length)}`
+  if (!allowedAsType) return `${from} may not import ${name}`
   if (typeOnly) return null
   const exception = exceptions.find((each) => each.from === from && each.to === target)
   if (exception !== undefined && names?.every((name) => exception.names.includes(name))) return null
-  return `${from} may import only types from ${target.slice('src/'.length)}`
+  return `${from} may import only types from ${name}`
 }
 
 function checkSimulator({ specifier }: Import, target: string | null): string | null {
@@ -306,5 +298,5 @@ function resolveTarget(file: string, specifier: string): string | null {
 
 function folderOf(file: string): string | null {
   if (!file.startsWith('src/')) return null
-  return /^src\/([^/]+)\//.exec(file)?.[1] ?? 'main'
+  return /^([^/]+)\//.exec(nameOf(file))?.[1] ?? 'main'
 }

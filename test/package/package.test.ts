@@ -140,7 +140,7 @@ test('the client, the hooks and the machine contain no package, and load only mo
     )
     assert.ok(sources.length > 0 && loaded.length > 0, name)
     for (const path of sources)
-      assert.match(path, /^src\/(client\/|machine\/|protocol\/|(store\/ordered|base\/cluster-version)\.ts$)/)
+      assert.match(path, /^src\/(js\/client\/|js\/machine\/|common\/(?!package|child-environment))/)
     for (const path of loaded) assert.match(path, /^node:/)
   }
 })
@@ -164,7 +164,7 @@ test('a test gets a node from the installed package, with `import`, `require` an
 
 test('a machine compiles and runs against the installed package, with `import` and `require`', async () => {
   const types = (await readFile('test/machine/types.ts', 'utf8')).replace(
-    /'\.\.\/\.\.\/src\/(\w+)\/\w+\.ts'/g,
+    /'[./]+src\/js\/(\w+)\/\w+\.ts'/g,
     "'raft-sidecar/$1'",
   )
   const program = `

@@ -18,15 +18,7 @@ export interface ReleasedKit {
 }
 
 const kit = 'test/store/store-kit.ts'
-const sources = [
-  kit,
-  'test/entries.ts',
-  'src/server/store',
-  'src/server/raft',
-  'src/server/json',
-  'src/server/storage',
-  ':(glob)src/*.ts',
-]
+const sources = [kit, 'test/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
 
 /** Why the store cannot be loaded, or false. */
 export function whyNoReleasedStore(): string | false {

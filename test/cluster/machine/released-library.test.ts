@@ -36,7 +36,7 @@ async function loadReleasedLibrary(): Promise<typeof defineMachine> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
   try {
     await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
-    const [entry, outfile] = [join(directory, 'src/js/machine/machine.ts'), join(directory, 'machine.cjs')]
+    const [entry, outfile] = [join(directory, 'src/machine/machine.ts'), join(directory, 'machine.cjs')]
     await build({ entryPoints: [entry], outfile, bundle: true, platform: 'node', logLevel: 'error' })
     return createRequire(outfile)(outfile).defineMachine
   } finally {

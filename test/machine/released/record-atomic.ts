@@ -11,7 +11,7 @@ const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
 await extract(releaseOf(versionOfRelease['0.7.0']), directory, ['src', 'package.json'])
 const [{ Replica }, { rulesOf }, { beginOf }, { writeForDigest }] = await Promise.all(
   ['replica', 'rules', 'log-commands', 'snapshots/format'].map(
-    (name) => import(join(directory, `src/js/machine/${name}.ts`)),
+    (name) => import(join(directory, `src/machine/${name}.ts`)),
   ),
 ).finally(() => rm(directory, { recursive: true }))
 

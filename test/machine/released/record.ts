@@ -10,7 +10,7 @@ import { first, second } from './program.ts'
 const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
 await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
 const [{ Replica }, { rulesOf }, { beginOf, upgradeOf }] = await Promise.all(
-  ['replica', 'rules', 'log-commands'].map((name) => import(join(directory, `src/js/machine/${name}.ts`))),
+  ['replica', 'rules', 'log-commands'].map((name) => import(join(directory, `src/machine/${name}.ts`))),
 ).finally(() => rm(directory, { recursive: true }))
 
 const replica = new Replica(rulesOf(second), { ran() {}, addedJob() {} })

@@ -1,4 +1,4 @@
-// The planted bugs of src/node/sessions/. See planted-bugs.ts.
+// The planted bugs of src/server/node/services/sessions/. See planted-bugs.ts.
 
 import { bug, type PlantedBug, withSessions } from '../bug.ts'
 
