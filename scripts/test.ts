@@ -13,65 +13,65 @@ import { buildCachedSidecar } from './test/cached-sidecar.ts'
 
 /** These tests mostly wait for other processes, so each file gets a process of its own. */
 const waiting = [
-  'test/cluster/',
+  'test/real/slow/cluster/',
   'test/apps/',
-  'test/bullmq/',
-  'test/clients/',
+  'test/tools/bullmq/',
+  'test/tools/languages/',
   'test/sim/',
-  'test/storage/disk/real-disk',
-  'test/storage/disk/full-disk',
+  'test/real/quick/real-disk',
+  'test/real/quick/full-disk',
 ]
 
 /** These compute so little that V8's optimiser costs more than it saves. */
 const unoptimised = [
-  'test/cluster/',
+  'test/real/slow/cluster/',
   'test/apps/',
-  'test/cli/',
-  'test/client/',
-  'test/clients/',
-  'test/package/',
-  'test/delivery/',
+  'test/real/quick/cli/',
+  'test/real/quick/client/',
+  'test/tools/languages/',
+  'test/real/slow/package/',
+  'test/alone/delivery/',
 ]
 
 /** These need real clusters, other languages or a browser. With them, `npm test` would far exceed five minutes. */
 const slow = [
-  'test/cluster/',
+  'test/real/slow/cluster/',
   'test/apps/',
-  'test/clients/',
-  'test/go/',
-  'test/python/',
-  'test/dashboard/',
-  'test/package/',
-  'test/bullmq/',
+  'test/tools/languages/',
+  'test/real/slow/languages/go/',
+  'test/real/slow/languages/python/',
+  'test/real/slow/dashboard/',
+  'test/real/slow/package/',
+  'test/tools/bullmq/',
 ]
 
 /** `npm test` keeps these, so that it runs the main job with real processes. */
-const quick = ['test/cluster/commands-and-jobs', 'test/cluster/failures', 'test/cluster/listeners']
+const quick = ['test/real/quick/commands-and-jobs', 'test/real/quick/failures', 'test/real/quick/listeners']
 
 /** These take so long that `test:slow` leaves them to `test:long`. CI runs both. */
 const long = [
-  'test/store/heap',
+  'test/alone/store/long/heap',
   'test/sim/year/year',
-  'test/cluster/recovery/failing-disks',
-  'test/bullmq/faults',
-  'test/cluster/members/rivals',
-  'test/cluster/members/fleet',
-  'test/cluster/tutorials',
-  'test/cluster/scenarios/',
-  'test/cluster/several-addresses',
-  'test/cluster/applications',
-  'test/cluster/routing',
-  'test/cluster/machine/faults',
-  'test/apps/recipes/timers',
-  'test/apps/recipes/postgresql-faults',
-  'test/apps/conformance',
-  'test/bullmq/dashboards',
-  'test/sim/bugs/smoke',
-  'test/cluster/containers/',
-  'test/cluster/instances/',
-  'test/cluster/years',
-  'test/clients/slow/',
-  'test/clients/quiet/',
+  'test/real/long/cluster/recovery/failing-disks',
+  'test/real/long/bullmq/faults',
+  'test/real/long/cluster/members/rivals',
+  'test/real/long/cluster/members/fleet',
+  'test/real/long/cluster/tutorials',
+  'test/tools/cluster/scenarios/',
+  'test/real/long/cluster/several-addresses',
+  'test/real/long/cluster/applications',
+  'test/real/long/cluster/routing',
+  'test/real/long/cluster/machine/faults',
+  'test/real/long/apps/recipes/timers',
+  'test/real/long/apps/recipes/postgresql-faults',
+  'test/real/long/apps/conformance',
+  'test/real/long/bullmq/dashboards',
+  'test/sim/bugs/long/smoke',
+  'test/real/long/cluster/containers/',
+  'test/real/long/cluster/instances/',
+  'test/real/long/quiet/years',
+  'test/real/long/languages/',
+  'test/real/long/quiet/',
 ]
 
 /**
@@ -80,39 +80,39 @@ const long = [
  * others.
  */
 const quiet = [
-  'test/clients/quiet/',
-  'test/cluster/flow-control',
-  'test/cluster/stop-with-workers',
-  'test/cluster/years',
-  'test/cli/programs/lock-and-work',
+  'test/real/long/quiet/',
+  'test/real/slow/quiet/flow-control',
+  'test/real/slow/quiet/stop-with-workers',
+  'test/real/long/quiet/years',
+  'test/real/quick/quiet/lock-and-work',
 ]
 
 /** These take longest, so they start first and in this order: otherwise the last of them would run alone. */
 const longest = [
   ...long,
-  'test/dashboard/',
-  'test/bullmq/like-redis',
-  'test/package/',
-  'test/cluster/demo',
-  'test/cluster/manual',
-  'test/cluster/upgrade',
-  'test/bullmq/outages',
-  'test/python/',
-  'test/go/',
-  'test/clients/python',
-  'test/bullmq/races',
-  'test/client/',
-  'test/cli/',
-  'test/api/',
+  'test/real/slow/dashboard/',
+  'test/real/slow/bullmq/like-redis',
+  'test/real/slow/package/',
+  'test/real/slow/cluster/demo',
+  'test/real/slow/cluster/manual',
+  'test/real/slow/cluster/upgrade',
+  'test/real/slow/bullmq/outages',
+  'test/real/slow/languages/python/',
+  'test/real/slow/languages/go/',
+  'test/real/slow/languages/python',
+  'test/real/slow/bullmq/races',
+  'test/real/quick/client/',
+  'test/real/quick/cli/',
+  'test/alone/api/',
   'test/sim/simulator',
   'test/sim/status/truth',
-  'test/store/',
-  'test/storage/',
-  'test/peers/',
-  'test/fuzz',
-  'test/cluster/',
+  'test/alone/store/',
+  'test/alone/storage/',
+  'test/alone/peers/',
+  'test/alone/fuzz',
+  'test/real/slow/cluster/',
   'test/apps/',
-  'test/clients/',
+  'test/tools/languages/',
 ]
 
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
@@ -139,7 +139,7 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .sort()
 
 /** These need a process of their own, too: they run later than their folder, or they change their process. */
-const alone = [...waiting, ...quiet, 'test/store/heap']
+const alone = [...waiting, ...quiet, 'test/alone/store/long/heap']
 
 const groups = new Map<string, string[]>()
 for (const file of files) {

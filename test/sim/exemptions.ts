@@ -1,5 +1,5 @@
 // Everything that the simulator excuses or leaves out, with the words of docs/guarantees.md that allow it.
-// test/exemptions.test.ts compares these lists with that page, and with the table in test/README.md.
+// test/alone/project/exemptions.test.ts compares these lists with that page, and with the table in test/README.md.
 
 export interface Exemption {
   /** Where it is made, relative to this folder. */

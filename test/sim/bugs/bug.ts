@@ -42,7 +42,7 @@ export function inFleets(planted: readonly PlantedBug[]): readonly PlantedBug[] 
   return planted.map((each) => ({ ...each, needsFleet: true }))
 }
 
-/** The test with this title in test/store/jobs/ fails with each of these bugs. */
+/** The test with this title in test/alone/store/jobs/ fails with each of these bugs. */
 export function inStoreTest(file: string, title: string, planted: readonly PlantedBug[]): readonly PlantedBug[] {
-  return planted.map((each) => ({ ...each, directed: `test/store/jobs/${file}.test.ts: ${title}` }))
+  return planted.map((each) => ({ ...each, directed: `test/alone/store/jobs/${file}.test.ts: ${title}` }))
 }

@@ -11,7 +11,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'this.#events.applied(position, unacknowledged, null)',
       'this.#events.applied(position, unacknowledged, unacknowledged.map(() => null))',
     ),
-    directed: 'test/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
+    directed: 'test/alone/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
   },
   {
     ...bug(
@@ -20,7 +20,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'if (this.#results.has(index)) return false',
       '',
     ),
-    directed: 'test/delivery/results.test.ts: the first answer to a keyed command is kept',
+    directed: 'test/alone/delivery/results.test.ts: the first answer to a keyed command is kept',
   },
   {
     ...bug(
@@ -30,7 +30,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'this.keep(index + 1, resultJson)',
     ),
     directed:
-      'test/delivery/results.test.ts: the result of a command whose acknowledgement was lost is learned from other nodes',
+      'test/alone/delivery/results.test.ts: the result of a command whose acknowledgement was lost is learned from other nodes',
   },
   {
     ...bug(
@@ -40,7 +40,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'results[0] as string',
     ),
     directed:
-      'test/delivery/results.test.ts: a result of more than 4096 bytes is not kept, and delivery reports that it was too long',
+      'test/alone/delivery/results.test.ts: a result of more than 4096 bytes is not kept, and delivery reports that it was too long',
   },
   {
     ...bug(
@@ -107,7 +107,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
   },
   {
     ...bug('cut snapshot accepted', 'server/delivery/http/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),
-    directed: 'test/delivery/end-mark.test.ts: the mark is removed wherever the chunks end',
+    directed: 'test/alone/delivery/end-mark.test.ts: the mark is removed wherever the chunks end',
   },
   // Skips
   {
@@ -118,7 +118,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'const isHeld = source.isHeld(-1)',
     ),
     directed:
-      'test/delivery/skip.test.ts: delivery stops before a held command, and continues when the cluster has decided about it',
+      'test/alone/delivery/skip.test.ts: delivery stops before a held command, and continues when the cluster has decided about it',
   },
   {
     ...bug(
@@ -127,7 +127,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'if (isCommand(entry) && !source.isSkipped(index)) {',
       'if (isCommand(entry)) {',
     ),
-    directed: 'test/delivery/skip.test.ts: a skipped command is not delivered, and the commands around it are',
+    directed: 'test/alone/delivery/skip.test.ts: a skipped command is not delivered, and the commands around it are',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -138,7 +138,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'this.#move(appliedIndex + 1, position)',
     ),
     directed:
-      'test/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
+      'test/alone/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
   },
   {
     ...bug(
@@ -148,7 +148,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'this.#move(position - 1, position)',
     ),
     directed:
-      'test/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
+      'test/alone/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
   },
   {
     ...bug(
@@ -158,7 +158,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'hooks.restore({\n    position: appliedIndex,',
     ),
     directed:
-      'test/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
+      'test/alone/delivery/restore.test.ts: an empty application is restored, and gets the commands after the snapshot',
   },
   {
     ...bug(
@@ -167,7 +167,8 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'if (appliedIndex < source.firstIndex - 1) {',
       'if (appliedIndex < 0) {',
     ),
-    directed: 'test/delivery/restore.test.ts: delivery stops and says what to do when the log begins too late and…',
+    directed:
+      'test/alone/delivery/restore.test.ts: delivery stops and says what to do when the log begins too late and…',
   },
   // Delivery
   bug(
@@ -183,7 +184,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'if (position <= this.#appliedIndex) return false',
       'return false',
     ),
-    directed: 'test/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
+    directed: 'test/alone/delivery/delivery.test.ts: commands whose acknowledgement was lost are not delivered again',
   },
   {
     ...bug(
@@ -193,7 +194,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'this.#cursor.note(position + 1)',
     ),
     directed:
-      'test/delivery/delivery.test.ts: an application without GET /position continues after the cursor, which is never ahead of an acknowledgement',
+      'test/alone/delivery/delivery.test.ts: an application without GET /position continues after the cursor, which is never ahead of an acknowledgement',
   },
   {
     ...bug(
@@ -203,6 +204,6 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'continueAfter(outcome.position, state.stage)',
     ),
     directed:
-      'test/delivery/health-gate.test.ts: a position from before a possible restart does not count as that of the restarted application',
+      'test/alone/delivery/health-gate.test.ts: a position from before a possible restart does not count as that of the restarted application',
   },
 ]

@@ -41,6 +41,6 @@ export const foundingBugs: readonly PlantedBug[] = [
       'after: beginsLater ? beginningAfter(noEntry, agreedUnixMs(clocks)) : noEntry',
       'after: noEntry',
     ),
-    directed: 'test/founding/judge.test.ts: the founder lists the directories of all nodes',
+    directed: 'test/alone/founding/judge.test.ts: the founder lists the directories of all nodes',
   },
 ]

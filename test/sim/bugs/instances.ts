@@ -138,7 +138,7 @@ const comparisonBugs: readonly PlantedBug[] = [
   ),
   {
     ...bug('repeated command compared', 'server/delivery/loop/sender.ts', 'return mayBeRepeat ?', 'return false ?'),
-    directed: 'test/delivery/machine.test.ts: of an application without a position are compared only when',
+    directed: 'test/alone/delivery/machine.test.ts: of an application without a position are compared only when',
   },
   shownBy(
     'versions',

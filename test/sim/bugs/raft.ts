@@ -6,7 +6,8 @@ export const raftBugs: readonly PlantedBug[] = [
   // Elections (§5.2, §5.4.1)
   {
     ...bug('a second vote in one term', 'server/raft/election.ts', 's.votedFor === message.from ||', 'true ||'),
-    directed: 'test/raft/elections/election.test.ts: a node votes once per term, for the first candidate that asks',
+    directed:
+      'test/alone/raft/elections/election.test.ts: a node votes once per term, for the first candidate that asks',
   },
   {
     ...bug(
@@ -15,7 +16,7 @@ export const raftBugs: readonly PlantedBug[] = [
       's.outbox.promises.push(response)',
       's.outbox.send.push(response)',
     ),
-    directed: 'test/raft/elections/election.test.ts: every node can win',
+    directed: 'test/alone/raft/elections/election.test.ts: every node can win',
   },
   {
     ...bug(
@@ -24,7 +25,7 @@ export const raftBugs: readonly PlantedBug[] = [
       's.outbox.promises.push({',
       's.outbox.send.push({',
     ),
-    directed: 'test/raft/elections/election.test.ts: every node can win',
+    directed: 'test/alone/raft/elections/election.test.ts: every node can win',
   },
   {
     ...bug(
@@ -33,7 +34,8 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (term > s.currentTerm) {\n    s.currentTerm = term',
       "if (s.role.name === 'candidate') s.votedFor = null\n  if (term > s.currentTerm) {\n    s.currentTerm = term",
     ),
-    directed: 'test/raft/elections/election.test.ts: a candidate that follows the leader of its term keeps its vote',
+    directed:
+      'test/alone/raft/elections/election.test.ts: a candidate that follows the leader of its term keeps its vote',
   },
   {
     ...bug(
@@ -42,7 +44,8 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (candidate.term !== mine.term) return candidate.term > mine.term',
       'return true',
     ),
-    directed: 'test/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
+    directed:
+      'test/alone/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
   },
   {
     ...bug(
@@ -51,12 +54,13 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (candidate.term !== mine.term) return candidate.term > mine.term',
       'if (candidate.index !== mine.index) return candidate.index > mine.index',
     ),
-    directed: 'test/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
+    directed:
+      'test/alone/raft/elections/election.test.ts: a vote goes only to a log that is as up to date as the voter’s',
   },
   {
     ...bug('pre-vote bumps the term', 'server/raft/raft.ts', "if (message.type === 'RequestPreVote') return true", ''),
     directed:
-      'test/raft/elections/pre-vote.test.ts: a node that comes back from a partition does not disturb the leader',
+      'test/alone/raft/elections/pre-vote.test.ts: a node that comes back from a partition does not disturb the leader',
   },
   {
     ...bug(
@@ -66,7 +70,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'Math.ceil(voters / 2)',
     ),
     directed:
-      'test/raft/elections/election.test.ts: after a split vote, the candidate that times out first wins the next term',
+      'test/alone/raft/elections/election.test.ts: after a split vote, the candidate that times out first wins the next term',
   },
   {
     ...bug(
@@ -75,7 +79,7 @@ export const raftBugs: readonly PlantedBug[] = [
       "configuration.members.filter((member) => member.role === 'voter')",
       'configuration.members',
     ),
-    directed: 'test/raft/membership.test.ts: when it would remove the last voter',
+    directed: 'test/alone/raft/membership.test.ts: when it would remove the last voter',
   },
   {
     ...bug(
@@ -84,7 +88,8 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false',
       '',
     ),
-    directed: 'test/raft/elections/pre-vote.test.ts: a node that hears from its leader does not help to replace it',
+    directed:
+      'test/alone/raft/elections/pre-vote.test.ts: a node that hears from its leader does not help to replace it',
   },
   {
     ...bug(
@@ -94,7 +99,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'const isFree = !isBound(s)',
     ),
     directed:
-      'test/raft/elections/leader-lost.test.ts: a node that lost only its own connection to the leader does not disturb the cluster',
+      'test/alone/raft/elections/leader-lost.test.ts: a node that lost only its own connection to the leader does not disturb the cluster',
   },
   {
     ...bug(
@@ -104,7 +109,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (voteGranted) deferFor',
     ),
     directed:
-      'test/raft/elections/pre-vote.test.ts: repeated pre-vote requests do not keep a node from standing for election',
+      'test/alone/raft/elections/pre-vote.test.ts: repeated pre-vote requests do not keep a node from standing for election',
   },
   {
     ...bug(
@@ -114,7 +119,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (s.nowMs < 0) {',
     ),
     directed:
-      'test/raft/elections/leader-lost.test.ts: survivors that ask each other for pre-votes at the same time elect one of them in the next term',
+      'test/alone/raft/elections/leader-lost.test.ts: survivors that ask each other for pre-votes at the same time elect one of them in the next term',
   },
   // Membership changes (chapter 4 of Ongaro's thesis)
   {
@@ -124,7 +129,7 @@ export const raftBugs: readonly PlantedBug[] = [
       "if (commitIndex < log.configuration.index) return 'change-in-progress'",
       '',
     ),
-    directed: 'test/raft/membership.test.ts: while an earlier change is not committed',
+    directed: 'test/alone/raft/membership.test.ts: while an earlier change is not committed',
   },
   {
     ...bugs('members changed before the first commit of the term', [
@@ -132,7 +137,7 @@ export const raftBugs: readonly PlantedBug[] = [
       // A member counts as caught up only when it has the no-op, which hides the bug.
       ['server/raft/membership.ts', 'return progress.hasCaughtUp && ', 'return '],
     ]),
-    directed: 'test/raft/membership.test.ts: before the leader has committed an entry of its term',
+    directed: 'test/alone/raft/membership.test.ts: before the leader has committed an entry of its term',
   },
   {
     ...bug(
@@ -141,7 +146,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'return voterIds(s.log.configuration.configuration)',
       'return voterIds(s.log.configurationAt(s.commitIndex).configuration)',
     ),
-    directed: 'test/raft/membership.test.ts: takes effect when it is appended',
+    directed: 'test/alone/raft/membership.test.ts: takes effect when it is appended',
   },
   {
     ...bug(
@@ -150,7 +155,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'return voterIds(s.log.configuration.configuration)',
       'return [...new Set([s.options.id, ...voterIds(s.log.configuration.configuration)])]',
     ),
-    directed: 'test/raft/membership.test.ts: does not count itself',
+    directed: 'test/alone/raft/membership.test.ts: does not count itself',
   },
   {
     ...bug(
@@ -159,14 +164,14 @@ export const raftBugs: readonly PlantedBug[] = [
       '[...members.filter(isOther), change.member]',
       '[...members, change.member]',
     ),
-    directed: 'test/raft/membership.test.ts: has a replacement instead of the member whose name is taken',
+    directed: 'test/alone/raft/membership.test.ts: has a replacement instead of the member whose name is taken',
   },
   {
     ...bugs('removed member disturbs elections', [
       ['server/raft/election.ts', "if (result === 'won') startElection(", 'startElection('],
       ['server/raft/raft.ts', 'if (isUnwanted && (hearsLeader(s) || isBound(s))) return false', ''],
     ]),
-    directed: 'test/raft/membership.test.ts: does not disturb the others',
+    directed: 'test/alone/raft/membership.test.ts: does not disturb the others',
   },
   {
     ...bug(
@@ -175,7 +180,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'return isSelfVoter(s) || (s.commitIndex < index && wasVoter())',
       'return isSelfVoter(s)',
     ),
-    directed: 'test/raft/membership.test.ts: campaigns after a crash, because only its log may hold the change',
+    directed: 'test/alone/raft/membership.test.ts: campaigns after a crash, because only its log may hold the change',
   },
   {
     ...bug(
@@ -184,7 +189,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'progress.hasCaughtUp = progress.matchIndex >= role.caughtUpIndex',
       'progress.hasCaughtUp = true',
     ),
-    directed: 'test/raft/membership.test.ts: is not promoted while it waits for a snapshot',
+    directed: 'test/alone/raft/membership.test.ts: is not promoted while it waits for a snapshot',
   },
   // Replication (§5.3, §5.4.2)
   {
@@ -194,7 +199,7 @@ export const raftBugs: readonly PlantedBug[] = [
       's.outbox.promises.push(success(s, message.from, message.round, matchIndex, leaseMs))',
       's.outbox.send.push(success(s, message.from, message.round, matchIndex, leaseMs))',
     ),
-    directed: 'test/raft/append-entries.test.ts: Figure 7: the leader of term 8 repairs every follower’s log',
+    directed: 'test/alone/raft/append-entries.test.ts: Figure 7: the leader of term 8 repairs every follower’s log',
   },
   {
     ...bug(
@@ -203,7 +208,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'message.round, Math.min(matchIndex, s.log.durableIndex), leaseMs)',
       'message.round, matchIndex, leaseMs)',
     ),
-    directed: 'test/raft/asynchrony.test.ts: a follower answers a heartbeat immediately, with its durable index',
+    directed: 'test/alone/raft/asynchrony.test.ts: a follower answers a heartbeat immediately, with its durable index',
   },
   {
     ...bug(
@@ -212,7 +217,8 @@ export const raftBugs: readonly PlantedBug[] = [
       '!s.log.matches(message.prev)',
       'message.prev.index > s.log.lastIndex',
     ),
-    directed: 'test/raft/append-entries.test.ts: a follower accepts entries only after an entry that matches its log',
+    directed:
+      'test/alone/raft/append-entries.test.ts: a follower accepts entries only after an entry that matches its log',
   },
   {
     ...bug(
@@ -221,7 +227,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'message.entries.findIndex((entry) => entry.index > commitIndex && !s.log.matches(entry))',
       'message.entries.length > 0 ? 0 : -1',
     ),
-    directed: 'test/raft/append-entries.test.ts: a follower replaces conflicting entries and keeps matching ones',
+    directed: 'test/alone/raft/append-entries.test.ts: a follower replaces conflicting entries and keeps matching ones',
   },
   {
     ...bug(
@@ -231,7 +237,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'Math.min(message.leaderCommit, s.log.lastIndex)',
     ),
     directed:
-      'test/raft/append-entries.test.ts: a follower’s commit index never passes the last entry that the leader’s message confirms',
+      'test/alone/raft/append-entries.test.ts: a follower’s commit index never passes the last entry that the leader’s message confirms',
   },
   {
     ...bug(
@@ -241,7 +247,7 @@ export const raftBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/raft/replication.test.ts: a committed entry commits every entry before it, including those of older terms',
+      'test/alone/raft/replication.test.ts: a committed entry commits every entry before it, including those of older terms',
   },
   {
     ...bug(
@@ -250,7 +256,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'id === s.options.id ? s.log.durableIndex',
       'id === s.options.id ? s.log.lastIndex',
     ),
-    directed: 'test/raft/asynchrony.test.ts: the leader’s own copy of an entry counts only when it is durable',
+    directed: 'test/alone/raft/asynchrony.test.ts: the leader’s own copy of an entry counts only when it is durable',
   },
   {
     ...bug(
@@ -259,7 +265,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'this.#unsavedFrom = Math.min(this.#unsavedFrom, index)',
       '',
     ),
-    directed: 'test/raft/append-entries.test.ts: a follower replaces conflicting entries and keeps matching ones',
+    directed: 'test/alone/raft/append-entries.test.ts: a follower replaces conflicting entries and keeps matching ones',
   },
   {
     ...bug(
@@ -268,7 +274,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'for (const save of this.#inFlight) save.through = Math.min(save.through, index - 1)',
       '',
     ),
-    directed: 'test/raft/asynchrony.test.ts: makes only the entries before them durable',
+    directed: 'test/alone/raft/asynchrony.test.ts: makes only the entries before them durable',
   },
   {
     ...bug(
@@ -277,7 +283,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'this.#durableIndex = Math.min(this.#durableIndex, index - 1)',
       '',
     ),
-    directed: 'test/raft/log.test.ts: goes back when durable entries are truncated',
+    directed: 'test/alone/raft/log.test.ts: goes back when durable entries are truncated',
   },
   {
     ...bug(
@@ -286,7 +292,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'isCurrent && last !== undefined && s.log.matches(last)',
       'isCurrent && last !== undefined',
     ),
-    directed: 'test/raft/flow.test.ts: are not sent when another leader replaced them during the load',
+    directed: 'test/alone/raft/flow.test.ts: are not sent when another leader replaced them during the load',
   },
   {
     ...bug(
@@ -296,7 +302,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'return true',
     ),
     directed:
-      'test/raft/figure-8.test.ts: (d) n5 can still win with its entry of term 3, and overwrites entry 2 on every node',
+      'test/alone/raft/figure-8.test.ts: (d) n5 can still win with its entry of term 3, and overwrites entry 2 on every node',
   },
   {
     ...bug(
@@ -306,7 +312,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'unixMs',
     ),
     directed:
-      'test/raft/cluster-time.test.ts: timestamps never decrease along the log, even when the wall clocks of its leaders do',
+      'test/alone/raft/cluster-time.test.ts: timestamps never decrease along the log, even when the wall clocks of its leaders do',
   },
   {
     ...bug(
@@ -315,7 +321,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'clusterTimeOffsetMs: s.log.lastTimes.clusterTimeMs - Math.floor(s.nowMs)',
       'clusterTimeOffsetMs: 0',
     ),
-    directed: 'test/raft/cluster-time.test.ts: continues under a new leader from the value in the last entry',
+    directed: 'test/alone/raft/cluster-time.test.ts: continues under a new leader from the value in the last entry',
   },
   {
     ...bug(
@@ -324,13 +330,13 @@ export const raftBugs: readonly PlantedBug[] = [
       'Math.min(Math.floor(s.nowMs) + role.clusterTimeOffsetMs, 2 ** 48 - 1)',
       'timestampMs',
     ),
-    directed: 'test/raft/cluster-time.test.ts: does not move with the wall clock',
+    directed: 'test/alone/raft/cluster-time.test.ts: does not move with the wall clock',
   },
   // Reads
   {
     ...bug('read answered without a round', 'server/raft/reads.ts', 'round: needsRound ? role.round : 0', 'round: 0'),
     directed:
-      'test/raft/reads.test.ts: a leader answers a read when a quorum has answered a round that began after the read',
+      'test/alone/raft/reads.test.ts: a leader answers a read when a quorum has answered a round that began after the read',
   },
   {
     ...bug(
@@ -339,7 +345,8 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (s.commitIndex < role.noopIndex) {',
       'if (s.commitIndex < 0) {',
     ),
-    directed: 'test/raft/reads.test.ts: a new leader answers no read until it has committed an entry of its own term',
+    directed:
+      'test/alone/raft/reads.test.ts: a new leader answers no read until it has committed an entry of its own term',
   },
   // Leadership
   {
@@ -352,7 +359,7 @@ export const raftBugs: readonly PlantedBug[] = [
       ['server/raft/leader.ts', 'transfer: null,', "transfer: Reflect.get(s, 'interrupted') ?? null,"],
     ]),
     directed:
-      'test/raft/elections/transfer.test.ts: a leader that is deposed during a transfer accepts proposals when it leads again',
+      'test/alone/raft/elections/transfer.test.ts: a leader that is deposed during a transfer accepts proposals when it leads again',
   },
   // Leases
   {
@@ -363,20 +370,21 @@ export const raftBugs: readonly PlantedBug[] = [
       's.nowMs + leaseMs)',
     ),
     directed:
-      'test/raft/lease.test.ts: lasts from the start of an answered round for the promised time, less the drift of two clocks',
+      'test/alone/raft/lease.test.ts: lasts from the start of an answered round for the promised time, less the drift of two clocks',
   },
   {
     ...bug('clock drift ignored by leases', 'server/raft/lease.ts', '* (1 - (2 * maxClockDriftPpm) / 1_000_000)', ''),
     directed:
-      'test/raft/lease.test.ts: lasts from the start of an answered round for the promised time, less the drift of two clocks',
+      'test/alone/raft/lease.test.ts: lasts from the start of an answered round for the promised time, less the drift of two clocks',
   },
   {
     ...bug('lease promises ignored', 'server/raft/lease.ts', 'return s.nowMs < s.boundUntilMs', 'return s.nowMs < 0'),
-    directed: 'test/raft/lease.test.ts: does not vote for an election timeout after the last request of the leader',
+    directed:
+      'test/alone/raft/lease.test.ts: does not vote for an election timeout after the last request of the leader',
   },
   {
     ...bug('lease outlives a transfer', 'server/raft/transfer.ts', 'role.isLeaseGivenUp = true', ''),
-    directed: 'test/raft/lease.test.ts: gives up its lease when it sends TimeoutNow, for the rest of its term',
+    directed: 'test/alone/raft/lease.test.ts: gives up its lease when it sends TimeoutNow, for the rest of its term',
   },
   {
     ...bug(
@@ -385,7 +393,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (s.commitIndex < role.noopIndex) return null',
       '',
     ),
-    directed: 'test/raft/lease.test.ts: before the no-op of the term is committed',
+    directed: 'test/alone/raft/lease.test.ts: before the no-op of the term is committed',
   },
   {
     ...bug(
@@ -394,7 +402,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'return nowMs + Math.max(promisedMs, electionTimeoutMinMs)',
       'return Number.NEGATIVE_INFINITY',
     ),
-    directed: 'test/raft/lease.test.ts: keeps promises from before the restart',
+    directed: 'test/alone/raft/lease.test.ts: keeps promises from before the restart',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -407,7 +415,7 @@ export const raftBugs: readonly PlantedBug[] = [
       ['server/storage/storage.ts', 'assert(through.index <= newest,', 'assert(through.index <= newest || true,'],
     ]),
     directed:
-      'test/raft/compaction.test.ts: a snapshot through entry 8 of 10 keeps the last maxLogEntries entries that it covers',
+      'test/alone/raft/compaction.test.ts: a snapshot through entry 8 of 10 keeps the last maxLogEntries entries that it covers',
   },
   {
     ...bug(
@@ -416,11 +424,11 @@ export const raftBugs: readonly PlantedBug[] = [
       '...snapshotsInTransfer(s),',
       '',
     ),
-    directed: 'test/raft/compaction.test.ts: while a follower is being sent a snapshot',
+    directed: 'test/alone/raft/compaction.test.ts: while a follower is being sent a snapshot',
   },
   {
     ...bug('log compacted while a follower catches up', 'server/raft/compaction.ts', '...recoveringFollowers(s),', ''),
-    directed: 'test/raft/compaction.test.ts: after a follower has received a snapshot',
+    directed: 'test/alone/raft/compaction.test.ts: after a follower has received a snapshot',
   },
   {
     ...bug(
@@ -430,7 +438,7 @@ export const raftBugs: readonly PlantedBug[] = [
       's.outbox.send.push(success(s, from, 0, s.commitIndex, 0))',
     ),
     directed:
-      'test/raft/install-snapshot.test.ts: the follower acknowledges neither the snapshot nor the entries after it',
+      'test/alone/raft/install-snapshot.test.ts: the follower acknowledges neither the snapshot nor the entries after it',
   },
   {
     ...bug(
@@ -439,7 +447,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'this.#durableIndex = Math.min(this.#durableIndex, commitIndex)',
       'this.#durableIndex = lastIncluded.index',
     ),
-    directed: 'test/raft/log.test.ts: keeps its old durable and held indexes until the save of the snapshot ends',
+    directed: 'test/alone/raft/log.test.ts: keeps its old durable and held indexes until the save of the snapshot ends',
   },
   {
     ...bug(
@@ -448,14 +456,14 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (!s.log.matches(lastIncluded)) {',
       'if (lastIncluded.index > 0) {',
     ),
-    directed: 'test/raft/install-snapshot.test.ts: and every entry through the snapshot is committed',
+    directed: 'test/alone/raft/install-snapshot.test.ts: and every entry through the snapshot is committed',
   },
   {
     ...bugs('snapshot installed that is older than the log', [
       ['server/raft/install-snapshot.ts', 'if (lastIncluded.index > s.commitIndex) {', 'if (lastIncluded.index > 0) {'],
       ['server/raft/log.ts', 'lastIncluded.index > commitIndex,', 'lastIncluded.index > 0,'],
     ]),
-    directed: 'test/raft/install-snapshot.test.ts: changes nothing, and is answered with the commit index',
+    directed: 'test/alone/raft/install-snapshot.test.ts: changes nothing, and is answered with the commit index',
   },
   {
     ...bug(
@@ -464,7 +472,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'reset(base: EntryId): void {\n    this.#base = base',
       'reset(base: EntryId): void {\n    this.#base = { index: base.index, term: this.termAt(base.index) ?? base.term }',
     ),
-    directed: 'test/raft/install-snapshot.test.ts: conflicts there',
+    directed: 'test/alone/raft/install-snapshot.test.ts: conflicts there',
   },
   {
     ...bug(
@@ -473,7 +481,8 @@ export const raftBugs: readonly PlantedBug[] = [
       'commitIndex: snapshot?.lastIncluded.index ?? 0',
       'commitIndex: base.index',
     ),
-    directed: 'test/raft/compaction.test.ts: a cluster of one node compacts its log and restarts from its snapshot',
+    directed:
+      'test/alone/raft/compaction.test.ts: a cluster of one node compacts its log and restarts from its snapshot',
   },
   {
     ...bug(
@@ -482,7 +491,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'this.#lastTimes = timesOf(snapshot)\n    this.#configurations = [configuration]',
       'this.#configurations = [configuration]',
     ),
-    directed: 'test/raft/log.test.ts: is empty after the snapshot',
+    directed: 'test/alone/raft/log.test.ts: is empty after the snapshot',
   },
   {
     ...bug(
@@ -491,7 +500,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'this.#lastTimes = timesOf(snapshot)\n    this.#configurations = [configuration]',
       'this.#lastTimes = timesOf(snapshot)',
     ),
-    directed: 'test/raft/install-snapshot.test.ts: replaces the configuration of the log, and is reported',
+    directed: 'test/alone/raft/install-snapshot.test.ts: replaces the configuration of the log, and is reported',
   },
   // Disks that fail
   {
@@ -501,7 +510,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'if (faster !== null) {',
       "if (faster === '') {",
     ),
-    directed: 'test/raft/storage.test.ts: hands over after half an election timeout to a voter that has saved…',
+    directed: 'test/alone/raft/storage.test.ts: hands over after half an election timeout to a voter that has saved…',
   },
   {
     ...bug(
@@ -510,7 +519,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'appendMs * writesOfElection <= waitedMs',
       'appendMs >= 0',
     ),
-    directed: 'test/raft/storage.test.ts: keeps leading while the followers are as slow…',
+    directed: 'test/alone/raft/storage.test.ts: keeps leading while the followers are as slow…',
   },
   {
     ...bug(
@@ -519,7 +528,7 @@ export const raftBugs: readonly PlantedBug[] = [
       'role.electionDeadlineMs = s.nowMs + randomElectionTimeoutMs(options) + ',
       'void slowestMs * ',
     ),
-    directed: 'test/raft/storage.test.ts: elects a leader, which stays and commits…',
+    directed: 'test/alone/raft/storage.test.ts: elects a leader, which stays and commits…',
   },
   // Members without a vote
   bug(

@@ -11,7 +11,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'hardState: { currentTerm, votedFor },',
       'hardState: { currentTerm, votedFor: null },',
     ),
-    directed: 'test/storage/small-files/slot-file.test.ts: the metafile keeps identity, term and vote',
+    directed: 'test/alone/storage/small-files/slot-file.test.ts: the metafile keeps identity, term and vote',
   },
   // Storage
   {
@@ -21,7 +21,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#put(bytes, position.offset)\n    await this.#file.sync()',
       'await this.#put(bytes, position.offset)',
     ),
-    directed: 'test/storage/log/append.test.ts: every pending and later save rejects after a failed',
+    directed: 'test/alone/storage/log/append.test.ts: every pending and later save rejects after a failed',
   },
   {
     ...bug(
@@ -31,7 +31,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'this.#doubled',
     ),
     directed:
-      'test/storage/small-files/slot-file.test.ts: a value that an opened file returns is durable, even if the last sync had failed',
+      'test/alone/storage/small-files/slot-file.test.ts: a value that an opened file returns is durable, even if the last sync had failed',
   },
   {
     ...bug(
@@ -41,7 +41,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'this.#newest.number',
     ),
     directed:
-      'test/storage/small-files/slot-file.test.ts: writes alternate between the slots, and the newest value is read',
+      'test/alone/storage/small-files/slot-file.test.ts: writes alternate between the slots, and the newest value is read',
   },
   {
     ...bug(
@@ -50,7 +50,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#whenRoom(() => this.#metafile.save(hardState))\n',
       'await this.#log.append(group.entries, () => Math.min(...this.#pending.map((each) => each.replacesFrom)))\n      await this.#whenRoom(() => this.#metafile.save(hardState))\n      group.entries.length = 0\n',
     ),
-    directed: 'test/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -59,7 +59,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'return crc32(content) === header.contentChecksum ? content : null',
       'return content',
     ),
-    directed: 'test/storage/directory/recovery.test.ts: is cut off durably and reported',
+    directed: 'test/alone/storage/directory/recovery.test.ts: is cut off durably and reported',
   },
   {
     ...bug(
@@ -69,7 +69,7 @@ export const storageBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/storage/directory/recovery.test.ts: a torn batch that was cut off does not return when the log continues in the next segment',
+      'test/alone/storage/directory/recovery.test.ts: a torn batch that was cut off does not return when the log continues in the next segment',
   },
   {
     ...bug(
@@ -78,7 +78,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'if (bad.mark && isBefore(log.torn.at, bad.mark)) {',
       'if (bad.mark && isBefore(bad.mark, log.torn.at)) {',
     ),
-    directed: 'test/storage/directory/recovery.test.ts: damage in a batch that is not the last one is refused',
+    directed: 'test/alone/storage/directory/recovery.test.ts: damage in a batch that is not the last one is refused',
   },
   {
     ...bug(
@@ -87,12 +87,12 @@ export const storageBugs: readonly PlantedBug[] = [
       'await makeCertain(disk, directory, log)',
       '',
     ),
-    directed: 'test/storage/log/append.test.ts: every pending and later save rejects after a failed',
+    directed: 'test/alone/storage/log/append.test.ts: every pending and later save rejects after a failed',
   },
   {
     ...bug('name of a new file not synced', 'server/storage/disk/disk.ts', 'await disk.syncDirectory(directory)', ''),
     directed:
-      'test/storage/small-files/slot-file.test.ts: crashes while a slot file is being opened never lose its newest value',
+      'test/alone/storage/small-files/slot-file.test.ts: crashes while a slot file is being opened never lose its newest value',
   },
   {
     ...bug(
@@ -101,7 +101,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'position, mark: this.#durableEnd, records, firstIndex })',
       'position, mark: { ...position, offset: position.offset + bytes.length }, records, firstIndex })',
     ),
-    directed: 'test/storage/log/append.test.ts: records can have any size, even larger than a segment or a batch',
+    directed: 'test/alone/storage/log/append.test.ts: records can have any size, even larger than a segment or a batch',
   },
   {
     ...bug(
@@ -110,7 +110,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await fill(file)\n    await file.sync()',
       'await fill(file)',
     ),
-    directed: 'test/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -120,7 +120,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#snapshots.install(group.snapshot.lastIncluded)\n      await this.#log.beginAfter(group.snapshot.lastIncluded)',
       'await this.#log.beginAfter(group.snapshot.lastIncluded)\n      await this.#snapshots.install(group.snapshot.lastIncluded)',
     ),
-    directed: 'test/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -129,7 +129,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#log.beginAfter(group.snapshot.lastIncluded)\n    }',
       '}',
     ),
-    directed: 'test/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -138,7 +138,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'return snapshot === null || contents.termAt(snapshot.index) === snapshot.term',
       'return true',
     ),
-    directed: 'test/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -148,7 +148,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'this.#wantedFrom = position.segment + 1',
     ),
     directed:
-      'test/storage/log/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
+      'test/alone/storage/log/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
   },
   {
     ...bug(
@@ -158,7 +158,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'for (; this.#firstSegment < 0; this.#firstSegment++) {',
     ),
     directed:
-      'test/storage/log/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
+      'test/alone/storage/log/compaction.test.ts: a compaction hides entries immediately, and removes only segments that hold no other entries',
   },
   {
     ...bugs('segments removed from the end', [
@@ -174,7 +174,7 @@ export const storageBugs: readonly PlantedBug[] = [
       ],
     ]),
     directed:
-      'test/storage/log/compaction.test.ts: segments are removed in order, and each removal is durable before the next',
+      'test/alone/storage/log/compaction.test.ts: segments are removed in order, and each removal is durable before the next',
   },
   {
     ...bug(
@@ -183,7 +183,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await disk.syncDirectory(directory).catch((error: unknown) => {\n        throw failed(error)\n      })',
       'void failed',
     ),
-    directed: 'test/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
+    directed: 'test/alone/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
   },
   {
     ...bug(
@@ -193,7 +193,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'this.#newest = verified',
     ),
     directed:
-      'test/storage/snapshots/snapshots.test.ts: an older snapshot that is finished later does not become the newest one',
+      'test/alone/storage/snapshots/snapshots.test.ts: an older snapshot that is finished later does not become the newest one',
   },
   {
     ...bugs('corrupt snapshot accepted', [
@@ -214,7 +214,7 @@ export const storageBugs: readonly PlantedBug[] = [
       ],
     ]),
     directed:
-      'test/storage/snapshots/snapshot-file.test.ts: a flipped bit anywhere is detected at or before its offset',
+      'test/alone/storage/snapshots/snapshot-file.test.ts: a flipped bit anywhere is detected at or before its offset',
   },
   // Disks that fail
   {
@@ -224,7 +224,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#options.space.retry(error, bytes.length, () => this.#file.write(bytes, offset))',
       'void error',
     ),
-    directed: 'test/storage/disk/full-disk.test.ts: the storage continues after the disk was full for a moment',
+    directed: 'test/real/quick/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
   {
     ...bug(
@@ -233,7 +233,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'if (!isDiskFull(error)) throw error\n    this.#needs++',
       'if (error) throw error\n    this.#needs++',
     ),
-    directed: 'test/storage/disk/full-disk.test.ts: the storage continues after the disk was full for a moment',
+    directed: 'test/real/quick/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
   bug(
     'disk full in spite of past segments',
@@ -254,7 +254,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'for (const wake of woken) wake()',
       'for (const wake of woken.slice(1)) wake()',
     ),
-    directed: 'test/storage/disk/full-disk.test.ts: saves wait for room when the disk stays full',
+    directed: 'test/real/quick/full-disk.test.ts: saves wait for room when the disk stays full',
   },
   {
     ...bug(
@@ -263,7 +263,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'throw this.#options.failed(error)',
       "throw new StorageFullError('Cannot take a snapshot', { cause: error })",
     ),
-    directed: 'test/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
+    directed: 'test/alone/storage/snapshots/snapshots.test.ts: the storage fails when the disk fails at',
   },
   // Moved machines, and several clusters with one name
   {
@@ -282,6 +282,6 @@ export const storageBugs: readonly PlantedBug[] = [
       ['server/node/members/rivals.ts', 'return other.hasQuorum && isStronger(other, this.#strength)', 'return false'],
     ]),
     directed:
-      'test/founding/search.test.ts: two machines with the NODE_ID of the founder found at most one cluster, whichever of them the others reach',
+      'test/alone/founding/search.test.ts: two machines with the NODE_ID of the founder found at most one cluster, whichever of them the others reach',
   },
 ]

@@ -12,11 +12,11 @@ export const storeBugs: readonly PlantedBug[] = [
       'return true',
     ),
     directed:
-      'test/store/idempotency-table.test.ts: a key leads to its command, and a different command with the same key is recognised',
+      'test/alone/store/idempotency-table.test.ts: a key leads to its command, and a different command with the same key is recognised',
   },
   {
     ...bug('idempotency keys not taken from the snapshot', 'server/store/snapshot.ts', 'table.add({', 'void ({'),
-    directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
+    directed: 'test/alone/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
   },
   {
     ...bug(
@@ -25,7 +25,7 @@ export const storeBugs: readonly PlantedBug[] = [
       'this.#tables.skips.skip({ index, reason })',
       '',
     ),
-    directed: 'test/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
+    directed: 'test/alone/store/snapshot.test.ts: a store that is restored from a snapshot equals the original',
   },
   {
     ...bug(
@@ -34,7 +34,7 @@ export const storeBugs: readonly PlantedBug[] = [
       'resultJson: result === null ? null : JSON.stringify(result)',
       'resultJson: null',
     ),
-    directed: 'test/store/idempotency-table.test.ts: a key of a store command keeps the result of the command',
+    directed: 'test/alone/store/idempotency-table.test.ts: a key of a store command keeps the result of the command',
   },
   {
     ...bug(
@@ -43,11 +43,11 @@ export const storeBugs: readonly PlantedBug[] = [
       'Math.max(now.clusterTimeMs, clusterTimeMs)',
       'Math.max(now.clusterTimeMs, entry.timestampMs)',
     ),
-    directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
+    directed: 'test/alone/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
   },
   {
     ...bug('keys never expire by time', 'server/store/idempotency-table.ts', 'ageMs >= keyLifetimeMs', 'ageMs < 0'),
-    directed: 'test/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
+    directed: 'test/alone/store/idempotency-table.test.ts: a key expires after a day in cluster time, and not before',
   },
   {
     ...bug(
@@ -56,7 +56,8 @@ export const storeBugs: readonly PlantedBug[] = [
       'count > maxKeys &&',
       'count > maxKeys + 1 &&',
     ),
-    directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
+    directed:
+      'test/alone/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
   {
     ...bug(
@@ -65,7 +66,8 @@ export const storeBugs: readonly PlantedBug[] = [
       'count > maxKeys && ageMs >= minKeyLifetimeMs',
       'count > maxKeys',
     ),
-    directed: 'test/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
+    directed:
+      'test/alone/store/idempotency-table.test.ts: keys above the limit expire after a minute, the oldest first',
   },
   // Skips
   {
@@ -75,7 +77,7 @@ export const storeBugs: readonly PlantedBug[] = [
       'if (this.skips.holdOf(command.index)?.at.index !== command.heldAt) return notHeld',
       '',
     ),
-    directed: 'test/store/store.test.ts: a command is skipped only while its hold lasts',
+    directed: 'test/alone/store/store.test.ts: a command is skipped only while its hold lasts',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -85,7 +87,7 @@ export const storeBugs: readonly PlantedBug[] = [
       'if (changedIndexOf(old) <= this.#index) this',
       'if (changedIndexOf(old) < 0) this',
     ),
-    directed: 'test/store/snapshot.test.ts: a snapshot is not changed by writes while it is being read',
+    directed: 'test/alone/store/snapshot.test.ts: a snapshot is not changed by writes while it is being read',
   },
   ...withSessions([
     // Locks

@@ -11,7 +11,8 @@ export const nodeApplyingBugs: readonly PlantedBug[] = [
       'if (this.isCaughtUp) this.#deliverThrough(store.appliedIndex)',
       'this.#deliverThrough(store.appliedIndex)',
     ),
-    directed: 'test/whole-node/applying/catch-up.test.ts: a node does not deliver a command that was skipped while',
+    directed:
+      'test/alone/node/whole/applying/catch-up.test.ts: a node does not deliver a command that was skipped while',
   },
   // Delivery
   {
@@ -22,6 +23,6 @@ export const nodeApplyingBugs: readonly PlantedBug[] = [
       'delivery?.commit(this.#core.raft.log.lastIndex)',
     ),
     directed:
-      'test/whole-node/disk/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
+      'test/alone/node/whole/disk/install-snapshot.test.ts: a snapshot of entries that the log holds commits these entries and replaces nothing',
   },
 ]

@@ -12,7 +12,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
       'if (after > this.#savedId + 1) this.',
     ),
     directed:
-      'test/whole-node/node.test.ts: promises leave in the order in which they were made, each after its own save',
+      'test/alone/node/whole/node.test.ts: promises leave in the order in which they were made, each after its own save',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -22,7 +22,8 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
       'const copy = encodeStore(store.copy(), this.#core.nextTurn)',
       'await application\n    const copy = encodeStore(store.copy(), this.#core.nextTurn)',
     ),
-    directed: 'test/whole-node/disk/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
+    directed:
+      'test/alone/node/whole/disk/take-snapshot.test.ts: a snapshot contains the store as it was at the beginning',
   },
   {
     ...bug(
@@ -31,7 +32,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
       'this.#reusable.taken(file, inputs)',
       'this.#reusable.taken(file, { ...inputs, ...this.#reusable.inputs })',
     ),
-    directed: 'test/node/disk/snapshot-taker.test.ts: a backup asks for the state again',
+    directed: 'test/alone/node/parts/disk/snapshot-taker.test.ts: a backup asks for the state again',
   },
   {
     ...bug(
@@ -40,7 +41,8 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
       'const metadata = this.#describe(appliedIndex)',
       'const metadata = this.#describe(Math.max(appliedIndex - 1, 1))',
     ),
-    directed: 'test/node/disk/snapshot-taker.test.ts: a snapshot is taken at every threshold of applied entries',
+    directed:
+      'test/alone/node/parts/disk/snapshot-taker.test.ts: a snapshot is taken at every threshold of applied entries',
   },
   {
     ...bugs('transfer continues with another file, and is not verified', [
@@ -70,7 +72,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
         'isDeepStrictEqual({ ...verified.file, checksum: this.file.checksum }, this.file)',
       ],
     ]),
-    directed: 'test/storage/snapshots/receive-snapshot.test.ts: is refused, and can be received again',
+    directed: 'test/alone/storage/snapshots/receive-snapshot.test.ts: is refused, and can be received again',
   },
   {
     ...bug(
@@ -79,6 +81,6 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
       'if (length === 0 || offset !== transfer.receivedBytes || offset + length > file.sizeBytes) return',
       'if (length === 0 || transfer.receivedBytes + length > file.sizeBytes) return',
     ),
-    directed: 'test/node/disk/installation.test.ts: a repeated chunk is written once',
+    directed: 'test/alone/node/parts/disk/installation.test.ts: a repeated chunk is written once',
   },
 ]

@@ -79,7 +79,7 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
       'const durable = { term: 0, lastIndex: 0 }',
     ),
     directed:
-      'test/whole-node/members/lost-data.test.ts: a standing covers an acknowledgement as soon as that has left',
+      'test/alone/node/whole/members/lost-data.test.ts: a standing covers an acknowledgement as soon as that has left',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -90,7 +90,7 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
       'await null\n',
     ),
     directed:
-      'test/whole-node/disk/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
+      'test/alone/node/whole/disk/install-snapshot.test.ts: a snapshot is neither acknowledged nor given to the application before it is durable',
   },
   // Members that lost data
   {
@@ -101,6 +101,6 @@ export const nodeLoopBugs: readonly PlantedBug[] = [
       'return peer?.connected ? peer.version : version',
     ),
     directed:
-      'test/whole-node/writes/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
+      'test/alone/node/whole/writes/leader-duties.test.ts: the cluster version rises only when every member is connected and supports the next version',
   },
 ]

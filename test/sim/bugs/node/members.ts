@@ -12,7 +12,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'const what = this.#lessThanBefore',
     ),
     directed:
-      'test/node/members/known-peers.test.ts: is not replaced by a node with another data directory that connects during the save',
+      'test/alone/node/parts/members/known-peers.test.ts: is not replaced by a node with another data directory that connects during the save',
   },
   {
     ...bug(
@@ -22,7 +22,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'if (then !== undefined) return null',
     ),
     directed:
-      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+      'test/alone/node/parts/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
   },
   {
     ...bug(
@@ -32,7 +32,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'if (shown.currentTerm < 0)',
     ),
     directed:
-      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+      'test/alone/node/parts/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
   },
   {
     ...bug(
@@ -42,7 +42,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'if (shown.lastIndex < 0)',
     ),
     directed:
-      'test/node/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+      'test/alone/node/parts/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
   },
   {
     ...bug(
@@ -51,7 +51,8 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'await this.#remember(id, standing).durable\n',
       'void this.#remember(id, standing).durable\n',
     ),
-    directed: 'test/node/members/known-peers.test.ts: is accepted only when its incarnation and its run are durable',
+    directed:
+      'test/alone/node/parts/members/known-peers.test.ts: is accepted only when its incarnation and its run are durable',
   },
   // Moved machines, and several clusters with one name
   {
@@ -62,7 +63,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       '{}',
     ),
     directed:
-      'test/whole-node/members/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
+      'test/alone/node/whole/members/rivals.test.ts: a member that answers at another address is dialled there, and no more visited once it is connected',
   },
   {
     ...bug(
@@ -71,7 +72,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'return other.hasQuorum && isStronger(other, this.#strength)',
       'return false',
     ),
-    directed: 'test/whole-node/members/rivals.test.ts: a cluster gives way while a stronger one answers',
+    directed: 'test/alone/node/whole/members/rivals.test.ts: a cluster gives way while a stronger one answers',
   },
   {
     ...bug(
@@ -81,7 +82,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'if (other.voters !== own.voters) return other.voters < own.voters',
     ),
     directed:
-      'test/whole-node/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+      'test/alone/node/whole/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
   },
   {
     ...bug(
@@ -91,7 +92,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'if (other.after.index !== own.after.index) return true',
     ),
     directed:
-      'test/whole-node/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
+      'test/alone/node/whole/members/rivals.test.ts: of any two clusters that were founded separately, exactly one continues',
   },
   {
     ...bugs('silent cluster still stops the other one', [
@@ -106,7 +107,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
         'hasQuorum: true || isStarting',
       ],
     ]),
-    directed: 'test/whole-node/members/rivals.test.ts: and continues when that one is silent',
+    directed: 'test/alone/node/whole/members/rivals.test.ts: and continues when that one is silent',
   },
   ...inFleets([
     bug(

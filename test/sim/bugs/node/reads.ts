@@ -11,7 +11,8 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
       'if (reached >= index) return\n',
       'if (reached >= 0) return\n',
     ),
-    directed: 'test/node/reads/reads.test.ts: a read waits until this node has applied the index in the answer',
+    directed:
+      'test/alone/node/parts/reads/reads.test.ts: a read waits until this node has applied the index in the answer',
   },
   {
     ...bug(
@@ -21,7 +22,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
       'this.#lastReadId = 0',
     ),
     directed:
-      'test/node/reads/reads.test.ts: question numbers start at a random value, so that answers for an earlier process are ignored',
+      'test/alone/node/parts/reads/reads.test.ts: question numbers start at a random value, so that answers for an earlier process are ignored',
   },
   // Leadership
   {
@@ -32,7 +33,7 @@ export const nodeReadsBugs: readonly PlantedBug[] = [
       'if (confirmation !== undefined) return\n',
     ),
     directed:
-      'test/whole-node/reads/reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
+      'test/alone/node/whole/reads/reads.test.ts: a barrier waits until the application has confirmed its state, and has applied again what it lost',
   },
   ...withSessions([
     bug(

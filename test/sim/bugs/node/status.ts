@@ -36,7 +36,7 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
       'this.#acquiredTerm === null',
     ),
     directed:
-      'test/whole-node/status/leadership.test.ts: a leader acquires leadership only when its application holds everything through the first entry of the term',
+      'test/alone/node/whole/status/leadership.test.ts: a leader acquires leadership only when its application holds everything through the first entry of the term',
   },
   {
     ...bug(
@@ -46,10 +46,10 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
       'this.#acquiredTerm = null',
     ),
     directed:
-      'test/whole-node/status/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
+      'test/alone/node/whole/status/leadership.test.ts: a node reports the leader, and its own leadership after its application has caught up',
   },
   {
     ...bug('old report replaces a newer one', 'server/node/members/member-reports.ts', 'known.via !== via', 'false'),
-    directed: 'test/whole-node/standby/relayed-reports.test.ts: an old report from a slow relay',
+    directed: 'test/alone/node/whole/standby/relayed-reports.test.ts: an old report from a slow relay',
   },
 ]

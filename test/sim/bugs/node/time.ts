@@ -11,7 +11,7 @@ export const nodeTimeBugs: readonly PlantedBug[] = [
       'const median = this.#ownOffset',
     ),
     directed:
-      'test/node/time/clocks.test.ts: a leader with a wrong clock gives its entries the timestamps of the quorum',
+      'test/alone/node/parts/time/clocks.test.ts: a leader with a wrong clock gives its entries the timestamps of the quorum',
   },
   ...withSessions([
     // Sessions

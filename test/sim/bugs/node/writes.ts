@@ -9,7 +9,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       ['server/node/writes/routing.ts', 'commands.length > 1 ? new LineOrder() : null', 'null'],
       ['server/node/writes/pending.ts', 'this.#isShuffled = true', ''],
     ]),
-    directed: 'test/whole-node/writes/batch-order.test.ts: a new leader gets the lines of a batch in order',
+    directed: 'test/alone/node/whole/writes/batch-order.test.ts: a new leader gets the lines of a batch in order',
   },
   {
     ...bug(
@@ -18,7 +18,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'if (mayCommitLater) pending',
       'if (false) pending',
     ),
-    directed: 'test/whole-node/writes/batch-order.test.ts: the lines after a line that is refused',
+    directed: 'test/alone/node/whole/writes/batch-order.test.ts: the lines after a line that is refused',
   },
   {
     ...bug(
@@ -28,7 +28,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'return this.#all.get(sequence)',
     ),
     directed:
-      'test/node/writes/proposals.test.ts: an entry of another process with the same sequence does not answer a request',
+      'test/alone/node/parts/writes/proposals.test.ts: an entry of another process with the same sequence does not answer a request',
   },
   {
     ...bug(
@@ -38,7 +38,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "stage.state === 'repeating') && stage.term <= term",
     ),
     directed:
-      'test/node/writes/proposals.test.ts: a command that was sent to the leader of the committed term is not proposed again, because it may follow',
+      'test/alone/node/parts/writes/proposals.test.ts: a command that was sent to the leader of the committed term is not proposed again, because it may follow',
   },
   {
     ...bug(
@@ -47,7 +47,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "pending?.stage.state === 'sent' && pending.stage.term === term ?",
       "pending?.stage.state === 'sent' ?",
     ),
-    directed: 'test/node/writes/proposals.test.ts: a refusal',
+    directed: 'test/alone/node/parts/writes/proposals.test.ts: a refusal',
   },
   {
     ...bug(
@@ -56,7 +56,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'message.term !== raft.currentTerm',
       'message.term > raft.currentTerm',
     ),
-    directed: 'test/whole-node/writes/forwarding.test.ts: a leader refuses commands that were forwarded for',
+    directed: 'test/alone/node/whole/writes/forwarding.test.ts: a leader refuses commands that were forwarded for',
   },
   {
     ...bug(
@@ -65,7 +65,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "'commit-timeout', 'unknown'",
       "'commit-timeout', 'not_applied'",
     ),
-    directed: 'test/node/writes/proposals.test.ts: a command that times out reports its known state',
+    directed: 'test/alone/node/parts/writes/proposals.test.ts: a command that times out reports its known state',
   },
   // Exactly once
   {
@@ -76,7 +76,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
+      'test/alone/node/whole/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
   },
   {
     ...bug(
@@ -86,7 +86,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "if (proposal.key !== '') continue\n",
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
+      'test/alone/node/whole/writes/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
   },
   {
     ...bug(
@@ -96,7 +96,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "const committed = store.find('')",
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
+      'test/alone/node/whole/writes/keys.test.ts: a new leader appends no proposals before it knows every key of its log',
   },
   {
     ...bug(
@@ -106,7 +106,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "else if (key !== null && keys.has('')) again.push(proposal)",
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
+      'test/alone/node/whole/writes/keys.test.ts: only the first of several commands with the same key in one turn enters the log',
   },
   {
     ...bug(
@@ -116,7 +116,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/node/writes/repeated-keys.test.ts: a key of an earlier term can be appended again, because its entry may be lost',
+      'test/alone/node/parts/writes/repeated-keys.test.ts: a key of an earlier term can be appended again, because its entry may be lost',
   },
   {
     ...bug(
@@ -126,7 +126,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'kind === proposal.kind',
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',
+      'test/alone/node/whole/writes/keys.test.ts: a different command with a used key is refused, whether or not the first one is committed',
   },
   {
     ...bug(
@@ -136,7 +136,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'this.#commitAsRepeat(pending, { id: first, timestampMs: 0 })\n',
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
+      'test/alone/node/whole/writes/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
   },
   {
     ...bug(
@@ -146,7 +146,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'const command = { ...id, timestampMs, duplicate: false }',
     ),
     directed:
-      'test/whole-node/writes/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
+      'test/alone/node/whole/writes/keys.test.ts: a repeated command on the leader waits for the first one, and gets its index and result',
   },
   {
     ...bug(
@@ -155,7 +155,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       "if (pending.doubt === null) this.fail(pending, code, 'not_applied', sentence)",
       "if (pending.sequence > 0) this.fail(pending, code, 'not_applied', sentence)",
     ),
-    directed: 'test/whole-node/writes/keys.test.ts: reports an unknown outcome',
+    directed: 'test/alone/node/whole/writes/keys.test.ts: reports an unknown outcome',
   },
   {
     ...bug(
@@ -165,7 +165,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       '',
     ),
     directed:
-      'test/whole-node/writes/forwarding.test.ts: after a reconnect a follower forwards commands with a key again, and no others',
+      'test/alone/node/whole/writes/forwarding.test.ts: after a reconnect a follower forwards commands with a key again, and no others',
   },
   {
     ...bug(
@@ -175,7 +175,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'if (pending === undefined) continue',
     ),
     directed:
-      'test/node/writes/proposals.test.ts: a command that is in the log twice, because its key had expired, is answered by its first entry',
+      'test/alone/node/parts/writes/proposals.test.ts: a command that is in the log twice, because its key had expired, is answered by its first entry',
   },
   // Skips
   {
@@ -186,7 +186,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'const problem = index >= 0 ? null',
     ),
     directed:
-      'test/node/writes/skipping.test.ts: is not skipped when an application has applied it, and delivery continues',
+      'test/alone/node/parts/writes/skipping.test.ts: is not skipped when an application has applied it, and delivery continues',
   },
   {
     ...bug(
@@ -195,7 +195,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'if (store.skips.holdOf(index)?.at.index !== heldAt) return',
       '',
     ),
-    directed: 'test/node/writes/skipping.test.ts: is not skipped before every member holds it',
+    directed: 'test/alone/node/parts/writes/skipping.test.ts: is not skipped before every member holds it',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -206,7 +206,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'void sentence\n        this.#queue(pending, nowMs)',
     ),
     directed:
-      'test/whole-node/disk/install-snapshot.test.ts: after an installation, the fate of forwarded commands is unknown',
+      'test/alone/node/whole/disk/install-snapshot.test.ts: after an installation, the fate of forwarded commands is unknown',
   },
   {
     ...bug(
@@ -216,7 +216,7 @@ export const nodeWritesBugs: readonly PlantedBug[] = [
       'if (key === null) this.#outcomes.answerResult(pending, stage.command, { ok: true, why })',
     ),
     directed:
-      'test/whole-node/disk/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
+      'test/alone/node/whole/disk/install-snapshot.test.ts: the result of a command is unknown when the application was restored from a snapshot that covers it',
   },
   ...withSessions([
     // Keys and transactions

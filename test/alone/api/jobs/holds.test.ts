@@ -1,0 +1,42 @@
+// Holds and versions in requests and answers. The rules themselves are tested in test/alone/store/jobs/.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { since } from '../../../../src/common/cluster-version.ts'
+import { startStoreApi } from '../../../tools/api/store-api.ts'
+
+test('a job and its queue show a hold and a version, and a worker learns of the last attempt', async (t) => {
+  const { ok, open } = await startStoreApi(t)
+  const worker = await open()
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  await ok('POST /v1/transactions', { then: [{ addJob: 'q', id: 'a', data: 1, meta: { 'path!': { version: 2 } } }] })
+  const { token, lastAttempt } = await worker.next('job')
+  assert.equal(lastAttempt, undefined)
+  await ok('POST /v1/jobs/finish', { id: 'a', token, snooze: '1h', held: { reason: 'x'.repeat(600), step: 'ship' } })
+  const { held, workflowVersion, history, timeline } = await ok('GET /v1/jobs/q/a')
+  assert.deepEqual(
+    [held, workflowVersion, history[0].outcome, timeline],
+    [{ reason: 'x'.repeat(500), step: 'ship' }, 2, 'snoozed', undefined],
+  )
+  const queue = await ok('PUT /v1/queues/q', { attempts: 1 })
+  assert.deepEqual([queue.held, queue.oldestVersion], [1, 2])
+  await ok('POST /v1/transactions', { then: [{ updateJob: 'a', queue: 'q', delay: '0s' }] })
+  assert.equal((await worker.next('job')).lastAttempt, true)
+})
+
+test('a hold needs a plain snooze, a valid step and cluster version 12', async (t) => {
+  const { refuses } = await startStoreApi(t, { version: since.workflowVersions - 1 })
+  for (const [cause, fields] of [
+    [/`held`: give it with `snooze`/, { snooze: undefined }],
+    [/without `leaveGroup`/, { leaveGroup: true }],
+    [/`held.step` is ""/, { held: { reason: 'no', step: '' } }],
+    [/^503 upgrade-pending: .*needs cluster version 12/, {}],
+  ] as const)
+    await refuses(cause, 'POST /v1/jobs/finish', {
+      id: 'a',
+      token: 1,
+      snooze: '30s',
+      held: { reason: 'no' },
+      ...fields,
+    })
+})

@@ -1,0 +1,36 @@
+// A snapshot shares the event loop by elapsed time. The clock is simulated, and each portion takes one millisecond.
+
+import assert from 'node:assert/strict'
+import { performance } from 'node:perf_hooks'
+import { it } from 'node:test'
+import { inSlices } from '../../../src/js/machine/snapshots/portions.ts'
+
+for (const [turnMs, portions] of [
+  [0, 10],
+  [15, 45],
+  [5000, 250],
+] as const) {
+  it(`a snapshot writes ${portions} portions after each turn of ${turnMs} ms`, async (t) => {
+    let nowMs = 0
+    let taken = 0
+    t.mock.method(performance, 'now', () => nowMs)
+    const takenAtTurns: number[] = []
+    let next = setImmediate(function turn() {
+      takenAtTurns.push(taken)
+      nowMs += turnMs
+      next = setImmediate(turn)
+    })
+    t.after(() => clearImmediate(next))
+    function* work() {
+      while (taken < 600) {
+        taken++
+        nowMs++
+        yield 'text'
+      }
+    }
+    let sizeBytes = 0
+    for await (const bytes of inSlices(work())) sizeBytes += bytes.length
+    assert.deepEqual(takenAtTurns.slice(0, 3), [10, 10 + portions, 10 + 2 * portions])
+    assert.equal(sizeBytes, 2400)
+  })
+}

@@ -1,0 +1,24 @@
+// Writes messages of this version: `node --import tsx test/alone/peers/write-fixtures.ts test/peers/fixtures/VERSION.jsonl`.
+// Run it again for every change until the release is published, and never after that.
+
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import fc from 'fast-check'
+import { encodeMessage } from '../../../src/server/peers/wire/codec.ts'
+import { messages } from './generated-messages.ts'
+import { plain } from './message-fixture.ts'
+
+const [, , path] = process.argv
+assert(path, 'Name the file to write')
+const lines = Object.values(messages).flatMap((arbitrary) =>
+  fc.sample(arbitrary, { seed: 1, numRuns: 3 }).map((message) => {
+    const { header, body } = encodeMessage(message)
+    const fixture = { header: base64([header]), body: base64(body), message: plain(message) }
+    return `${JSON.stringify(fixture)}\n`
+  }),
+)
+await writeFile(path, lines.join(''))
+
+function base64(parts: readonly Uint8Array[]): string {
+  return Buffer.concat(parts).toString('base64')
+}

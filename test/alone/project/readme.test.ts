@@ -1,0 +1,121 @@
+// The manual and the READMEs agree with the code: what they name exists, and they name every call.
+// test/real/slow/cluster/manual.test.ts runs their examples.
+
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import { test } from 'node:test'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { createClient } from '../../../src/js/client/client.ts'
+import { readRunbooks } from '../../real/systemd/machines/runbooks.ts'
+
+const pages = ['README.md', 'CHANGELOG.md', ...['docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn)]
+
+function pagesIn(folder: string): readonly string[] {
+  return filesIn(folder, /\.md$/)
+}
+
+function filesIn(folder: string, pattern: RegExp): readonly string[] {
+  const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+  return files.filter((file) => pattern.test(file)).map((file) => join(folder, file))
+}
+
+for (const readme of pages) {
+  const text = readFileSync(readme, 'utf8')
+  /** A file may be named from the folder of the README, from the one above it, from src/ or from the root. */
+  const find = (name: string) =>
+    [dirname(readme), dirname(dirname(readme)), 'src', '.'].map((from) => join(from, name)).find(existsSync)
+
+  test(`every link in ${readme} leads to a file and a heading`, () => {
+    // A generic call in Go looks like a link.
+    const prose = text.replace(/^```.*?^```$/gms, '')
+    for (const [, target = ''] of prose.matchAll(/\]\(([^)]+)\)/g)) {
+      if (/^https?:/.test(target)) continue
+      const [path = '', heading] = target.split('#')
+      const file = path === '' ? readme : join(dirname(readme), path)
+      assert.ok(existsSync(file), `${target} does not exist`)
+      if (heading !== undefined) assert.ok(headingsOf(file).includes(heading), `${target} has no such heading`)
+    }
+  })
+
+  test(`every file and function that ${readme} names exists`, () => {
+    for (const [, folder = ''] of text.matchAll(/`(\w[\w/-]*\/)`/g))
+      assert.ok(find(folder) !== undefined || folder === 'dist/', `${folder} does not exist`)
+    // For example `node/disk/saves.ts`: `promise`, or `election.ts` alone.
+    for (const [, name = '', , member] of text.matchAll(/`([\w/.-]+\.ts)`(: `(#?\w+)`)?/g)) {
+      const file = find(name)
+      assert.ok(file !== undefined, `${name} does not exist`)
+      if (member !== undefined)
+        assert.match(readFileSync(file, 'utf8'), new RegExp(`${member}\\b`), `${name}: ${member}`)
+    }
+  })
+}
+
+test('the index links to every page of the manual', () => {
+  const others = pagesIn('docs').filter((page) => page !== 'docs/README.md')
+  assertNames('docs/README.md', others, (page) => `](${relative('docs', page)})`)
+})
+
+test('every page of the manual that a message, a script or a unit names exists', () => {
+  const files = ['src', 'scripts', 'systemd'].flatMap((folder) => filesIn(folder, /\.(tsx?|sh|ya?ml|service|go|py)$/))
+  const named = files.flatMap((file) => readFileSync(file, 'utf8').match(/\bdocs\/[\w/-]+\.md/g) ?? [])
+  assert.ok(named.length > 0)
+  assert.deepEqual(
+    named.filter((page) => !existsSync(page)),
+    [],
+  )
+})
+
+test('the README, the npm package and the deb describe the product in the same words', () => {
+  const { description } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly description: string }
+  for (const file of ['README.md', 'scripts/package/deb.ts']) {
+    const text = readFileSync(file, 'utf8').replaceAll('**', '').replace(/\s+/g, ' ')
+    assert.ok(text.includes(`raft-sidecar is ${description.replace(/^A/, 'a')}`), file)
+  }
+})
+
+test('the page of the client names every call', () => {
+  const client = createClient()
+  const callsOf = (object: object, prefix = '') =>
+    Object.entries(object).flatMap(([name, value]) => (typeof value === 'function' ? [prefix + name] : []))
+  const [general = '', ofQueues = ''] = readFileSync('docs/clients/javascript.md', 'utf8').split('\n## Queues\n')
+  for (const [text, calls] of [
+    [general, [...callsOf(client), ...callsOf(client.kv, 'kv.')]],
+    [ofQueues, callsOf(client.queue('any'))],
+  ] as const) {
+    const named = [...text.matchAll(/^\| (.*?) \|/gm)].flatMap(
+      ([, cell = '']) => cell.match(/(?<=`)[\w.]+(?=\()/g) ?? [],
+    )
+    assert.deepEqual(named.sort(), [...calls].sort())
+  }
+})
+
+test('the manual and the changelog name this release and its cluster version', () => {
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
+  assert.equal(/^## (\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
+  assert.ok(readRunbooks().preparation.includes(`package=raft-sidecar_${version}_amd64.deb`))
+  const installing = readFileSync('docs/operate/installing.md', 'utf8')
+  for (const [file, named] of installing.matchAll(/raft.sidecar[-_](\d+\.\d+\.\d+)/g))
+    assert.equal(named, version, file)
+  assertNames('docs/operate/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)
+})
+
+function assertNames(page: string, names: readonly string[], written: (name: string) => string): void {
+  const text = readFileSync(page, 'utf8')
+  assert.ok(names.length > 0)
+  assert.deepEqual(
+    names.filter((name) => !text.includes(written(name))),
+    [],
+  )
+}
+
+/** The anchors of a page's headings. */
+function headingsOf(file: string): readonly string[] {
+  const prose = readFileSync(file, 'utf8').replace(/^```.*?^```$/gms, '')
+  return [...prose.matchAll(/^#+ (.+)$/gm)].map(([, title = '']) =>
+    title
+      .toLowerCase()
+      .replace(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  )
+}

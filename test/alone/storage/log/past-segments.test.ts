@@ -1,0 +1,181 @@
+// Compacted segments stay as past segments: which of them stay, that they have no gap, and that they give way.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { StorageFullError } from '../../../../src/server/base/errors.ts'
+import { openSurvivor } from '../../../../src/server/storage/directory/survivor.ts'
+import { createDurably, isDiskFull } from '../../../../src/server/storage/disk/disk.ts'
+import { pastSegmentName, withPast } from '../../../../src/server/storage/log/past-segments.ts'
+import type { StorageOptions } from '../../../../src/server/storage/storage.ts'
+import { entry } from '../../../tools/entries.ts'
+import { losesEverything, losesNothing, MemoryDisk, systemError } from '../../../tools/storage/memory-disk.ts'
+import { fireTimersUntil, rest } from '../../../tools/storage/pace.ts'
+import {
+  directory,
+  encodeSnapshot,
+  type Opened,
+  open,
+  pieces,
+  receive,
+  snapshotMetadata,
+} from '../../../tools/storage/storage-kit.ts'
+
+const wanted = { isWanted: true, oldestMs: 0 }
+const pastBytes = 1_000_000
+const term = { currentTerm: 1, votedFor: null }
+
+function pastOf(disk: MemoryDisk): number[] {
+  return [...disk.files().keys()].flatMap((path) => /(\d+)\.segment\.past$/.exec(path)?.[1] ?? []).map(Number)
+}
+
+/** Each entry fills a segment. Its time is its index in seconds. */
+async function append({ save }: Opened, from: number, through: number): Promise<void> {
+  for (let index = from; index <= through; index++)
+    await save([entry({ term: 1, index, timestampMs: index * 1000, kind: 'bytes', payload: Buffer.alloc(3000) })], term)
+}
+
+async function compact({ storage }: Opened, index: number): Promise<void> {
+  await storage.takeSnapshot(snapshotMetadata(index, 1), pieces('store'), pieces('state'))
+  storage.compact({ index, term: 1 })
+  await rest()
+}
+
+/** The entries 1 to 5 are in past segments, and entry 6 is in the log. */
+async function withFive(options: Partial<StorageOptions> = {}) {
+  const disk = new MemoryDisk()
+  const changes: boolean[] = []
+  const opened = await open(disk.mount(), { pastBytes, onSpace: (isFull) => changes.push(isFull), ...options })
+  opened.storage.keepPast(wanted)
+  await append(opened, 1, 6)
+  await compact(opened, 6)
+  return { ...opened, disk, changes }
+}
+
+/** The entry after which a restore finds the log. */
+async function baseOf(disk: MemoryDisk): Promise<number> {
+  return (await openSurvivor(await withPast(disk.mount(), directory), directory)).recovered.base.index
+}
+
+test('compacted segments stay for a restore, and a start neither reads nor removes them', async () => {
+  const { disk, storage } = await withFive()
+  await storage.close()
+  disk.before = ({ path }) => assert(!path.endsWith('.past'), path)
+  const again = await open(disk.mount(), { pastBytes })
+  assert.equal(again.storage.recovered.base.index, 6)
+  disk.before = () => {}
+  again.storage.keepPast({ isWanted: null, oldestMs: 0 })
+  await append(again, 7, 7)
+  await compact(again, 7)
+  assert.deepEqual([pastOf(disk), again.storage.pastBaseIndex, await baseOf(disk)], [[1, 2, 3, 4, 5, 6], 1, 0])
+})
+
+test('the oldest past segments go beyond the limit, with age, and when less than a fifth is free', async () => {
+  const { disk, storage } = await withFive({ pastBytes: 4 * 4096 })
+  assert.deepEqual([pastOf(disk), storage.pastBaseIndex], [[2, 3, 4, 5], 2])
+  storage.keepPast({ isWanted: true, oldestMs: 3500 })
+  await rest()
+  assert.deepEqual([pastOf(disk), storage.pastBaseIndex], [[3, 4, 5], 3])
+  disk.capacityBytes = usedBytes(disk) / 0.8 - 100
+  storage.keepPast(wanted)
+  await rest()
+  assert.deepEqual([pastOf(disk), storage.pastBaseIndex, await baseOf(disk)], [[4, 5], 4, 4])
+})
+
+test('no past segment stays during a time without regular backups', async () => {
+  const opened = await withFive()
+  const { disk, storage } = opened
+  storage.keepPast({ isWanted: false, oldestMs: 0 })
+  await append(opened, 7, 9)
+  assert.deepEqual(pastOf(disk), [])
+  await compact(opened, 8)
+  storage.keepPast(wanted)
+  await compact(opened, 9)
+  assert.deepEqual([pastOf(disk), storage.pastBaseIndex], [[8], 8])
+})
+
+test('past segments before a deleted one do not count, and go', async () => {
+  const { disk, storage } = await withFive()
+  disk.take(`${directory}/${pastSegmentName(3)}`)
+  assert.equal(await baseOf(disk), 4)
+  storage.keepPast(wanted)
+  await rest()
+  assert.deepEqual([pastOf(disk), storage.pastBaseIndex], [[4, 5], 4])
+})
+
+test('a crash at any step around an installed snapshot hides no gap', async () => {
+  const snapshot = encodeSnapshot(snapshotMetadata(50, 1), [])
+  for (let steps = 0, isDone = false; !isDone; steps++) {
+    const opened = await withFive()
+    await receive(opened.storage, snapshot)
+    opened.disk.haltAfter(steps)
+    await opened
+      .save([], term, snapshot.metadata)
+      .then(() => append(opened, 51, 53))
+      .then(() => compact(opened, 53))
+      .catch((error: unknown) => assert(opened.disk.isHalted, String(error)))
+    isDone = !opened.disk.isHalted
+    for (const failure of [losesEverything, losesNothing]) {
+      const disk = opened.disk.copy()
+      disk.failPower(failure)
+      const { storage } = await open(disk.mount(), { pastBytes })
+      storage.keepPast(wanted)
+      await rest()
+      assert.equal(storage.pastBaseIndex, Math.max(await baseOf(disk), 1), `after ${steps} steps`)
+      assert.equal(pastOf(disk).includes(5), storage.pastBaseIndex === 1, `after ${steps} steps`)
+    }
+  }
+})
+
+function usedBytes(disk: MemoryDisk): number {
+  return [...disk.files().values()].reduce((sum, { length }) => sum + length, 0)
+}
+
+const writes: Readonly<Record<string, (opened: Opened) => Promise<unknown>>> = {
+  'the log': (opened) => append(opened, 7, 8),
+  'a snapshot': ({ storage }) => storage.takeSnapshot(snapshotMetadata(6, 1), pieces('store'), pieces('state')),
+  'a received snapshot': async ({ storage }) => {
+    const snapshot = encodeSnapshot(snapshotMetadata(50, 1), [])
+    await assert.rejects(receive(storage, snapshot), StorageFullError)
+    await receive(storage, snapshot)
+  },
+  'another file': ({ storage }) =>
+    assert.rejects(
+      createDurably(storage.background, directory, 'other', (file) => file.write(Buffer.alloc(9), 0)),
+      isDiskFull,
+    ),
+}
+for (const [name, write] of Object.entries(writes)) {
+  test(`past segments give way to ${name}, and the disk does not count as full`, async () => {
+    const opened = await withFive({ reserveBytes: 4096 })
+    const { disk, changes } = opened
+    disk.capacityBytes = usedBytes(disk)
+    await write(opened)
+    await rest()
+    assert.deepEqual([pastOf(disk), changes, opened.storage.pastBaseIndex], [[], [], 6])
+  })
+}
+
+test('past segments give way to the reserve, and to a start that cannot write', async () => {
+  for (const copiesOnWrite of [false, true]) {
+    const { disk, storage } = await withFive()
+    await storage.close()
+    disk.capacityBytes = usedBytes(disk)
+    disk.before = ({ kind, path }) => {
+      if (copiesOnWrite && kind === 'write' && disk.freeBytes === 0) throw systemError('ENOSPC', 'no space', path)
+    }
+    const again = await open(disk.mount(), { pastBytes, reserveBytes: 4096 })
+    assert.deepEqual([pastOf(disk), again.storage.isFull], [[], false])
+  }
+})
+
+test('the disk is full when the room of the past segments is not enough', async () => {
+  const opened = await withFive()
+  const { disk, changes, time } = opened
+  disk.capacityBytes = 0
+  const saved = append(opened, 7, 8)
+  await rest()
+  assert.deepEqual([pastOf(disk), changes], [[], [true]])
+  disk.capacityBytes = Number.POSITIVE_INFINITY
+  await fireTimersUntil(time, () => changes.length === 2)
+  await saved
+})

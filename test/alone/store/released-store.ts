@@ -1,0 +1,38 @@
+// The store of release 0.5.0, compiled from the history of this repository. It needs only a few folders of the source,
+// so this takes a fraction of the time of a whole build.
+
+import { mkdtemp, rm } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { build } from 'esbuild'
+import { extract, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
+import type { Store } from '../../../src/server/store/store.ts'
+
+export type ReleasedStore = Pick<Store, 'apply' | 'isDue' | 'sizeBytes'>
+
+/** The two functions of the release's own store-kit.ts that a comparison needs. */
+export interface ReleasedKit {
+  newStore(): ReleasedStore
+  textOf(store: ReleasedStore): Promise<string>
+}
+
+const kit = 'test/tools/store/store-kit.ts'
+const sources = [kit, 'test/tools/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
+
+/** Why the store cannot be loaded, or false. */
+export function whyNoReleasedStore(): string | false {
+  return releaseOf(versionOfRelease['0.5.0']) === '' && 'needs release 0.5.0 in the history'
+}
+
+export async function loadReleasedKit(): Promise<ReleasedKit> {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-released-store-'))
+  try {
+    await extract(releaseOf(versionOfRelease['0.5.0']), directory, sources)
+    const outfile = join(directory, 'kit.cjs')
+    await build({ entryPoints: [join(directory, kit)], outfile, bundle: true, platform: 'node', logLevel: 'error' })
+    return createRequire(outfile)(outfile)
+  } finally {
+    await rm(directory, { recursive: true })
+  }
+}

@@ -1,7 +1,0 @@
-module raft-sidecar.invalid/driver
-
-go 1.19
-
-require raft-sidecar.invalid/raftsidecar v0.0.0
-
-replace raft-sidecar.invalid/raftsidecar => ../../../../src/go

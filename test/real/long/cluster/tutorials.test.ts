@@ -1,0 +1,133 @@
+// Follows docs/jobs/tutorial.md and docs/machines/tutorial.md as a reader would: saves each file, keeps `dev` running
+// in one terminal, and types the other commands into a second one. Only the ports are replaced. The package is linked
+// instead of installed: test/real/slow/package/package.test.ts installs it from a clone.
+
+import assert from 'node:assert/strict'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, it, type TestContext } from 'node:test'
+import { promisify } from 'node:util'
+import { until } from '../../../../scripts/harness/until.ts'
+import { createClient } from '../../../../src/js/client/client.ts'
+import { examplesOf, installInto, promisedBy } from '../../../tools/cluster/manual-examples.ts'
+
+describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
+  it('for jobs sends every mail once, and leaves the failed job that the reader fixes', async (t) => {
+    const { raft, printed } = await follow(t, 'docs/jobs/tutorial.md')
+    const mails = raft.queue<{ to: string }>('mails')
+    assert.equal(await mails.count({ state: 'done' }), 102)
+    for await (const { id, state } of mails.list({ search: 'carol' })) {
+      assert.equal(state, 'failed')
+      await mails.update(id, { data: { to: 'carol@example.com' }, retry: true })
+    }
+    await printed('Sent a mail to carol@example.com')
+  })
+
+  it('at the top of README.md bring a webhook to three listeners, and find the leader', async (t) => {
+    const [listener, start, calls] = examplesOf('README.md').filter(({ testedBy }) => testedBy?.includes('tutorials'))
+    assert.ok(listener && start && calls)
+    const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
+    await installInto(directory)
+    await writeFile(join(directory, 'listener.mjs'), listener.code)
+    const terminal = startDev(start.code.split('npx ')[1] ?? '', directory)
+    t.after(() => terminal.stop().then(() => rm(directory, { recursive: true })))
+    const places = await terminal.places('and n3 at')
+    const output = await type(calls.code.replaceAll('http://127.0.0.1:4001', '$RAFT_SIDECAR_URL'), directory, places)
+    for (const text of promisedBy(calls)) assert.ok(output.includes(text), output)
+    const index = /"index":\d+/.exec(output)?.[0]
+    for (const node of ['n1', 'n2', 'n3'])
+      await terminal.printed(`{"cluster":"dev","node":"${node}","after":0,"commands":[{${index},`)
+  })
+
+  it('for a state machine sells each ticket once, and adds one job in spite of the replay', async (t) => {
+    const { raft } = await follow(t, 'docs/machines/tutorial.md')
+    await until('the mail', async () => (await raft.queue('mails').count({ state: 'done' })) > 0)
+    assert.equal(await raft.queue('mails').count(), 1)
+  })
+})
+
+/** Resolves at the last step of the tutorial, while `dev` still runs. */
+async function follow(t: TestContext, page: string) {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
+  await installInto(directory)
+  let terminal: Terminal | undefined
+  t.after(async () => {
+    await terminal?.stop()
+    await rm(directory, { recursive: true })
+  })
+  for (const example of examplesOf(page)) {
+    const code = example.code.replaceAll('npx ', '')
+    if (example.language === 'js') await writeFile(join(directory, /^\/\/ (\S+)/.exec(code)?.[1] ?? ''), code)
+    else if (code.startsWith('raft-sidecar dev')) {
+      await terminal?.stop()
+      terminal = startDev(code, directory)
+      for (const text of promisedBy(example)) await terminal.printed(text)
+    } else if (!code.includes('npm install')) {
+      const output = await type(code, directory, (await terminal?.places()) ?? [])
+      for (const text of promisedBy(example)) assert.ok(output.includes(text), `${page}:${example.line}: ${output}`)
+    }
+  }
+
+  assert.ok(terminal !== undefined)
+  const urls = (await terminal.places()).map(({ url }) => url)
+  const dashboard = await until('the dashboard', async () => {
+    return await fetch(String(urls[0])).then((response) => response.text(), notYet)
+  })
+  const labels = [...readFileSync(page, 'utf8').matchAll(/\*\*(.+?)\*\*/g)].map(([, label = '']) => label)
+  assert.ok(labels.length > 0)
+  for (const label of labels) assert.ok(dashboard.includes(label), `The dashboard has no "${label}"`)
+  const raft = createClient({ url: urls, onError: () => {} })
+  t.after(() => raft.close())
+  return { raft, printed: terminal.printed }
+}
+
+type Terminal = ReturnType<typeof startDev>
+type Place = { readonly appPort: number; readonly url: string }
+
+function startDev(command: string, cwd: string) {
+  const line = `exec ${command.replace('dev ', 'dev --port 0 ')}`
+  const child = spawn('bash', ['-c', line], { cwd, env: { PATH: `${cwd}:${process.env.PATH}`, TMPDIR: cwd } })
+  const closed = once(child, 'close')
+  let output = ''
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk) => {
+      output += chunk
+    })
+  const printed = (text: string) => until(() => output.includes(text)).catch(() => assert.fail(`No ${text}: ${output}`))
+  return {
+    printed,
+    async places(lastWords = 'The data stays in'): Promise<readonly Place[]> {
+      await printed(lastWords)
+      const lines = [...output.matchAll(/has PORT=(\d+), and n\d at (\S+)/g)]
+      return lines.map(([, port, url = '']) => ({ appPort: Number(port), url }))
+    },
+    async stop() {
+      child.kill('SIGINT')
+      await closed
+    },
+  }
+}
+
+async function type(commands: string, cwd: string, places: readonly Place[]): Promise<string> {
+  // A reader takes longer to change terminals than the instances take to listen.
+  if (commands.includes('curl')) for (const { appPort } of places) await until('the server', () => listens(appPort))
+  const script = commands.replace(/(?<=127\.0\.0\.1:)300(\d)/g, (_, at) => String(places[Number(at)]?.appPort))
+  const env = { PATH: process.env.PATH, RAFT_SIDECAR_URL: places[0]?.url }
+  return (await promisify(execFile)('bash', ['-ec', script], { cwd, env })).stdout
+}
+
+async function listens(port: number): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1')
+  return await once(socket, 'connect')
+    .then(() => true, notYet)
+    .finally(() => socket.destroy())
+}
+
+function notYet(): false {
+  return false
+}

@@ -1,0 +1,5 @@
+import { typescript } from '../../../tools/languages/languages.ts'
+import { outages } from '../../../tools/languages/scenarios/outages.ts'
+import { runScenarios } from '../../../tools/languages/scene.ts'
+
+runScenarios(typescript, outages)

@@ -1,0 +1,108 @@
+// `snapshot --keep` on a real file system of 10 MiB. A backup takes 1 MiB, so 3 MiB must be free before the next one.
+
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { link, mkdir, mkdtemp, readdir, rm, statfs, utimes, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { describe, it, type TestContext } from 'node:test'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { SnapshotError } from '../../../../../src/server/base/errors.ts'
+import { describeDataDisk } from '../../../../../src/server/sidecar/data-disk.ts'
+import { FakeBackup, snapshotBytes } from '../../../../tools/api/fake-backup.ts'
+import { startApi } from '../../../../tools/api/running-api.ts'
+import { runAt } from '../../../../tools/cli/command-line.ts'
+
+const MiB = 1024 * 1024
+/** As under systemd, the node reaches its directory through a mount of its own. */
+const mounts =
+  'mount -n -t tmpfs -o size=10m none "$0" && cd "$0" && mkdir private data && mount -n --bind private data'
+const withDisk = ['--map-root-user', '--mount', 'sh', '-c', `${mounts} && echo && exec cat`]
+const isPossible = spawnSync('unshare', [...withDisk, tmpdir()]).status === 0
+
+const nameAt = (hour: number) => `2020-01-01T0${hour}-00-00.000Z.snapshot`
+
+async function start(t: TestContext, { backups = 0, isDataElsewhere = false, backupMiB = 1 }) {
+  const outside = await mkdtemp(`${tmpdir()}/raft-sidecar-disk-`)
+  const holder = spawn('unshare', [...withDisk, outside])
+  t.after(async () => {
+    holder.stdin.end()
+    await once(holder, 'close')
+    await rm(outside, { recursive: true })
+  })
+  await once(holder.stdout, 'data')
+  const disk = `/proc/${holder.pid}/root${outside}`
+  const fill = (path: string, sizeMiB: number) => writeFile(`${disk}/${path}`, Buffer.alloc(sizeMiB * MiB))
+  await mkdir(`${disk}/backups`)
+  for (let hour = 0; hour < backups; hour++) await fill(`backups/${nameAt(hour)}`, 1)
+  const { node, port } = await startApi(t, {
+    dataDisk: () => describeDataDisk(isDataElsewhere ? outside : `${disk}/data`),
+  })
+  node.onBackup = async () => new FakeBackup(snapshotBytes(backupMiB * MiB - 4000))
+  return {
+    disk,
+    node,
+    fill,
+    freeMiB: () => statfs(disk).then(({ bavail, bsize }) => (bavail * bsize) / MiB),
+    run: () => runAt(`http://127.0.0.1:${port}`, ['snapshot', `${disk}/backups`, '--keep', '48']),
+    /** The hour of each old file, and `+` for a new one. */
+    left: async () =>
+      (await readdir(`${disk}/backups`))
+        .sort()
+        .map((name) => /^2020.*T0(\d)/.exec(name)?.[1] ?? '+')
+        .join(''),
+  }
+}
+
+describe('backups on a small disk', { skip: !isPossible && 'needs a mount namespace' }, () => {
+  it('the oldest backups make room for the data, except those whose deletion frees nothing', async (t) => {
+    const { run, left, disk } = await start(t, { backups: 9 })
+    await link(`${disk}/backups/${nameAt(1)}`, `${disk}/linked`)
+    assert.match((await run()).stdout, /\nDeleted 2 of the oldest backups/)
+    assert.equal(await left(), '1345678+')
+  })
+
+  it('nothing is deleted or written when the newest two would have to go, or the first does not fit', async (t) => {
+    for (const backups of [3, 0]) {
+      const { run, left, fill } = await start(t, { backups })
+      await fill('data/log', 8.5 - backups)
+      const { exitCode, stderr } = await run()
+      assert.deepEqual([exitCode, await left()], [74, '012'.slice(0, backups)])
+      assert.match(stderr, /a tenth of it must stay free\. Free at least /)
+    }
+  })
+
+  it('no backup is deleted for room on another disk', async (t) => {
+    const { run, left } = await start(t, { backups: 9, isDataElsewhere: true })
+    assert.equal((await run()).exitCode, 0)
+    assert.match((await run()).stderr, /ENOSPC/)
+    assert.equal(await left(), '012345678+')
+  })
+
+  it('a node that refuses costs backups only if it lacks room for its snapshot', async (t) => {
+    const { run, left, node, freeMiB } = await start(t, { backups: 10 })
+    const { onBackup } = node
+    node.onBackup = () => Promise.reject(new SnapshotError('set-aside', 'It differs'))
+    assert.deepEqual([(await run()).exitCode, await left()], [1, '0123456789'])
+    node.onBackup = async () =>
+      (await freeMiB()) < 1 ? Promise.reject(new SnapshotError('storage-full', 'Full')) : onBackup()
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '3456789+'])
+  })
+
+  it('the file of a killed download goes before any backup', async (t) => {
+    const { run, left, fill, disk } = await start(t, { backups: 7 })
+    await fill(`backups/${nameAt(9)}.part`, 3)
+    await utimes(`${disk}/backups/${nameAt(9)}.part`, 0, 0)
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '0123456+'])
+  })
+
+  it('past segments cost no backup, and the download waits until the node has deleted them', async (t) => {
+    const { run, left, fill, disk, freeMiB } = await start(t, { backups: 3, backupMiB: 3 })
+    const past = 'data/0000000001.segment.past'
+    await fill(past, 4.5)
+    const running = run()
+    await until('the download needs their space', async () => (await freeMiB()) < 1)
+    await rm(`${disk}/${past}`)
+    assert.deepEqual([(await running).exitCode, await left()], [0, '012+'])
+  })
+})

@@ -1,0 +1,193 @@
+// `snapshot` takes a snapshot on the node, or saves a verified backup to a file.
+
+import assert from 'node:assert/strict'
+import { type FileHandle, mkdir, mkdtemp, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { SnapshotError } from '../../../../../src/server/base/errors.ts'
+import { FakeBackup, snapshotBytes } from '../../../../tools/api/fake-backup.ts'
+import { type RunningApi, startApi } from '../../../../tools/api/running-api.ts'
+import { type Outcome, runAt } from '../../../../tools/cli/command-line.ts'
+
+interface Started extends RunningApi {
+  readonly directory: string
+  readonly file: string
+  readonly backup: FakeBackup
+  run(...args: string[]): Promise<Outcome>
+}
+
+async function start(t: TestContext, bytes = snapshotBytes(700_000)): Promise<Started> {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-backup-'))
+  t.after(() => rm(directory, { recursive: true }))
+  const running = await startApi(t)
+  const backup = new FakeBackup(bytes)
+  running.node.onBackup = async () => backup
+  const run = (...args: string[]) => runAt(`http://127.0.0.1:${running.port}`, ['snapshot', ...args])
+  return { ...running, directory, file: join(directory, 'orders.snapshot'), backup, run }
+}
+
+test('`snapshot` without a file takes a snapshot on the node', async (t) => {
+  const { run } = await start(t)
+  assert.deepEqual(await run(), {
+    exitCode: 0,
+    stdout: 'The node holds a snapshot through entry 40 of term 2, 1234 bytes\n',
+    stderr: '',
+  })
+  assert.deepEqual(JSON.parse((await run('--json')).stdout), { index: 40, term: 2, sizeBytes: 1_234, warning: null })
+})
+
+test('`snapshot FILE` saves the backup unchanged, and leaves no other file', async (t) => {
+  const { run, directory, file, backup, node } = await start(t)
+  const { sizeBytes } = backup.snapshot
+  assert.deepEqual(await run(file), {
+    exitCode: 0,
+    stdout: `Saved ${file}: a verified snapshot through entry 40 of term 2, ${sizeBytes} bytes\n`,
+    stderr: '',
+  })
+  assert.ok((await readFile(file)).equals(backup.bytes))
+  assert.deepEqual(await readdir(directory), ['orders.snapshot'])
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  const { stdout } = await run(file, '--force', '--json')
+  assert.deepEqual(JSON.parse(stdout), { file, index: 40, term: 2, sizeBytes, warning: null })
+})
+
+test('`snapshot` says what the snapshot lacks', async (t) => {
+  const { run, file, backup, node } = await start(t)
+  const warning = 'The state of the application is missing.'
+  Object.assign(backup.snapshot, { warning })
+  node.onSnapshot = async () => ({ index: 40, term: 2, sizeBytes: 1_234, warning })
+  assert.match((await run()).stdout, /, 1234 bytes\nThe state of the application is missing\.\n$/)
+  const saved = await run(file)
+  assert.equal(saved.exitCode, 0)
+  assert.match(saved.stdout, /: a verified but incomplete snapshot .*\nThe state of the application is missing\.\n$/)
+})
+
+test('an existing file is not replaced without --force, and no request is sent', async (t) => {
+  const { run, file, node } = await start(t)
+  await writeFile(file, 'precious')
+  node.onBackup = () => assert.fail('this command must not request a backup')
+  const { exitCode, stderr } = await run(file)
+  assert.deepEqual(
+    [exitCode, stderr],
+    [2, `raft-sidecar: ${file} already exists: give another name, or --force to replace it\n`],
+  )
+  assert.equal(await readFile(file, 'utf8'), 'precious')
+})
+
+test('`snapshot --keep` adds a backup to a directory, and removes only the oldest ones that it has added', async (t) => {
+  const { run, directory, backup, node } = await start(t)
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  const killed = '2026-01-01T00-00-00.000Z.snapshot.part'
+  // A clock that went back must not remove the newest backup.
+  const future = '2999-01-01T00-00-00.000Z.snapshot'
+  for (const name of ['before-migration.snapshot', killed, future]) await writeFile(join(directory, name), '')
+  for (let each = 0; each < 4; each++) assert.equal((await run(directory, '--keep', '3')).exitCode, 0)
+  const names = (await readdir(directory)).sort()
+  assert.deepEqual([names.length, names.at(-2), names.at(-1)], [4, future, 'before-migration.snapshot'])
+  for (const name of names.slice(0, 2)) assert.ok((await readFile(join(directory, name))).equals(backup.bytes))
+})
+
+test('a backup succeeds where directories cannot be synced, but not when the sync finds an error', async (t) => {
+  const { run, directory, backup, node } = await start(t)
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  const handle = await open(directory)
+  await handle.close()
+  let code = 'EINVAL'
+  t.mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: FileHandle) {
+    if ((await this.stat()).isDirectory()) throw Object.assign(new Error(code), { code, syscall: 'fsync' })
+  })
+  for (let each = 0; each < 2; each++) assert.equal((await run(directory, '--keep', '1')).exitCode, 0)
+  assert.equal((await readdir(directory)).length, 1)
+  code = 'EIO'
+  assert.equal((await run(directory, '--keep', '1')).exitCode, 74)
+})
+
+test('a directory is never replaced', async (t) => {
+  const { run, file } = await start(t)
+  await mkdir(file)
+  const { exitCode, stderr } = await run(file, '--force')
+  assert.deepEqual([exitCode, stderr], [2, `raft-sidecar: ${file} already exists: give the name of a file\n`])
+})
+
+test('the partial file of a killed download is replaced', async (t) => {
+  const { run, directory, file, backup } = await start(t)
+  await writeFile(`${file}.part`, Buffer.alloc(2_000_000, 'old'))
+  assert.equal((await run(file)).exitCode, 0)
+  assert.ok((await readFile(file)).equals(backup.bytes))
+  assert.deepEqual(await readdir(directory), ['orders.snapshot'])
+})
+
+test('a backup with a flipped byte gives exit code 65, and the existing file stays', async (t) => {
+  const whole = snapshotBytes(2_000)
+  const { run, directory, file, node } = await start(t)
+  await writeFile(file, 'the backup of yesterday')
+  for (let at = 0; at < whole.length; at += 97) {
+    const bytes = Buffer.from(whole)
+    bytes[at] = (bytes[at] as number) ^ 0x10
+    node.onBackup = async () => new FakeBackup(bytes)
+    const { exitCode, stdout, stderr } = await run(file, '--force')
+    assert.deepEqual([exitCode, stdout], [65, ''], `byte ${at}`)
+    assert.match(stderr, /^raft-sidecar: Cannot save the snapshot as .*; try another node\.\n$/)
+  }
+  assert.deepEqual(await readdir(directory), ['orders.snapshot'])
+  assert.equal(await readFile(file, 'utf8'), 'the backup of yesterday')
+})
+
+test('a backup that does not match its headers is refused', async (t) => {
+  const { run, backup, directory, file } = await start(t)
+  backup.snapshot.index = 41
+  const { exitCode, stderr } = await run(file)
+  assert.equal(exitCode, 65)
+  assert.match(stderr, /It ends with entry 40 of term 2, but the node announced entry 41 of term 2\./)
+  assert.deepEqual(await readdir(directory), [])
+})
+
+test('a truncated download leaves no file', async (t) => {
+  const { run, backup, directory, file } = await start(t)
+  backup.beforeRead = () => (backup.reads.length > 2 ? Promise.reject(new Error('bit rot')) : Promise.resolve())
+  const { exitCode, stderr } = await run(file)
+  assert.equal(exitCode, 5)
+  assert.match(stderr, /The connection ended after \d+ of the snapshot's \d+ bytes/)
+  assert.deepEqual(await readdir(directory), [])
+})
+
+test('a file that cannot be written gives exit code 74', async (t) => {
+  const { run, node, backup, directory, file } = await start(t)
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  await mkdir(`${file}.part`)
+  await writeFile(join(directory, 'note'), '')
+  for (const [path, reason] of [
+    [join(directory, 'nowhere', 'file'), `the directory ${join(directory, 'nowhere')} does not exist`],
+    [join(directory, 'note', 'file'), `${join(directory, 'note')} is not a directory`],
+    [file, 'EISDIR'],
+  ] as const) {
+    const { exitCode, stderr } = await run(path)
+    assert.equal(exitCode, 74)
+    assert.ok(stderr.startsWith(`raft-sidecar: Cannot write ${path}: ${reason}`), stderr)
+  }
+  const { exitCode, stderr } = await run(join(directory, 'nowhere'), '--keep', '3')
+  assert.equal(exitCode, 74)
+  assert.match(stderr, /: the directory \S+nowhere does not exist\. Create it/)
+})
+
+test('a refusal of the node is printed, and no file is created', async (t) => {
+  const { run, node, directory, file } = await start(t)
+  const refuse = () => Promise.reject(new SnapshotError('snapshot-failed', 'The application offers none.'))
+  node.onSnapshot = refuse
+  node.onBackup = refuse
+  for (const args of [[], [file]]) {
+    const { exitCode, stderr } = await run(...args)
+    assert.deepEqual([exitCode, stderr], [1, 'raft-sidecar: The application offers none\n'])
+  }
+  assert.deepEqual(await readdir(directory), [])
+})
+
+test('--force without a file is a wrong command line', async (t) => {
+  const { run } = await start(t)
+  assert.deepEqual(await run('--force'), {
+    exitCode: 2,
+    stdout: '',
+    stderr: 'raft-sidecar: --force, --keep and --max-age need a file: give its name\n',
+  })
+})

@@ -1,0 +1,247 @@
+// Steps that fail: their own attempts, saved failures, retries by an operator, and warnings.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { until } from '../../../../../../scripts/harness/until.ts'
+import { since } from '../../../../../../src/common/cluster-version.ts'
+import { deferred } from '../../../../../../src/js/client/calls/waiting.ts'
+import { JobError } from '../../../../../../src/js/client/client.ts'
+import { failing, shareNode, startOwnNode } from './workflow-kit.ts'
+
+const start = shareNode()
+const once = { attempts: 1 }
+
+test('a final failure is the same JobError in the first run and in later ones', async (t) => {
+  const { queue, add, wake, reaches, errors } = start(t)
+  const caught: unknown[] = []
+  let runs = 0
+  function charge(): never {
+    runs++
+    throw Object.assign(new RangeError('declined', { cause: new Error('no funds') }), { code: 402, secret: 'x' })
+  }
+  queue.work(async (_, { step, sleep }) => {
+    const error = await step('card', charge, once).catch((error) => error)
+    caught.push({ ...error, message: error.message, is: error instanceof JobError, cause: error.cause })
+    await sleep('later', '1h')
+  })
+  await add()
+  await wake()
+  await reaches('done')
+  const error = { name: 'RangeError', message: 'declined: no funds', code: 402, retryIn: 'never', is: true }
+  assert.deepEqual([caught, runs, errors], [Array(2).fill({ ...error, cause: undefined }), 1, []])
+})
+
+test('the pauses of a step double up to their limit, and a JobError can choose one', async (t) => {
+  const { queue, add, wake, reaches } = start(t)
+  let runs = 0
+  function ship(): void {
+    if (++runs < 6) throw new JobError('no truck', runs === 5 ? { retryIn: '10s' } : {})
+  }
+  queue.work((_, { step }) => step('ship', ship, { attempts: 6, maxBackoff: '5s' }))
+  await add(once)
+  const pausesMs: number[] = []
+  while (pausesMs.length < 5) {
+    const [wait] = (await reaches('delayed')).waits ?? []
+    pausesMs.push(Date.parse(wait?.until ?? '') - Date.parse(wait?.startedAt ?? ''))
+    await wake()
+  }
+  assert.deepEqual([pausesMs, (await reaches('done')).attempts], [[1000, 2000, 4000, 5000, 10_000], 1])
+})
+
+test('a catch does not refund during a backoff, also when another wait wakes the job', async (t) => {
+  const { queue, add, wake, reaches } = start(t)
+  const runs: string[] = []
+  queue.work(async (_, { step, sleep }) => {
+    void sleep('reminder', '1m')
+    try {
+      await step('ship', () => assert(runs.push('ship') > 1), { attempts: 2, minBackoff: '1h' })
+    } catch {
+      await step('refund', () => runs.push('refund'))
+    }
+  })
+  await add(once)
+  await wake()
+  assert.deepEqual([(await reaches('delayed')).waits?.map(({ kind }) => kind), runs], [['backoff'], ['ship']])
+  await wake()
+  await reaches('done')
+  assert.deepEqual(runs, ['ship', 'ship'])
+})
+
+test('the end of the attempt is not a failure of the step whose work it stops', async (t) => {
+  const { queue, add, wake, reaches } = start(t)
+  let runs = 0
+  queue.work((_, { step, snooze }) => {
+    const poll = () => (++runs === 1 ? snooze('1h') : runs === 2 ? snooze('1h').catch(failing('aborted')) : 'ready')
+    return step('poll', poll, once)
+  })
+  await add(once)
+  await wake()
+  await wake()
+  assert.equal((await reaches('done')).result, 'ready')
+})
+
+test('a final failure fails the job at once with the stack of the work, and one retry runs its neighbours too', async (t) => {
+  const { queue, add, reaches } = start(t)
+  let isDown = true
+  function callWarehouse(): string {
+    if (isDown) throw new Error('down', { cause: new Error('refused') })
+    return 'up'
+  }
+  queue.work((_, { step }) => Promise.all(['x', 'y', 'z'].map((name) => step(name, callWarehouse, once))))
+  await add()
+  const { attempts, failedStep, error, history } = await reaches('failed')
+  assert.deepEqual([attempts, failedStep, error], [1, 'x', 'down: refused'])
+  assert.match(history.at(-1)?.stack ?? '', /^Error: down\n +at callWarehouse.*\nCaused by Error: refused/s)
+  isDown = false
+  await queue.retry('a')
+  assert.deepEqual((await reaches('done')).result, ['up', 'up', 'up'])
+})
+
+test('a retry does not ship an order that was refunded, but repeats a refund that has failed', async (t) => {
+  const { queue, add, reaches } = start(t)
+  const runs: string[] = []
+  queue.work(async (_, { step }) => {
+    try {
+      await step('ship', () => assert(runs.push('ship') > 1), once)
+    } catch (cause) {
+      await step('refund', () => assert(runs.push('refund') > 2), once)
+      throw new Error('not shipped', { cause })
+    }
+  })
+  await add()
+  assert.equal((await reaches('failed')).failedStep, 'refund')
+  for (let retry = 0; retry < 2; retry++) {
+    await queue.retry('a')
+    const { attempts, failedStep, error } = await reaches('failed')
+    assert.deepEqual([attempts, failedStep, runs], [1, 'ship', ['ship', 'refund', 'refund']])
+    assert.match(error ?? '', /^not shipped.*A retry does not run the step "ship" again, because later steps rely/s)
+  }
+})
+
+test('a final failure within a step is final for that step, and a retry runs both again', async (t) => {
+  const { queue, add, reaches } = start(t)
+  const runs: string[] = []
+  queue.work((_, { step }) =>
+    step('outer', async () => {
+      await step('card', () => assert.fail(String(runs.push('card'))), once).catch(() => {})
+      return await step('wallet', () => assert(runs.push('wallet') > 2), once).catch((cause) => {
+        throw new Error('unpaid', { cause })
+      })
+    }),
+  )
+  await add()
+  const { attempts, failedStep } = await reaches('failed')
+  assert.deepEqual([attempts, failedStep], [1, 'outer'])
+  await queue.retry('a')
+  await reaches('done')
+  assert.deepEqual(runs, ['card', 'wallet', 'wallet'])
+})
+
+test('an error that is not saved reaches the handler as it is, and a worker warns of it once', async (t) => {
+  const { queue, add, reaches, reported } = start(t)
+  const thrown = new RangeError('no paper')
+  queue.work(async ({ id }, { step }) => {
+    const printing = step('print', () => Promise.reject(thrown))
+    if (id === 'a') return await printing
+    assert.equal(await printing.catch((error) => error), thrown)
+    await step('mail', () => {})
+    await step('close', () => {})
+  })
+  await add({ attempts: 2 })
+  const { attempts, failedStep } = await reaches('failed')
+  assert.deepEqual([attempts, failedStep, reported('step-error-unsaved')], [2, 'print', []])
+  for (const { id } of await queue.addMany([1, 2])) await queue.result(id)
+  assert.match(reported('step-error-unsaved').join('\n'), /^.*the step "print".*the option `attempts` \(1 will do\).*$/)
+})
+
+test('a result that JSON empties is saved, and a worker warns of it once', async (t) => {
+  const { queue, add, reaches, reported } = start(t)
+  queue.work(async (_, { step }) => {
+    await step('empty', () => new Map())
+    await step('page 1', () => ({ users: [{ roles: new Set(['admin']) }] }))
+    return await step('page 2', () => new Map([[1, 2]]))
+  })
+  await add()
+  assert.deepEqual((await reaches('done')).result, {})
+  assert.match(reported('step-result-emptied').join('\n'), /^The step "page 1" .* Set in `result.users\[0\].roles`.*$/)
+})
+
+test('a mistake is a TypeError, and a handler that catches it keeps its attempts', async (t) => {
+  const { queue, add, reaches } = start(t)
+  queue.work(async ({ attempt }, { sleep }) => {
+    const error = await sleep('a', 'soon').catch((error) => error)
+    assert(attempt > 1)
+    return error.constructor.name
+  })
+  await add()
+  assert.equal((await reaches('done')).result, 'TypeError')
+})
+
+test('no step runs after one whose work has happened and cannot be saved', async (t) => {
+  const { queue, add, reaches } = start(t)
+  let refunds = 0
+  queue.work((_, { step }) =>
+    step('ship', () => () => {}, { attempts: 3 }).catch(() => step('refund', () => ++refunds)),
+  )
+  await add()
+  const { attempts, failedStep, error } = await reaches('failed')
+  assert.deepEqual([attempts, failedStep, refunds], [1, 'ship', 0])
+  assert.match(error ?? '', /^Cannot save the step "ship"/)
+})
+
+test('a failure that is too large for the sidecar is saved in a short form', async (t) => {
+  const { queue, add, reaches } = await startOwnNode(t, {}, { maxCommandBytes: 1024 })
+  queue.work((_, { step }) => step('a', failing('x'.repeat(2000)), once).catch(({ message }) => message.length))
+  await add()
+  assert.equal((await reaches('done')).result, 100)
+})
+
+test('a step that fails after the handler has returned neither pauses nor fails the job', async (t) => {
+  const { queue, add, reaches } = start(t)
+  const returned = deferred()
+  queue.work((_, { step }) => {
+    const loser = step('loser', () => returned.promise.then(failing('too late')), { attempts: 3 })
+    return Promise.race([loser, step('winner', () => 'won')]).finally(returned.resolve)
+  })
+  await add()
+  assert.equal((await reaches('done')).result, 'won')
+})
+
+test('the list of children can be filtered by state', async (t) => {
+  const { raft, queue, add, reaches } = start(t)
+  raft.queue('parts').work(({ data }) => assert(data), { slots: 3 })
+  queue.work((_, { children }) =>
+    children(
+      'parts',
+      [true, false, true].map((data) => ({ queue: 'parts', data, attempts: 1 })),
+    ),
+  )
+  await add()
+  await reaches('failed')
+  const positions: number[] = []
+  for await (const { position } of queue.children('a', { state: 'failed' })) positions.push(position)
+  assert.deepEqual(positions, [1])
+})
+
+test('before cluster version 10, finishes fall back at once, also when they travel together', async (t) => {
+  const { raft, queue, pass, reported } = await startOwnNode(t, { version: since.workflows - 1 })
+  const ids = ['a', 'b', 'c']
+  const failed = new Set<string>()
+  raft.queue('parts').work(() => 'part')
+  queue.work(
+    async ({ id }, { step, sleep, children }) => {
+      await sleep('later', 10)
+      await step('ship', () => assert(failed.has(id)), { attempts: 2, minBackoff: 10 })
+      return await children('parts', [{ queue: 'parts' }])
+    },
+    { slots: ids.length },
+  )
+  const allAre = (state: 'failed' | 'done') =>
+    until(`all jobs to be ${state}`, () => pass(10).then(async () => (await queue.count({ state })) === ids.length))
+  await queue.addMany(ids, { each: (id) => ({ id: String(id) }) })
+  await allAre('failed')
+  for (const id of ids) failed.add(id)
+  await queue.retryAll()
+  await allAre('done')
+  assert.deepEqual([await queue.result('a'), reported('upgrade-pending')], [['part'], []])
+})

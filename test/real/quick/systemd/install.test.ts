@@ -1,0 +1,336 @@
+// `npm run test:systemd` runs scripts/install.sh on real machines. This file checks its text and single functions.
+
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync, realpathSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { judgeStop } from '../../../../src/cli/commands/safe-to-stop.ts'
+import { readInstance } from '../../../../src/server/config/client-config.ts'
+import { newPeerSecret, parsePeerSecrets } from '../../../../src/server/config/config.ts'
+import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
+import { fleet, lost, member, statusOf } from '../../../tools/statuses.ts'
+import { readRunbooks } from '../../systemd/machines/runbooks.ts'
+
+const script = fileURLToPath(new URL('../../../../scripts/install.sh', import.meta.url))
+const missing = spawnSync('shellcheck', ['--version']).error !== undefined && 'shellcheck is not installed'
+
+it('shellcheck finds nothing in the installer and the other scripts', { skip: missing }, () => {
+  const others = ['scripts/name-go-module.sh', 'scripts/package/launcher.sh', 'scripts/package/prerm.sh']
+  const { status, stdout } = spawnSync('shellcheck', [script, ...others], { encoding: 'utf8' })
+  assert.equal(status, 0, stdout)
+})
+
+/** The answer of one of 50 members, of which 30 are lost, and so many of the five voters are down. */
+function inFleet(self: number, down: number): string {
+  const isDown = (number: number) => number <= 5 && number > 5 - down
+  const members = fleet((number) => ({ self: number === self, reachable: !isDown(number), ...(number > 20 && lost) }))
+  return JSON.stringify(judgeStop(statusOf({ members })))
+}
+
+/**
+ * `answer` is that of `status --safe-to-stop` by the current settings. The shell stands in for the process of the
+ * service, which has started with another token and address. A request with these gets `asStarted`.
+ */
+function restart(answer: string, { asStarted = answer, isActive = true } = {}) {
+  const program = `const { argv, env } = process
+    const isAsStarted = env.CREDENTIALS_DIRECTORY === '/run/credentials/old' && env.API_LISTEN === 'unix:/old' && !env.API_TOKEN
+    console.log(argv.includes('--wait') ? 'wait' : argv.includes('--instance') ? env.ANSWER : isAsStarted && env.AS_STARTED)`
+  const names = ['fail', 'ask_as_started', 'judge', 'can_stop', 'restart']
+  const functions = `eval "$(sed -n '${names.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`
+  const systemctl = `systemctl() { if [ "$1" = show ]; then echo $$; else ${isActive}; fi; }`
+  const operator = 'unset CREDENTIALS_DIRECTORY API_LISTEN; export API_TOKEN=of-the-operator'
+  const run = `${functions}; ${systemctl}; ${operator}; start() { echo start; }; sleep() { :; }; restart orders`
+  const service = { CREDENTIALS_DIRECTORY: '/run/credentials/old', API_LISTEN: 'unix:/old' }
+  const env = {
+    PATH: process.env.PATH,
+    ...service,
+    ANSWER: answer,
+    AS_STARTED: asStarted,
+    node: process.execPath,
+    program: `--eval=${program}`,
+  }
+  return spawnSync('sh', ['-c', run, script], { encoding: 'utf8', env })
+}
+
+const answers: readonly (readonly [title: string, answer: string, steps: string])[] = [
+  // It would wait in vain until the other machines have changed, too.
+  ['waits for its cluster', '{"error":{"code":"not-founded"}}', 'start\n'],
+  ['has no leader', JSON.stringify(judgeStop(statusOf({ leader: null }))), 'start\n'],
+  ['is the only voter', JSON.stringify(judgeStop(statusOf({ members: [member('n1')] }))), 'start\nwait\n'],
+  ['votes beside many lost members', inFleet(1, 1), 'start\nwait\n'],
+  ['stands by while two voters are down', inFleet(6, 2), 'start\nwait\n'],
+]
+for (const [title, answer, steps] of answers) {
+  it(`a node that ${title} restarts, ${steps.includes('wait') ? 'and the next one follows when it is ready' : 'and nothing waits for it'}`, () => {
+    const { stdout, stderr } = restart(answer)
+    assert.deepEqual([stdout, stderr], [steps, ''])
+  })
+}
+
+it('a voter does not restart while two others are down, however many members stand by', () => {
+  const { stdout, stderr } = restart(inFleet(1, 2))
+  assert.equal(stdout, '')
+  assert.match(stderr, /writes would stop: n1 does not reach n4/)
+  assert.doesNotMatch(stderr, /lost/)
+})
+
+const unauthorized = '{"error":{"code":"unauthorized"}}'
+const unreachable = '{"error":{"code":"unreachable"}}'
+
+it('a node whose token or address changes is asked with the settings that it runs with', () => {
+  assert.equal(restart(unreachable, { asStarted: inFleet(1, 1) }).stdout, 'start\nwait\n')
+  const { stdout, stderr } = restart(unauthorized, { asStarted: inFleet(1, 2) })
+  assert.equal(stdout, '')
+  assert.match(stderr, /writes would stop: n1 does not reach n4/)
+})
+
+it('a node that does not answer restarts only if its service does not run', () => {
+  const { stdout, stderr, status } = restart(unreachable)
+  assert.deepEqual([stdout, status], ['', 1])
+  assert.match(stderr, /does not say whether the other nodes can do without it/)
+  assert.equal(restart(unreachable, { isActive: false }).stdout, 'start\nwait\n')
+})
+
+it('the runbooks need no hooks, unless the operator adds them', () => {
+  const { preparation, blocks } = readRunbooks()
+  const withHooks = [preparation, ...[...blocks.values()].flat()].filter((block) => block.includes('APP_URL'))
+  assert.deepEqual(withHooks, ['settings="$settings APP_URL=http://127.0.0.1:8080/raft"\n'])
+})
+
+it('only a file that holds its kind of value replaces a credential', () => {
+  const accepts = (setting: string, content: string) =>
+    spawnSync('sh', [
+      '-c',
+      `eval "$(sed -n '/^is_credential()/,/^}/p' "$0")"; is_credential "$@"`,
+      script,
+      setting,
+      content,
+    ]).status === 0
+  const secret = newPeerSecret()
+  for (const text of [
+    secret,
+    `\uFEFF${secret}\r`,
+    ` ${secret}\r\n${secret} `,
+    '\r',
+    secret.slice(1),
+    `${secret}x`,
+    'a b',
+  ])
+    assert.equal(accepts('PEER_SECRET', text), parsePeerSecrets(text) !== null, JSON.stringify(text))
+  const [key, certificate] = ['EC PRIVATE KEY', 'CERTIFICATE'].map((kind) => `-----BEGIN ${kind}-----\r\nAAAA`)
+  assert.deepEqual(
+    [key, certificate].map((text) => accepts('TLS_KEY', String(text))),
+    [true, false],
+  )
+  assert.deepEqual(
+    [key, certificate].map((text) => accepts('TLS_CERT', String(text))),
+    [false, true],
+  )
+  assert.deepEqual(
+    ['0123456789abcdef\r', 'short', ' \r'].map((text) => accepts('API_TOKEN', text)),
+    [true, false, false],
+  )
+})
+
+/** Runs commands that use these functions of the installer. */
+function withFunctions(names: readonly string[], commands: string, variables: Readonly<Record<string, string>> = {}) {
+  const functions = `eval "$(sed -n '${names.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`
+  const env = { PATH: process.env.PATH, ...variables }
+  return spawnSync('sh', ['-euc', `${functions}\n${commands}`, script], { encoding: 'utf8', env })
+}
+
+it('an installation and an upgrade stop before their first change when systemd is older than 247', () => {
+  const real = ['fail', 'use_name', 'check_systemd', 'install_units', 'install_instance', 'upgrade']
+  const faked =
+    'systemctl() { echo "$printed"; }; check_application_urls() { :; }; check_disks() { :; }; find_node() { echo next; exit; }'
+  for (const command of ['install_instance shop', 'upgrade']) {
+    const run = (printed: string) => withFunctions(real, `${faked}; ${command}`, { printed, settings: '/nowhere' })
+    for (const printed of ['systemd 219\n+PAM', 'systemd 246 (246.6-1ubuntu1)\n+PAM', '']) {
+      const { status, stdout, stderr } = run(printed)
+      assert.deepEqual([status, stdout], [1, ''])
+      assert.match(stderr, /needs systemd 247 or later, and this machine has (2\d\d|an unknown release)\./)
+    }
+    for (const printed of ['systemd 247 (247.3-7+deb11u5)\n+PAM', 'systemd 258~rc1 (258~rc1-1)'])
+      assert.equal(run(printed).stdout, 'next\n')
+  }
+})
+
+it('a node keeps its secret beside certificates from --keep-secret until it gets certificates again', async (t) => {
+  const directory = await temporaryDirectory(t)
+  for (const end of ['secret', 'crt', 'key', 'ca']) writeFileSync(join(directory, `shop.${end}`), '')
+  const variables = { settings: directory, units: directory, name: 'shop', opens: 'yes' }
+  const hasSecret = (given: string) => {
+    const commands = `systemctl() { :; }; write_drop_in ${given}; cat "$(drop_in)"`
+    const { stdout } = withFunctions(
+      ['put', 'credential', 'drop_in', 'keeps_secret', 'write_drop_in'],
+      commands,
+      variables,
+    )
+    assert.match(stdout, /LoadCredential=TLS_KEY/)
+    assert.doesNotMatch(stdout, /%d/, 'systemd 247 understands every line')
+    return stdout.includes('LoadCredential=PEER_SECRET')
+  }
+  const calls = ['', '--keep-secret TLS_CERT=a', 'ZONE=b', 'TLS_CERT=a', 'ZONE=b']
+  assert.deepEqual(calls.map(hasSecret), [false, true, true, false, false])
+})
+
+it('an upgrade ties a service to its disks, and no command forgets or uses a disk that is missing', async (t) => {
+  const root = realpathSync(await temporaryDirectory(t))
+  const disk = join(root, 'disk 100%')
+  symlinkSync(disk, join(root, 'link'))
+  writeFileSync(join(root, 'shop.env'), `DATA_DIR=${root}/link/shop\n`)
+  const real =
+    `fail put use_name saved_value data_directory disks_file missing_disk disk_lines tie_to_disks record_disks
+    check_disks upgrade install_instance replace_data`.split(/\s+/)
+  const idle =
+    'install_units provide_application_token provide_application_url restart check_application_urls find_node'
+  const faked = `${idle.replace(/\w+/g, '$&() { :; };')} instances() { echo shop; }; while_stopped() { echo "$1"; }
+    systemctl() { case $* in show*sidecar@shop) echo -/optional /bound/shop:/inside:rbind ;; esac; }
+    mountpoint() { echo "$mounted" | grep -Fqx "$2"; }`
+  const run = (command: string, ...mounted: readonly string[]) =>
+    withFunctions(real, `${faked}; ${command}`, {
+      settings: root,
+      units: root,
+      data: '/d',
+      mounted: mounted.join('\n'),
+    })
+  const values = (service: string, key: string) =>
+    readFileSync(`${root}/${service}@shop.service.d/raft-sidecar-disks.conf`, 'utf8').match(
+      RegExp(`(?<=${key}=).*`, 'g'),
+    )
+
+  const backups = '/var/lib/raft-sidecar-backups'
+  for (const mounted of [[disk, '/bound', backups], []]) {
+    assert.equal(run('upgrade', ...mounted).status, 0)
+    const paths = ['/bound', '/d', `${disk}%`, `${root}/link`].map((path) => `"${path}/shop"`)
+    assert.deepEqual(values('raft-sidecar', 'RequiresMountsFor'), paths.sort())
+    assert.deepEqual(values('raft-sidecar', 'AssertPathIsMountPoint'), ['/bound', `${disk}%`].sort())
+    assert.deepEqual(values('raft-sidecar-backup', 'AssertPathIsMountPoint'), [backups])
+  }
+  for (const command of ['install_instance shop', 'replace_data shop --rejoin']) {
+    const { status, stdout, stderr } = run(command, '/bound')
+    assert.deepEqual([status, stdout], [1, ''])
+    assert.match(stderr, /no disk is mounted at .*disk 100%\. Mount/)
+  }
+  const { stdout, stderr } = run('replace_data shop --rejoin', disk, '/bound')
+  assert.equal(stdout, 'reset\n', 'the node does not need the disk of its backups')
+  assert.match(stderr, /raft-sidecar-backup@shop cannot start/)
+})
+
+/** Installs `shop` with its settings in `directory`. Each step that would change the machine only prints its name. */
+function install(directory: string, ...given: readonly string[]) {
+  const real = [
+    'fail',
+    'put',
+    'use_name',
+    'check_value',
+    'saved_value',
+    'check_application_urls',
+    'set_setting',
+    'as_service',
+    'keep_authorities',
+    'provide_application_url',
+    'install_instance',
+  ]
+  const faked =
+    'check_disks record_disks install_units write_drop_in provide_application_token systemctl is_outdated restart tokens_file single_token check_applications'
+  const run = [
+    `eval "$(sed -n '${real.map((name) => `/^${name}()/,/^}/p`).join('; ')}' "$0")"`,
+    ...faked.split(' ').map((name) => `${name}() { echo ${name}; }`),
+    'umask 077; setpriv() { false; }',
+    'install_instance shop JOIN=127.0.0.1:4000 "$@"',
+  ]
+  const env = { PATH: process.env.PATH, settings: directory, package: directory }
+  return spawnSync('sh', ['-euc', run.join('\n'), script, ...given], { encoding: 'utf8', env })
+}
+
+const hooks = 'APP_URL=http://127.0.0.1:8080/raft'
+const listener = 'APP_WEBHOOK_URL=http://127.0.0.1:8080/commands'
+
+it('the URL of a listener reaches the node unchanged, and APP_URL can replace it', async (t) => {
+  const directory = await temporaryDirectory(t)
+  for (const url of ['http://127.0.0.1/a/', 'http://[::1]:80/a.php?b=%2F%s&c=$PATH&d[]=$(e);f=*!']) {
+    assert.equal(install(directory, `APP_WEBHOOK_URL=${url}`).stderr, '')
+    assert.equal(readInstance('shop', directory).APP_WEBHOOK_URL, url)
+  }
+  assert.equal(install(directory, hooks, 'APP_WEBHOOK_URL=').stderr, '')
+  assert.equal(readInstance('shop', directory).APP_WEBHOOK_URL, '')
+})
+
+it('an empty APP_URL does not keep a listener out', async (t) => {
+  const directory = await temporaryDirectory(t)
+  writeFileSync(join(directory, 'shop.env'), `# ${hooks}\r\nAPP_URL=""\r\n`)
+  assert.equal(install(directory, listener).status, 0)
+})
+
+const refusals: readonly (readonly [what: string, saved: string | null, given: string[], message: RegExp])[] = [
+  ['both URLs', null, [hooks, listener], /Cannot set both/],
+  ['APP_URL beside a saved listener', listener, [hooks], /Cannot set both/],
+  ['a listener beside a saved APP_URL', ' APP_URL = "http://127.0.0.1"\r\n', [listener], /has APP_URL/],
+  ['a change from APP_URL to a listener in one step', hooks, ['APP_URL=', listener], /first run .* snapshot/],
+  ['a URL without a scheme', null, ['APP_WEBHOOK_URL=localhost:8080/a'], /begin the URL with http/],
+  ...[' ', '"', "'", '\\', '\n'].map((character): (typeof refusals)[number] => [
+    `a URL with ${JSON.stringify(character)}`,
+    null,
+    [`${listener}${character}x`],
+    /special character/,
+  ]),
+]
+for (const [what, saved, given, message] of refusals) {
+  it(`the installer refuses ${what} before it changes anything`, async (t) => {
+    const directory = await temporaryDirectory(t)
+    const file = join(directory, 'shop.env')
+    if (saved !== null) writeFileSync(file, saved)
+    const { status, stdout, stderr } = install(directory, ...given)
+    assert.match(stderr, message)
+    assert.deepEqual([status, stdout, existsSync(file) ? readFileSync(file, 'utf8') : null], [1, '', saved])
+  })
+}
+
+it('no refusal of the installer repeats the path, the query or the password of a URL', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const passwords = ['', '/', '#', '?', '@'].map((character) => `http://me:hush${character}hush@127.0.0.1/`)
+  const urls = [...passwords, '127.0.0.1/hush', 'http://127.0.0.1/hush?hush hush']
+  const slips = ['http://127.0.0.1/hush?a=hush', '--webhook=http://127.0.0.1/hush']
+  for (const given of [...urls.map((url) => `APP_WEBHOOK_URL=${url}`), ...slips]) {
+    const { status, stderr } = install(directory, given)
+    assert.deepEqual([status, stderr.includes('hush')], [1, false], given)
+  }
+  const withoutName = withFunctions(['fail', 'use_name'], `use_name ${listener}/hush`)
+  assert.deepEqual([withoutName.status, withoutName.stderr.includes('hush')], [1, false])
+})
+
+const pem = (kind: string) => `-----BEGIN ${kind}-----\nAAAA\n-----END ${kind}-----\n`
+
+it('the service gets a readable copy of an authority without its key, until an empty value removes it', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const [given, copy] = [join(directory, 'ca.pem'), join(directory, 'shop.app-ca')]
+  writeFileSync(given, pem('PRIVATE KEY') + pem('CERTIFICATE'))
+  assert.equal(install(directory, `NODE_EXTRA_CA_CERTS=${given}`).stderr, '')
+  writeFileSync(given, pem('PRIVATE KEY'))
+  assert.match(install(directory, `NODE_EXTRA_CA_CERTS=${given}`).stderr, /give a PEM file with the certificate/)
+  assert.equal(install(directory, 'ZONE=a').status, 0)
+  assert.equal(readInstance('shop', directory).NODE_EXTRA_CA_CERTS, copy)
+  assert.deepEqual([readFileSync(copy, 'utf8'), statSync(copy).mode & 0o777], [pem('CERTIFICATE'), 0o644])
+  install(directory, 'NODE_EXTRA_CA_CERTS=')
+  assert.equal(readInstance('shop', directory).NODE_EXTRA_CA_CERTS, '')
+})
+
+it('an authority that services can read stays in its place, and its change makes the service outdated', async (t) => {
+  const settings = await temporaryDirectory(t)
+  const [given, env] = [join(settings, 'ca.pem'), join(settings, 'shop.env')]
+  writeFileSync(given, pem('CERTIFICATE'))
+  writeFileSync(env, '')
+  const real = ['put', 'check_value', 'set_setting', 'saved_value', 'keep_authorities', 'is_outdated']
+  const faked = 'as_service() { "$@"; }; systemctl() { echo 2001-01-01; }'
+  const variables = { settings, env, given, units: settings, name: 'shop', credentials: '' }
+  const succeeds = (command: string) => withFunctions(real, `${faked}; ${command}`, variables).status === 0
+  assert.ok(succeeds('keep_authorities "$given"'))
+  assert.equal(readInstance('shop', settings).NODE_EXTRA_CA_CERTS, given)
+  for (const file of [given, env]) utimesSync(file, 0, 0)
+  assert.equal(succeeds('is_outdated'), false)
+  writeFileSync(given, pem('CERTIFICATE').repeat(2))
+  assert.equal(succeeds('is_outdated'), true)
+})

@@ -1,0 +1,121 @@
+// HAProxy and nginx accept their examples, keep users from the hooks, and repeat no request.
+// test/real/long/cluster/routing.test.ts checks that they follow the leader of a real cluster.
+
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer, type RequestListener, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { describe, it, type TestContext } from 'node:test'
+import { promisify } from 'node:util'
+import {
+  configure,
+  exampleOf,
+  type ProxyName,
+  proxyEnv,
+  proxyNames,
+  startProxy,
+  whyNoProxy,
+} from '../../../../scripts/harness/proxies.ts'
+import { until } from '../../../../scripts/harness/until.ts'
+import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
+
+async function check(t: TestContext, name: ProxyName, example: string): Promise<string> {
+  const directory = await temporaryDirectory(t)
+  // nginx opens its port even for a check.
+  const args = await configure(name, example.replace('listen 0.0.0.0:8200', `listen unix:${directory}/port`), directory)
+  const { stdout, stderr } = await promisify(execFile)(name, [name === 'nginx' ? '-t' : '-c', ...args], {
+    env: proxyEnv,
+  })
+  return `${stdout}${stderr}`.replace(/.*(file is valid|syntax is ok|test is successful)\n/g, '')
+}
+
+/** Starts the proxy in front of three fake nodes. `passes` answers the checks, and by default every node leads. */
+async function start(
+  t: TestContext,
+  name: ProxyName,
+  passes = (_at: number, path?: string): boolean => path === '/health/leader',
+) {
+  const received: { at: number; method: unknown; path: unknown; body: string }[] = []
+  async function listen(listener: RequestListener): Promise<number> {
+    const server = createServer(listener).listen(0, '127.0.0.1')
+    t.after(() => server.close())
+    await once(server, 'listening')
+    return (server.address() as AddressInfo).port
+  }
+  const nodes = [0, 1, 2].map(async (at) => ({
+    statusPort: await listen(({ method, url }, response) =>
+      response.writeHead(method === 'GET' && passes(at, url) ? 200 : 503).end(),
+    ),
+    port: await listen(async (request, response) => {
+      const { method, url: path } = request
+      if (method !== 'HEAD') received.push({ at, method, path, body: await text(request) })
+      if (path === '/crash') request.socket.destroy()
+      else response.writeHead(Number(path?.slice(1)) || 200).end()
+    }),
+  }))
+  const { url, close } = await startProxy(name, await Promise.all(nodes), await temporaryDirectory(t))
+  t.after(close)
+  async function statusOf(path: string, method = 'POST', body = ''): Promise<number> {
+    const [response] = await once(request(url, { method, path, agent: false }).end(body), 'response')
+    return response.resume().statusCode
+  }
+  return { url, received, statusOf }
+}
+
+for (const name of proxyNames)
+  describe(`the example for ${name}`, { skip: whyNoProxy(name) }, () => {
+    it('is valid, without a warning', async (t) => {
+      assert.equal(await check(t, name, await exampleOf(name)), '')
+    })
+
+    it('fails the same check when it contains an unknown keyword', async (t) => {
+      await assert.rejects(check(t, name, `${await exampleOf(name)}misspelt on;\n`), /misspelt/)
+    })
+
+    it('forwards no spelling of the path of the hooks, and forwards similar paths', async (t) => {
+      const { url, received, statusOf } = await start(t, name)
+      const plain = ['/raft', '//raft', '/RAFT', '/raft;a', `${url}/raft`]
+      const encoded = ['/%72aft', '/r%41f%74', '/%2fraft%2F', '/a/%2e%2e/raft']
+      const indirect = ['/./raft', '/a/../raft', '/a\\..\\raft\\', '/index.php/raft', '/raft/..', '/%52aft/%2e%2e']
+      for (const base of [...plain, ...encoded, ...indirect])
+        for (const path of [base, `${base}?a=%`, `${base}/snapshot`]) assert.equal(await statusOf(path), 403, path)
+      for (const path of ['/raft/%zz/snapshot', '/%00/../raft/snapshot', 'raft/snapshot', '*/raft/snapshot'])
+        assert.ok([400, 403].includes(await statusOf(path)), path)
+      const similar = ['/', '/draft/apply', '/rafting', '/raft.png', '/a%20b/100%25', '/search?for=/raft/&off=5%']
+      for (const path of similar) await until(`${path} to be forwarded`, async () => (await statusOf(path)) === 200)
+      assert.deepEqual(
+        received.map(({ path }) => path),
+        similar,
+      )
+    })
+
+    it('does not repeat a write after the application has failed or closed the connection', async (t) => {
+      const { received, statusOf } = await start(t, name)
+      for (const method of ['POST', 'PUT'])
+        for (const [path, expected] of Object.entries({ '/crash': 502, '/500': 500, '/503': 503 })) {
+          const status = await until('the write to arrive', async () => {
+            const answer = await statusOf(path, method, 'once')
+            return received.length > 0 && answer
+          })
+          assert.deepEqual([status, received.splice(0).map(({ body }) => body)], [expected, ['once']])
+        }
+    })
+  })
+
+it('nginx finds each new leader immediately, and a working application without one', {
+  skip: whyNoProxy('nginx'),
+}, async (t) => {
+  let passing: readonly string[] = []
+  const { received, statusOf } = await start(t, 'nginx', (at, path) => passing.includes(`${at}${path}`))
+  const write = { method: 'POST', path: '/a%2Fb//c?d=1', body: 'x'.repeat(100_000) }
+  for (const leader of [0, 2, 1, null, 0]) {
+    passing = [`${leader}/health/leader`, '2/readyz/application']
+    assert.equal(await statusOf(write.path, write.method, write.body), 200)
+    assert.deepEqual(received.splice(0), [{ at: leader ?? 2, ...write }])
+  }
+  for (const path of ['/raft/check/leader', '/raft/check/working']) assert.equal(await statusOf(path, 'GET'), 403)
+  passing = []
+  assert.deepEqual([await statusOf('/'), received], [503, []])
+})

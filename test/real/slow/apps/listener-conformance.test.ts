@@ -1,0 +1,171 @@
+// `check-hooks --listener` passes both kinds of listener, finds each planted fault, and leaves existing data alone.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { it, type TestContext } from 'node:test'
+import type { Checked } from '../../../../src/cli/check-hooks/check.ts'
+import { sign } from '../../../../src/cli/check-hooks/signature.ts'
+import { runCheckHooks } from '../../../tools/cli/command-line.ts'
+
+interface Request {
+  readonly after: number
+  readonly commands: readonly { readonly index: number; readonly timestamp: string }[]
+  readonly body: string
+  readonly response: ServerResponse
+}
+type Reply = readonly [status: number, body?: unknown]
+type Route = (request: Request) => Reply | Promise<Reply>
+
+const path = '/in/hush/?key=hush%2Fhush'
+const secret = `whsec_${Buffer.alloc(24, 'a').toString('base64')}`
+const plain: Route = () => [202, 'thanks']
+
+function saving({
+  position = 0,
+  stored = (index: number) => index,
+  told = (timestamp: string): unknown => timestamp,
+  beforeSaving = (_: Request): Promise<void> | null => null,
+} = {}): Route {
+  let timestamp = ''
+  return async (request) => {
+    if (request.after !== position) return [409, { position, positionTimestamp: told(timestamp) }]
+    const pause = beforeSaving(request)
+    if (pause !== null) await pause
+    for (const command of request.commands) [position, timestamp] = [stored(command.index), command.timestamp]
+    return [204]
+  }
+}
+
+/** Both copies of a batch of `overlap` pass the comparison of `after` before either one is saved. */
+function racing(): Route {
+  const waiting: (() => void)[] = []
+  const meet = (resolve: () => void) => {
+    if (waiting.push(resolve) === 2) for (const release of waiting.splice(0)) release()
+  }
+  return saving({ beforeSaving: ({ commands }) => (commands.length === 25 ? new Promise(meet) : null) })
+}
+
+function failing(fails: (request: Request) => boolean, route = plain): Route {
+  return (request) => (fails(request) ? [500] : route(request))
+}
+
+function isForged({ body, response }: Request): boolean {
+  const header = (name: string) => String(response.req.headers[`webhook-${name}`])
+  const seconds = Number(header('timestamp'))
+  const expected = sign(secret, { id: header('id'), seconds, body: Buffer.from(body) })
+  return Math.abs(Date.now() / 1000 - seconds) > 300 || !header('signature').split(' ').includes(expected)
+}
+
+async function serve(t: TestContext, route: Route) {
+  const paths: unknown[] = []
+  const server = createServer(async (request, response) => {
+    paths.push(request.url)
+    const body = await text(request)
+    const [status, answer] = await route({ ...JSON.parse(body || '{}'), body, response })
+    response.writeHead(status).end(JSON.stringify(answer))
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.after(() => server.close().closeAllConnections())
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, paths }
+}
+
+async function check(...args: readonly string[]) {
+  const outcome = await runCheckHooks([...args, '--timeout-ms', '60000'])
+  assert.doesNotMatch(outcome.stdout + outcome.stderr, /hush/)
+  return outcome
+}
+
+async function examine(t: TestContext, route: Route, ...options: readonly string[]) {
+  const { url, paths } = await serve(t, route)
+  const usual = ['--allow-reset', '--json', '--command', '{"sku":"bolt"}']
+  const { exitCode, stdout } = await check('--listener', url, ...usual, ...options)
+  assert.deepEqual([...new Set(paths)], [path])
+  const findings: readonly Checked[] = JSON.parse(stdout).findings
+  const named = (wanted: Checked['status']) =>
+    findings.filter(({ status }) => status === wanted).map(({ check }) => check)
+  return { exitCode, stdout, failed: named('failed'), skipped: named('skipped') }
+}
+
+const correct: Record<string, readonly [Route, skipped: readonly string[]]> = {
+  'only answers 2xx': [plain, ['position']],
+  'saves its position': [saving({ told: () => undefined }), ['position-timestamp']],
+  'saves its position and its timestamp': [saving(), []],
+  'prints its timestamp as PostgreSQL does': [
+    saving({ told: (time) => time.replace('T', ' ').replace('Z', '+00') }),
+    [],
+  ],
+}
+for (const [what, [route, expected]] of Object.entries(correct)) {
+  it(`a listener that ${what} passes, with a limit of exactly 2 MiB`, async (t) => {
+    const guarded = failing((request) => isForged(request) || request.body.length > 2 ** 21, route)
+    const { exitCode, failed, skipped, stdout } = await examine(t, guarded, '--secret', secret)
+    assert.deepEqual([exitCode, failed, skipped], [0, [], expected], stdout)
+  })
+}
+
+const seen = new Set<number>()
+const failingOn = (part: string, route = plain) => failing(({ body }) => body.includes(part), route)
+const calling =
+  (method: 'writeContinue' | 'destroy'): Route =>
+  ({ response }) => {
+    response[method]()
+    return [204]
+  }
+const wrong: Record<string, readonly [Route, checks: string, sentence: RegExp, ...options: string[]]> = {
+  redirects: [() => [308], 'apply', /redirects are not followed/],
+  'quotes its path in a 404': [() => [404, `${path} ${decodeURIComponent(path)}`], 'apply', /was not found/],
+  'closes the connection': [calling('destroy'), 'apply', /no complete answer/],
+  'sends 100 Continue': [calling('writeContinue'), 'apply', /100 Continue/],
+  'puts its position in quotes': [({ after }) => (after ? [409, { position: '3' }] : [204]), 'apply', /without quotes/],
+  'fails on bytes': [failingOn('"bytes"'), 'bytes', /Ignore a command/],
+  'fails on null': [failingOn('"command":null'), 'any-json', /Ignore a command/],
+  'fails on a zero in its own field': [failingOn('bolt\\u0000', saving()), 'any-json', /your database/],
+  'fails on missed': [failingOn('"missed"', saving()), 'missed', /as on a new machine/],
+  'takes less than 2 MiB': [failing(({ body }) => body.length >= 2 ** 21), 'large-batch', /answered 500/],
+  'reads 32-bit indexes': [failing(({ after }) => after >= 2 ** 31), 'large-index', /64-bit/],
+  'rounds its position': [saving({ stored: (index) => Number(index.toPrecision(15)) }), 'large-index', /64-bit/],
+  'changes the timestamp': [
+    saving({ told: (time) => new Date(Date.parse(time) - 1) }),
+    'position-timestamp',
+    /instead of/,
+  ],
+  'compares before it locks': [racing(), 'overlap', /take the write lock first/],
+  'fails on a repeat': [
+    failing(({ commands }) => commands.some(({ index }) => seen.size === seen.add(index).size)),
+    'repeat,overlap',
+    /Recognise a repeat/,
+  ],
+  'ignores signatures': [plain, 'signature', /unsigned was answered 202/, '--secret', secret],
+}
+for (const [what, [route, checks, sentence, ...options]] of Object.entries(wrong)) {
+  it(`a listener that ${what} fails ${checks}`, async (t) => {
+    const { exitCode, failed, stdout } = await examine(t, route, ...options)
+    assert.deepEqual([exitCode, failed.join()], [1, checks], stdout)
+    assert.match(stdout, sentence)
+  })
+}
+
+it('a listener gets no request without --allow-reset or with wrong options, and only one if it has a position', async (t) => {
+  const { url, paths } = await serve(t, saving({ position: 41 }))
+  const refusals: readonly (readonly [args: readonly string[], message: RegExp, requests: number])[] = [
+    [['--listener', url], /add --allow-reset/, 0],
+    [[url, '--allow-reset'], /or add --listener/, 0],
+    [['--listener', url, '--allow-reset', '--peer', url], /leave out --peer .* or --listener/, 0],
+    [['--listener', url.replace('//', '//me:hush/hush@'), '--allow-reset'], /without a space, a password/, 0],
+    [['--listener', url, '--allow-reset'], /is at position 41, so it holds data/, 1],
+  ]
+  for (const [args, message, requests] of refusals) {
+    const { exitCode, stderr } = await check(...args)
+    assert.deepEqual([exitCode, paths.length], [2, requests])
+    assert.match(stderr, message)
+  }
+})
+
+it('the check of hooks shows no password', async (t) => {
+  const { url } = await serve(t, calling('destroy'))
+  const { stdout } = await check(`http://me:hush@${new URL(url).host}/raft`, '--json')
+  assert.match(stdout, /\*\*\*@\S+\/raft\/position got no complete answer/)
+})

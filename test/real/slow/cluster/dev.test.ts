@@ -1,0 +1,202 @@
+// `raft-sidecar dev` as a developer runs it. Each test has its own directory, which is also its TMPDIR.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readdirSync, readFileSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { project } from '../../../../scripts/build/compile.ts'
+import { freePorts } from '../../../../scripts/harness/ports.ts'
+import { until } from '../../../../scripts/harness/until.ts'
+import { listenError } from '../../../../src/cli/dev/ports.ts'
+import { openDesk } from './dev-desk.ts'
+
+const dev = ['dev', '--port', '0']
+
+test('with --json, dev prints one line, ignores a real installation, and cleans up when its input closes', async (t) => {
+  const desk = await openDesk(t)
+  await writeFile(
+    join(desk.directory, '.env'),
+    'DATA_DIR=real\nAPI_TOKEN=the-token-of-a-real-node\nMAX_COMMAND_BYTES=128',
+  )
+  const settings = { CLUSTER: 'real', STATE_DIRECTORY: join(desk.directory, 'real'), HEARTBEAT_INTERVAL_MS: 'wrong' }
+  const run = desk.start([...dev, '--json'], settings)
+  const [line] = await run.printed(/.*\n/)
+  const { url, urls } = JSON.parse(line)
+  assert.deepEqual(urls, [url])
+  const added = await fetch(`${url}/v1/kv/long`, {
+    method: 'PUT',
+    body: JSON.stringify('x'.repeat(500)),
+    headers: { 'content-type': 'application/json' },
+  })
+  assert.ok(added.ok, await added.text())
+  assert.equal((await desk.clientAt(url).status()).cluster, 'dev')
+  assert.equal(desk.temporary().length, 1)
+
+  run.child.stdin.end()
+  assert.deepEqual(await run.ended, { exitCode: 0, stdout: line, stderr: '' })
+  assert.deepEqual(readdirSync(desk.directory).sort(), ['.env', 'node_modules'])
+  assert.equal(await listenError(Number(new URL(url).port)), null)
+})
+
+test('dev keeps data between runs, and the command line finds it by RAFT_SIDECAR_URL', async (t) => {
+  const desk = await openDesk(t)
+  const [unused] = await freePorts(1)
+  for (const [args, expected] of [
+    [['set', 'colour', 'blue'], /./],
+    [['get', 'colour'], /^"blue"\n$/],
+  ] as const) {
+    const run = desk.start([...dev, '--data', 'kept'])
+    // Without --json, the input does not matter.
+    run.child.stdin.end()
+    const [, url = ''] = await run.printed(/^dev {2}\| Ready\. The dashboard is at (\S+)\n/m)
+    assert.match(await (await fetch(url)).text(), /<html/)
+    const answer = await desk.start(args, {
+      RAFT_SIDECAR_URL: `http://127.0.0.1:${unused}, ${new URL(url).host}`,
+      API_LISTEN: `127.0.0.1:${unused}`,
+    }).ended
+    assert.deepEqual([answer.exitCode, answer.stderr], [0, ''])
+    assert.match(answer.stdout, expected)
+    run.child.kill('SIGTERM')
+    assert.equal((await run.ended).exitCode, 0)
+  }
+  const other = await desk.start([...dev, '--data', 'kept', '--nodes', '3']).ended
+  assert.match(other.stderr, /it was made with --nodes 1\. Give that/)
+})
+
+test('dev and RAFT_SIDECAR_URL refuse what cannot work, and say what to do', async (t) => {
+  const desk = await openDesk(t)
+  const [port] = await freePorts(1)
+  const server = createServer().listen(port, '127.0.0.1')
+  t.after(() => server.close())
+  await once(server, 'listening')
+  for (const [args, exitCode, message] of [
+    [
+      ['dev', '--port', `${port}`],
+      69,
+      `Cannot listen on port ${port}: another program uses it. Give another one with --port`,
+    ],
+    [[...dev, '--app-port', `${port}`, '--', 'true'], 69, 'Give another one with --app-port'],
+    [[...dev, '--data', '.'], 2, 'it holds files that are not from dev'],
+    [[...dev, '--hooks', '/raft'], 2, 'give its program after --'],
+    [[...dev, '--webhook', '/commands'], 2, 'give its program after --'],
+    [[...dev, '--webhook', 'commands', '--', 'true'], 2, 'Give a path such as /commands, with its first slash'],
+    [[...dev, '--webhook', '/commands', '--hooks', '--', 'true'], 2, "cannot be used with option '--hooks"],
+    [[...dev, '--', './missing'], 127, 'there is no such program'],
+    [['status'], 78, 'Cannot use an address in RAFT_SIDECAR_URL. Give http://host:port'],
+  ] as const) {
+    const ended = await desk.start(args, { RAFT_SIDECAR_URL: `http://127.0.0.1:${port}, ftp://127.0.0.1:${port}` })
+      .ended
+    assert.ok(ended.stderr.includes(message), ended.stderr)
+    assert.equal(ended.exitCode, exitCode)
+  }
+  assert.deepEqual(readdirSync(desk.directory), ['node_modules'])
+})
+
+test('with --webhook, each copy gets signed commands at exactly that path, and the greeting works', async (t) => {
+  const desk = await openDesk(t)
+  const listener = `
+    const { Webhook } = require(${JSON.stringify(join(project, 'node_modules/standardwebhooks'))})
+    require('node:http').createServer(async (request, response) => {
+      const body = await require('node:stream/consumers').text(request)
+      const { node, commands } = new Webhook(process.env.APP_SECRET).verify(body, request.headers)
+      console.log('heard', node, request.url, commands[0].command)
+      response.end('thanks')
+    }).listen(process.env.PORT, '127.0.0.1')`
+  const path = '/commands/?a=1&b=%2F$c'
+  const run = desk.start([...dev, '--nodes', '2', '--webhook', path, '--', process.execPath, '--eval', listener])
+  const [, url] = await run.printed(/The dashboard is at (\S+)\n/)
+  await desk.clientAt(url).propose('hello', { timeoutMs: 60_000 })
+  for (const n of [1, 2]) {
+    const [, heard] = await run.printed(new RegExp(`^app${n} \\| heard (.*)\n`, 'm'))
+    assert.equal(heard, `n${n} ${path} hello`)
+  }
+  const [, target = '', body = ''] = await run.printed(/curl '(\S+wait=delivered)' -d '(.*)'\n/)
+  const headers = { 'content-type': 'application/x-www-form-urlencoded' }
+  assert.equal((await fetch(`${target}&timeout=60s`, { method: 'POST', headers, body })).status, 200)
+  const [, suggested = ''] = await run.printed(/npx raft-sidecar (deliveries .*)\n/)
+  assert.match((await desk.start(suggested.split(' ')).ended).stdout, /{"hello":"world"}\n {2}answer {2}200 /)
+})
+
+test('dev ends with the exit code of its application, after its last line', async (t) => {
+  const desk = await openDesk(t)
+  const { exitCode, stdout } = await desk.start([...dev, '--', 'sh', '-c', 'printf last >&2; exit 7']).ended
+  assert.equal(exitCode, 7)
+  assert.match(stdout, /^app1 \| last\n(.*\n)*dev {2}\| app1 has ended with exit code 7\n/m)
+})
+
+test('Ctrl-C lets a worker finish its job, even if a shell around it ends at once', async (t) => {
+  const desk = await openDesk(t)
+  const application = `
+    import { once } from 'node:events'
+    import { setTimeout } from 'node:timers/promises'
+    import { createClient } from 'raft-sidecar/client'
+    const raft = createClient({ url: process.env.RAFT_SIDECAR_URL })
+    const stopping = once(process, 'SIGTERM')
+    const worker = raft.queue('slow').work(async () => {
+      console.log('working')
+      await stopping
+      // Longer than the children of a program that has exited get otherwise.
+      await setTimeout(1500)
+      return 'finished'
+    }, { stopOnSignals: false })
+    const { id } = await raft.queue('slow').add(null)
+    console.log(await raft.queue('slow').result(id))
+    await worker.stop()`
+  await writeFile(join(desk.directory, 'app.mjs'), application)
+  const run = desk.start([...dev, '--', 'sh', '-c', `'${process.execPath}' app.mjs; true`])
+  await run.printed(/app1 \| working/)
+  run.child.kill('SIGINT')
+  const { exitCode, stdout } = await run.ended
+  assert.match(stdout, /^app1 \| finished$/m)
+  assert.deepEqual([exitCode, desk.temporary()], [0, []])
+})
+
+test('three nodes serve their own copies while leaders are killed, and nothing survives a SIGKILL of dev', async (t) => {
+  const desk = await openDesk(t)
+  const application = `
+    import { createHooks } from 'raft-sidecar/hooks'
+    const { RAFT_NODE, RAFT_SIDECAR_URL, PORT, APP_SECRET } = process.env
+    await createHooks({ secret: APP_SECRET, apply: (command) => console.log('applied', command) }).listen(Number(PORT))
+    console.log(RAFT_NODE, RAFT_SIDECAR_URL, process.pid)`
+  await writeFile(join(desk.directory, 'app.mjs'), application)
+  const run = desk.start([
+    ...dev,
+    '--nodes',
+    '3',
+    '--kill',
+    '5s',
+    '--hooks',
+    '/raft',
+    '--',
+    process.execPath,
+    'app.mjs',
+  ])
+  const copies = await Promise.all(
+    [1, 2, 3].map((n) => run.printed(new RegExp(`^app${n} \\| n${n} (\\S+) (\\d+)\n`, 'm'))),
+  )
+  const urls = copies.map(([, url = '']) => url)
+  assert.equal(new Set(urls).size, 3)
+
+  const [, killed] = await run.printed(/Killed the leader n(\d)/)
+  await desk.clientAt(urls[Number(killed) - 1]).propose('afterwards', { wait: 'committed', timeoutMs: 120_000 })
+  for (const n of [1, 2, 3]) await run.printed(new RegExp(`^app${n} \\| applied afterwards$`, 'm'))
+
+  await run.printed(/^n\d {3}\| Became leader/m)
+
+  run.child.kill('SIGKILL')
+  await until('the deletion of the data', () => desk.temporary().length === 0)
+  await until('the end of the copies', () => copies.every(([, , pid = '']) => !isAlive(pid)))
+  for (const url of urls) await until(async () => (await listenError(Number(new URL(url).port))) === null)
+})
+
+/** The first process of a container may never collect a zombie. */
+function isAlive(pid: string): boolean {
+  try {
+    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'))
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,134 @@
+// A service moves from the library of release 0.6 to `atomic: true`. The sidecars are those of this release.
+
+import assert from 'node:assert/strict'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { before, describe, it } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import { build } from 'esbuild'
+import { extract, releaseOf, versionOfRelease } from '../../../../../scripts/harness/previous-release.ts'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { defineMachine } from '../../../../../src/js/machine/machine.ts'
+import { ignoreSidecarError, patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
+
+const wallets = {
+  state: () => ({ cents: new Map(Object.entries({ ada: 0, bob: 0 })), code: 0 }),
+  commands: {
+    transfer({ cents }, to: string, { version, setTimer, addJob }) {
+      cents.set('ada', cents.get('ada') - 1)
+      setTimer('draw', 5, this.draw)
+      addJob('receipts', to)
+      if (!cents.has(to)) throw new Error(`failed in ${version}`)
+      cents.set(to, cents.get(to) + 1)
+      return 'paid'
+    },
+    draw(state, _, { random }) {
+      state.code = random()
+    },
+  },
+}
+const atomic = defineMachine({ ...wallets, version: 2, atomic: true })
+
+/** A build of the whole release would take longer than the tests. */
+async function loadReleasedLibrary(): Promise<typeof defineMachine> {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-released-machine-'))
+  try {
+    await extract(releaseOf(versionOfRelease['0.6.0']), directory, ['src', 'package.json'])
+    const [entry, outfile] = [join(directory, 'src/machine/machine.ts'), join(directory, 'machine.cjs')]
+    await build({ entryPoints: [entry], outfile, bundle: true, platform: 'node', logLevel: 'error' })
+    return createRequire(outfile)(outfile).defineMachine
+  } finally {
+    await rm(directory, { recursive: true })
+  }
+}
+
+/** Makes transfers until the returned function is called. Every second one throws halfway. */
+function startLoad(instance, outcomes: string[]): () => Promise<void> {
+  let isOver = false
+  const load = (async () => {
+    for (let count = 0; !isOver; count++) {
+      const call = instance.transfer(count % 2 === 0 ? 'bob' : 'typo', patiently)
+      outcomes.push(await call.catch((error) => (error.cause ?? error).message))
+      await pause(10)
+    }
+  })()
+  return () => {
+    isOver = true
+    return load
+  }
+}
+
+/** The nodes do not compare the digests of different versions. These two versions have the same state. */
+function digestsOf(stage: Stage) {
+  return until('digests of all instances', async () => {
+    const answer = await stage.client().compareInstances({ timeoutMs: 60_000 }).catch(ignoreSidecarError)
+    const digests = new Set(answer?.instances.map(({ digest }) => digest))
+    return answer !== null && !digests.has(null) && digests
+  })
+}
+
+function stops(stage: Stage, reason: RegExp) {
+  return Promise.all([
+    stage.reported(reason),
+    stage.shows('n1', 'the reason', ({ problems }) => problems.some(({ what }) => reason.test(what))),
+  ])
+}
+
+describe('the library of release 0.6', {
+  skip: releaseOf(versionOfRelease['0.6.0']) === '' && 'needs the history',
+}, () => {
+  let defineReleased: typeof defineMachine
+
+  before(async () => {
+    defineReleased = await loadReleasedLibrary()
+  })
+
+  it('is replaced by atomic instances one by one under load, and then stops at their snapshot', async (t) => {
+    const stage = await Stage.start(3)
+    const loads = new Map<string, () => Promise<void>>()
+    const stopLoads = () => Promise.all([...loads.values()].map((stop) => stop()))
+    t.after(() => Promise.all([stopLoads(), stage.close()]))
+    const outcomes: string[] = []
+    const countOf = (outcome: string) => outcomes.filter((each) => each === outcome).length
+    const awaitMore = (outcome: string, least = countOf(outcome) + 20) =>
+      until(outcome, () => countOf(outcome) >= least)
+
+    for (const id of stage.ids) loads.set(id, startLoad(await stage.deploy(id, defineReleased(wallets)), outcomes))
+    const instances = []
+    for (const id of stage.ids) {
+      await awaitMore('failed in 1')
+      // The first new instance replays the whole log. The others begin with a snapshot of the old library.
+      if (id !== 'n1') await stage.client(id).snapshot()
+      await loads.get(id)?.()
+      const instance = await stage.deploy(id, atomic)
+      instances.push(instance)
+      loads.set(id, startLoad(instance, outcomes))
+      assert.equal((await digestsOf(stage)).size, 1)
+    }
+    await awaitMore('failed in 2')
+    await stopLoads()
+
+    assert.deepEqual(new Set(outcomes), new Set(['paid', 'failed in 1', 'failed in 2']))
+    const expected = { ada: -countOf('paid') - countOf('failed in 1'), bob: countOf('paid') }
+    for (const instance of instances)
+      assert.deepEqual(await instance.read(({ cents }) => Object.fromEntries(cents), patiently), expected)
+    assert.deepEqual(await stage.jobs('receipts', expected.bob), Array(expected.bob).fill('bob'))
+    await stage.agrees()
+    for (const id of stage.ids) assert.deepEqual((await stage.client(id).status(patiently)).machine?.findings, [])
+
+    await stage.client().snapshot()
+    // With version 1, it would stop at the version alone.
+    await stage.deploy('n1', defineReleased({ ...wallets, version: 2 }))
+    await stops(stage, /Cannot restore the snapshot: .* from a later release of raft-sidecar/)
+  })
+
+  it('stops at a log that declares atomic commands', async (t) => {
+    const stage = await Stage.start()
+    t.after(() => stage.close())
+    await (await stage.deploy('n1', atomic)).transfer('bob', patiently)
+    await stage.deploy('n1', defineReleased({ ...wallets, version: 2 }))
+    await stops(stage, /lacks the command \(atomic: true, from raft-sidecar 0\.7\)/)
+  })
+})

@@ -1,0 +1,34 @@
+// The time that `status` names follows the backups that `snapshot --keep` leaves, and a restore reaches it.
+
+import assert from 'node:assert/strict'
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { newestVersion } from '../../../../../src/common/cluster-version.ts'
+import { command } from '../../../../tools/cluster/command.ts'
+
+test('a restore reaches the time that the status names, and the new cluster names none', async (t) => {
+  const cluster = await ClusterProcesses.start({ size: 1 })
+  t.after(() => cluster.close())
+  const node = await cluster.leader()
+  await until('the newest version', async () => (await cluster.status('n1'))?.clusterVersion === newestVersion)
+  const earliest = async () => (await until('a status', () => cluster.status('n1'))).store?.backups?.earliestRestore
+  const backups = join(cluster.directory, 'backups')
+  await mkdir(backups)
+  const backUp = async () => JSON.parse((await command(node, 'snapshot', backups, '--keep', '2', '--json')).out).index
+  const [first, second] = [await backUp(), await backUp()]
+  assert.equal((await earliest())?.index, first)
+  await backUp()
+  assert.equal((await earliest())?.index, second)
+  const [, time = ''] = /^Restore +to any time since (\S+)$/m.exec((await command(node, 'status')).out) ?? []
+
+  await cluster.kill('n1', 'SIGTERM')
+  node.env = { ...node.env, DATA_DIR: join(cluster.directory, 'restored') }
+  const restored = await command(node, 'restore', backups, '--log', node.dataDir, '--until', time)
+  assert.equal(restored.exitCode, 0, restored.error)
+  cluster.start('n1')
+  await cluster.caughtUp('n1')
+  assert.equal(await earliest(), null)
+})

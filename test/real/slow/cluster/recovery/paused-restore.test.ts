@@ -1,0 +1,112 @@
+// `verify` says what a backup holds. After `restore --paused`, nothing runs until a person resumes it.
+
+import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../../scripts/harness/previous-release.ts'
+import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { createClient } from '../../../../../src/js/client/client.ts'
+import { runAt } from '../../../../tools/cli/command-line.ts'
+import { command } from '../../../../tools/cluster/command.ts'
+
+test('a restore of a backup of this release can begin paused', (t) => restorePaused(t))
+
+for (const name of ['0.6.0', '0.7.0'] as const) {
+  const commit = releaseOf(versionOfRelease[name])
+  const skip = commit === '' && 'needs the history of the repository'
+  test(`a restore of a backup of release ${name} can begin paused`, { skip }, async (t) => {
+    const release = await buildPreviousRelease(commit)
+    t.after(() => rm(release.directory, { recursive: true }))
+    await restorePaused(t, release.program)
+  })
+}
+
+/** `program` writes the backup. */
+async function restorePaused(t: TestContext, program?: string): Promise<void> {
+  const cluster = await ClusterProcesses.prepare({ size: 1 })
+  const sidecar = cluster.start('n1', program)
+  const [old, client] = [createClient({ url: sidecar.apiUrl }), createClient({ url: sidecar.apiUrl })]
+  t.after(() => Promise.allSettled([old.close(), client.close()]).finally(() => cluster.close()))
+  async function ok(...args: string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await runAt(sidecar.apiUrl, args)
+    assert.equal(exitCode, 0, stderr)
+    return stdout
+  }
+  const beat = { every: '100ms', job: { queue: 'beats' } } as const
+  const lastRuns = async () => {
+    const runs: Record<string, string | null> = {}
+    for await (const { name, last } of client.schedules()) runs[name] = last
+    return runs
+  }
+
+  await cluster.serve()
+  for (const name of ['mails', 'bills', 'held']) await old.queue(name).add(1, { id: 'old' })
+  await old.queue('held').configure({ paused: true })
+  const orders = old.queue('bills')
+  await orders.update('old', { delay: '1d' })
+  const worker = orders.work((_, { waitFor }) => waitFor('paid', { timeout: '1d' }))
+  for (const id of ['paid', 'unpaid', 'shipped']) await orders.add(1, { id })
+  await until('all waits', async () => (await orders.count({ state: 'delayed' })) === 4)
+  await worker.stop()
+  await orders.runAllNow({ state: 'delayed' })
+  await old.schedule('beat', beat)
+  await old.schedule('tick', { every: '100ms', command: 'tick' })
+  await until('the first beat', async () => (await old.queue('beats').info()).waiting > 0)
+  const backup = join(cluster.directory, 'backup')
+  assert.doesNotMatch(await ok('snapshot', backup), /may not show/)
+  await cluster.kill('n1')
+  await rm(sidecar.dataDir, { recursive: true })
+
+  const verified = JSON.parse(await ok('verify', backup, '--json'))
+  const waiting = Object.fromEntries(
+    verified.queues.map(({ name, jobs }: { name: string; jobs: { waiting: number } }) => [name, jobs.waiting]),
+  )
+  assert.deepEqual([verified.schedules, verified.members, waiting.mails], [2, ['n1'], 1])
+  assert.match(await ok('verify', backup), /is intact.*^held \(paused\) +1 /ms)
+  const restored = await command(sidecar, 'restore', backup, '--paused')
+  assert.equal(restored.exitCode, 0, restored.error)
+  cluster.start('n1')
+  await cluster.serve()
+
+  // The application starts as always. A new schedule shows that due times would have run by now.
+  const ran: string[] = []
+  for (const name of ['mails', 'bills', 'held', 'new'])
+    client.queue(name).work(({ id }) => void (id.endsWith('paid') || ran.push(name)))
+  const before = await lastRuns()
+  await client.schedule('beat', beat)
+  await client.schedule('new', { every: '300ms', job: { queue: 'new' } })
+  await until('two jobs of the new schedule', () => ran.length >= 2)
+  await client.unschedule('new')
+  const ofBackup = () => ran.filter((name) => name !== 'new')
+  assert.deepEqual([ofBackup(), await lastRuns()], [[], before])
+  assert.equal((await client.queue('beats').info()).waiting, waiting.beats)
+  assert.match(await ok('why'), /3 queues and 2 schedules are paused since a restore/)
+  assert.deepEqual(
+    (await ok('resume')).match(/^(queue|schedule) +\w+/gm)?.map((line) => line.split(' ').at(-1)),
+    [...['beats', 'bills', 'mails'], ...['beat', 'tick']],
+  )
+
+  // In this order, a repeated webhook of a workflow that has finished since the backup is not late.
+  assert.match(await ok('send', 'bills', 'shipped', 'paid'), /^accepted/)
+  await ok('cancel', 'bills', 'shipped')
+  assert.match(await ok('send', 'bills', 'shipped', 'paid'), /^duplicate/)
+
+  assert.match(await ok('send', 'bills', 'paid', 'paid'), /^accepted/)
+  assert.match(
+    await ok('resume'),
+    /These waits time out .*\nAfter that, cancel .*\nQUEUE .*\nbills +unpaid +paid +\S+Z\n$/,
+  )
+
+  await ok('resume', '--queue', 'mails')
+  await ok('resume', '--schedule', 'tick')
+  await until('the mail and a tick', async () => ofBackup().length > 0 && (await lastRuns()).tick !== before.tick)
+  assert.deepEqual([ofBackup(), (await lastRuns()).beat], [['mails'], before.beat])
+  assert.equal((await runAt(sidecar.apiUrl, ['resume', '--schedule', 'tick'])).exitCode, 4)
+
+  assert.match(await ok('resume', '--all'), /^Resumed 3 queues and schedules\n\nThese waits time out now.*unpaid/s)
+  await until('the bill and a beat', async () => ofBackup().length > 1 && (await lastRuns()).beat !== before.beat)
+  assert.deepEqual([ofBackup(), (await client.queue('held').info()).settings.paused], [['mails', 'bills'], true])
+  assert.doesNotMatch(await ok('why'), /since a restore/)
+}

@@ -1,0 +1,138 @@
+// Real processes go back to a time inside their data directories, as the runbook does it.
+
+import assert from 'node:assert/strict'
+import { mkdir, readdir, writeFile } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { ClusterProcesses, type SidecarProcess } from '../../../../../scripts/harness/processes.ts'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { loadDirectoryConfig } from '../../../../../src/server/config/config.ts'
+import { runAt } from '../../../../tools/cli/command-line.ts'
+
+let cluster: ClusterProcesses
+let n1: SidecarProcess
+let n2: SidecarProcess
+let backups: string
+/** For each value of the key, a time at which it had that value. */
+const times = new Map<string, string>()
+
+before(async () => {
+  cluster = await ClusterProcesses.start({ size: 2 })
+  await cluster.serve()
+  n1 = cluster.get('n1')
+  n2 = cluster.get('n2')
+  backups = join(n1.dataDir, 'backups')
+  await mkdir(backups)
+  await writeHistory('early', 'middle', 'late', 'wrong')
+})
+after(() => cluster.close())
+
+function run({ env, apiUrl }: SidecarProcess, ...words: string[]) {
+  return runAt(apiUrl, words, { directoryConfig: () => loadDirectoryConfig(env, cluster.directory) })
+}
+
+async function succeeds(node: SidecarProcess, ...words: string[]) {
+  const { exitCode, stdout, stderr } = await run(node, ...words, '--json')
+  assert.equal(exitCode, 0, stdout + stderr)
+  return { ...JSON.parse(stdout), stderr }
+}
+
+function call({ id, apiUrl }: SidecarProcess, request: RequestInit = {}): Promise<string> {
+  return until(`${id} to answer`, async () => {
+    const response = await fetch(`${apiUrl}/v1/kv/price?timeout=2s`, request).catch(() => null)
+    return response?.ok ? await response.text() : null
+  })
+}
+
+/** Takes a backup, writes the values, and stops all nodes. */
+async function writeHistory(...values: readonly string[]): Promise<void> {
+  await call(n1, { method: 'PUT', body: 'first' })
+  await succeeds(n1, 'snapshot', backups, '--keep', '9')
+  for (const body of values) {
+    await call(n1, { method: 'PUT', body })
+    const time = await lastTime()
+    times.set(body, time)
+    await until('the time of the log to advance', async () => {
+      await call(n1, { method: 'PUT', body })
+      return (await lastTime()) > time
+    })
+  }
+  await stop()
+}
+
+async function lastTime(): Promise<string> {
+  const index = String((await cluster.status('n1'))?.commitIndex)
+  return until('the entry to be on the disk', async () => {
+    const { stdout } = await run(n1, 'log', 'dump', n1.dataDir, '--from', index, '--json')
+    return /"type":"entry".*?"timestamp":"(.*?)"/.exec(stdout)?.[1] ?? null
+  })
+}
+
+const stop = () => Promise.all([n1, n2].map(({ id }) => cluster.kill(id, 'SIGTERM')))
+const restore = (value: string) => succeeds(n1, 'restore', backups, '--replace', '--until', String(times.get(value)))
+const namesOf = async ({ dataDir }: SidecarProcess) => (await readdir(dataDir)).filter((name) => !/^owner-/.test(name))
+
+async function startsWith(value: string, ...nodes: readonly SidecarProcess[]): Promise<void> {
+  for (const { id } of nodes) cluster.start(id)
+  for (const node of nodes) assert.match(await call(node), new RegExp(value))
+}
+
+test('a refused command moves no file', async () => {
+  const names = await namesOf(n1)
+  const backup = join(backups, String((await readdir(backups))[0]))
+  const renamed = { ...n1, env: { ...n1.env, CLUSTER: 'other' } }
+  assert.match((await run(renamed, 'restore', backup, '--replace')).stderr, /not from the cluster other/)
+  assert.match((await run(n1, 'restore', backups, '--replace', '--until', '1')).stderr, /Cannot go back/)
+  assert.match((await run(n1, 'restore', backups, '--replace')).stderr, /Give one backup, or add --until/)
+  assert.match((await run(n1, 'restore', backups, '--replace', '--until', '2100-01-01 10:00Z')).stderr, /the future/)
+  assert.match((await run(n1, 'recover', n1.dataDir, '--replace')).stdout, /Nothing was changed/)
+  assert.match((await run(n1, 'recover', n1.dataDir, '--accept-loss')).stderr, /either a new data directory or/)
+  assert.match((await run(n1, 'reset', '--undo')).stderr, /has no old files/)
+  assert.match((await run({ ...n1, env: {} }, 'reset')).stderr, /add --instance NAME/)
+  assert.deepEqual(await namesOf(n1), names)
+})
+
+test('nodes that were all reset found no cluster, and a repeated undo brings their data back', async () => {
+  await succeeds(n1, 'reset')
+  const { oldDirectory } = await succeeds(n2, 'reset')
+  assert.deepEqual(await namesOf(n2), ['join-only', basename(oldDirectory)])
+  for (const { id } of [n1, n2]) cluster.start(id)
+  await until('n1 to wait although n2 answers', async () => {
+    const response = await fetch(`${n1.apiUrl}/v1/status`).catch(() => null)
+    return /was reset.*n2 \(it has no cluster either\)/.test((await response?.text()) ?? '')
+  })
+  assert.equal((await run(n1, 'reset')).exitCode, 75)
+  await stop()
+  await succeeds(n2, 'reset')
+  for (const node of [n1, n2, n1]) await succeeds(node, 'reset', '--undo')
+  await startsWith('wrong', n1, n2)
+  await stop()
+})
+
+test('a node does not take a half-replaced directory for an empty one', async () => {
+  const { oldDirectory } = await succeeds(n2, 'reset')
+  const marker = { from: 'replacing-files', to: basename(oldDirectory), areOldFilesOut: true }
+  await writeFile(join(n2.dataDir, 'replacing'), JSON.stringify(marker))
+  await writeFile(join(n2.dataDir, 'restoring'), '')
+  cluster.start('n2')
+  assert.equal(await cluster.exit('n2'), 65)
+  assert.match((await succeeds(n2, 'reset', '--undo')).stderr, /was interrupted/)
+  assert.ok((await namesOf(n2)).includes('metafile'))
+})
+
+test('each further restore finds the log that holds its time', async () => {
+  const first = await restore('middle')
+  assert.match(first.stderr, /Keeps everything .*\nLoses .*will be kept in /s)
+  assert.equal((await restore('middle')).index, first.index)
+  await succeeds(n2, 'reset')
+  await startsWith('middle', n2, n1)
+  await writeHistory('restored', 'wrong again')
+  for (const value of ['restored', 'early', 'late']) {
+    await restore(value)
+    await startsWith(value, n1)
+    await stop()
+  }
+  await succeeds(n1, 'reset', '--undo', first.oldDirectory)
+  await succeeds(n1, 'recover', n1.dataDir, '--replace', '--accept-loss')
+  await startsWith('wrong(?! again)', n1)
+})

@@ -1,0 +1,5 @@
+import { pythons } from '../../../tools/languages/languages.ts'
+import { quick } from '../../../tools/languages/scenarios/quick.ts'
+import { runScenarios } from '../../../tools/languages/scene.ts'
+
+for (const python of pythons) runScenarios(python, quick)

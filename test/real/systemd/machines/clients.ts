@@ -1,0 +1,108 @@
+// Clients that write through HAProxy. They repeat a failed request with the same key, and count the failures.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { until } from '../../../../scripts/harness/until.ts'
+
+const url = 'http://10.0.0.254:8200/writes'
+const clients = 8
+const pauseMs = 50
+/** No client waits longer for an answer. */
+const timeoutMs = 10_000
+
+export class Clients {
+  /** Keys and indexes of all acknowledged writes that must not be lost. */
+  readonly acknowledged = new Map<string, number>()
+  /** Number of acknowledged writes of each client. */
+  readonly #written: number[] = Array(clients).fill(0)
+  /** Number of requests that a sidecar has refused because of the application's token. */
+  lockedOut = 0
+  #requests = 0
+  #failures = new Map<string, number>()
+  #longestMs = 0
+  #isStopping = false
+  #done: Promise<unknown> = Promise.resolve()
+
+  start(): void {
+    this.#done = Promise.all(Array.from({ length: clients }, (_, client) => this.#write(client)))
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    await this.#done
+  }
+
+  /** Resolves after this many more acknowledged writes of each client. */
+  async write(more: number): Promise<void> {
+    const goals = this.#written.map((count) => count + more)
+    await until(`${more} more writes of each client`, () =>
+      goals.every((goal, client) => Number(this.#written[client]) >= goal),
+    )
+  }
+
+  /** Number of failed requests since the last report. */
+  get failed(): number {
+    return [...this.#failures.values()].reduce((sum, count) => sum + count, 0)
+  }
+
+  /** Longest wait for a write since the last report. */
+  get longestMs(): number {
+    return this.#longestMs
+  }
+
+  /**
+   * What the clients have seen since the last report. A write is waited for from its first attempt to its
+   * acknowledgement.
+   */
+  report(): string {
+    const reasons = [...this.#failures].map(([reason, count]) => `${count} × ${reason}`).join(', ')
+    const figures = `${this.#requests} requests, ${this.failed} failed, longest wait ${Math.round(this.#longestMs)} ms`
+    this.#requests = 0
+    this.#failures = new Map()
+    this.#longestMs = 0
+    return reasons === '' ? figures : `${figures} (${reasons})`
+  }
+
+  /** Writes that a runbook gives up may be lost. */
+  forget(isGivenUp: (key: string, index: number) => boolean): void {
+    for (const [key, index] of this.acknowledged) if (isGivenUp(key, index)) this.acknowledged.delete(key)
+  }
+
+  async #write(client: number): Promise<void> {
+    for (let number = 1; !this.#isStopping; number++) {
+      const key = `${client}-${number}`
+      const startedMs = performance.now()
+      for (;;) {
+        const answer = await send(key)
+        this.#requests += 1
+        this.#longestMs = Math.max(this.#longestMs, performance.now() - startedMs)
+        if (typeof answer === 'number') {
+          this.acknowledged.set(key, answer)
+          this.#written[client] = number
+          break
+        }
+        if (/^40[13] /.test(answer)) this.lockedOut += 1
+        this.#failures.set(answer, (this.#failures.get(answer) ?? 0) + 1)
+        await delay(pauseMs)
+        if (this.#isStopping) return
+      }
+      await delay(pauseMs)
+    }
+  }
+}
+
+/** Returns the index of the write, or why the request failed. */
+async function send(key: string): Promise<number | string> {
+  try {
+    const response = await fetch(url, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', 'idempotency-key': key },
+      body: JSON.stringify({ key, value: key }),
+      signal: AbortSignal.timeout(timeoutMs),
+    })
+    const text = await response.text()
+    if (response.status === 200) return (JSON.parse(text) as { readonly index: number }).index
+    return `${response.status} ${/"code":"([^"]+)"/.exec(text)?.[1] ?? 'from HAProxy'}`
+  } catch (error) {
+    return error instanceof Error && error.name === 'TimeoutError' ? 'no answer in 10 s' : 'no connection'
+  }
+}

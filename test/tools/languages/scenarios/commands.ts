@@ -1,0 +1,70 @@
+// Commands for a listener, and for a node whose instance is set aside.
+
+import assert from 'node:assert/strict'
+import { until } from '../../../../scripts/harness/until.ts'
+import { startServer } from '../../delivery/test-server.ts'
+import type { Fields } from '../protocol.ts'
+import { NodeProxy } from '../proxy.ts'
+import type { Scenarios } from '../scene.ts'
+
+export const commands: Scenarios = {
+  async 'calls that wait for delivery stay with the listener of the first address, and propose each command once'(s) {
+    const heard = new Map<number, string>()
+    let isDown = true
+    const server = await startServer((_request, body, response) => {
+      const { node, commands } = JSON.parse(String(body))
+      if (node !== 'n1') return response.end()
+      if (!isDown) for (const { index, command } of commands) heard.set(index, command)
+      return response.writeHead(isDown ? 503 : 204).end()
+    })
+    const cluster = await s.startCluster({ size: 2, env: () => ({ APP_WEBHOOK_URL: server.url }) })
+    s.t.after(() => server.stop())
+    await cluster.serve()
+    const proxy = await NodeProxy.withDriver(s)
+    await s.start({ url: [proxy.url, cluster.get('n2').apiUrl] })
+    const wait = 'delivered'
+    await s.call('propose', { command: 'a' })
+    await assert.rejects(s.call('barrierDelivered', { timeout: 500 }))
+
+    // Any other call would move to n2 after this error, or after a lost answer.
+    const problem = { code: 'apply-pending', detail: 'Not delivered yet', outcome: 'committed', index: 1, term: 1 }
+    await proxy.answer({ request: /wait=delivered/, status: 504, body: JSON.stringify(problem) })
+    const assertHeard = ({ index }: Fields) => assert.ok(heard.has(Number(index)))
+    const calls = Promise.all([
+      ...[...'bcdef'].map((command) => s.call('propose', { command, wait }).then(assertHeard)),
+      s.call('propose', { command: 'g', wait, key: 'g' }).then(assertHeard),
+      s.call<Fields[]>('proposeBatch', { commands: ['h', 'i'], wait }).then((all) => all.map(assertHeard)),
+    ])
+    await until('a repeat', () => proxy.sent.split(/idempotency-key: g\r/i).length > 2)
+    proxy.losesAnswerTo = /wait=delivered/
+    await proxy.answer(null)
+    await s.call('propose', { command: 'j' })
+    isDown = false
+    await calls
+    const { position } = await s.call('barrierDelivered')
+    assert.equal(position, Math.max(...heard.keys()))
+    assert.deepEqual([...heard.values()].sort(), [...'abcdefghij'])
+
+    isDown = true
+    await s.start({ url: cluster.get('n2').apiUrl })
+    const { index } = await s.call('propose', { command: 'k', wait })
+    await assert.rejects(s.call('skipStrict', { index }), { code: 'already-applied' })
+  },
+
+  async 'typescript, python: a wrong `wait` is refused with the choices'(s) {
+    const refusal = { code: 'invalid-parameter', message: /it takes .*delivered/ }
+    await assert.rejects(s.call('propose', { command: 0, wait: 'heard' }), refusal)
+  },
+
+  async 'a proposal that meets an instance that is set aside fails at once, or goes on to the next address'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const problem = { code: 'set-aside', detail: 'The instance differs', outcome: 'not_applied' }
+    await proxy.answer({ request: /^POST \/v1\/commands/, status: 503, body: JSON.stringify(problem) })
+    const args = { command: 0, wait: 'committed' }
+    await assert.rejects(s.call('propose', args), { code: 'set-aside', message: /The instance differs/ })
+    assert.equal(proxy.sent.match(/POST \/v1\/commands/g)?.length, 1)
+    await s.start({ url: [proxy.url, s.url] })
+    assert.ok(Number((await s.call('propose', args)).index) > 0)
+    assert.equal(proxy.sent.match(/POST \/v1\/commands/g)?.length, 2)
+  },
+}
