@@ -1,4 +1,4 @@
-// Writes messages of this version: `node --import tsx test/alone/peers/write-fixtures.ts test/peers/fixtures/VERSION.jsonl`.
+// Writes messages of this version: `node --import tsx test/alone/peers/write-fixtures.ts FILE`.
 // Run it again for every change until the release is published, and never after that.
 
 import assert from 'node:assert/strict'

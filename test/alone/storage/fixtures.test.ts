@@ -1,5 +1,5 @@
 // This version must read every data directory that earlier versions wrote. Their contents are in fixture-contents.ts.
-// `node --import tsx test/alone/storage/write-fixtures.ts test/storage/fixtures/VERSION NAME…` wrote them. A version with a
+// `node --import tsx test/alone/storage/write-fixtures.ts DIRECTORY NAME…` wrote them. A version with a
 // new format adds a directory. Existing directories never change.
 
 import assert from 'node:assert/strict'

@@ -17,8 +17,9 @@ export interface ReleasedKit {
   textOf(store: ReleasedStore): Promise<string>
 }
 
-const kit = 'test/tools/store/store-kit.ts'
-const sources = [kit, 'test/tools/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
+/** These are the paths within that release. */
+const kit = 'test/store/store-kit.ts'
+const sources = [kit, 'test/entries.ts', 'src/store', 'src/raft', 'src/json', 'src/storage', ':(glob)src/*.ts']
 
 /** Why the store cannot be loaded, or false. */
 export function whyNoReleasedStore(): string | false {

@@ -1,6 +1,6 @@
 // What a scenario works with, and the function that runs scenarios. They run at the same time, and share one node and
 // one driver unless they start their own. They look at the cluster through its HTTP API, and not through the client.
-// `SCENARIO=words npm test -- clients/go` runs only those with these words in their titles.
+// `SCENARIO=words npm test -- languages/go.test` runs only those with these words in their titles.
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it, type TestContext } from 'node:test'

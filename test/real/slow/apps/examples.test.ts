@@ -284,7 +284,7 @@ threading.Event().wait()`
 
 describe('the limiter in Go', { skip: whyNoGo() }, () => {
   let directory = ''
-  const limiter = join(import.meta.dirname, 'go/limiter')
+  const limiter = join(import.meta.dirname, '../../../apps/go/limiter')
   /** Builds in the limiter's module, which knows where the package is. */
   const build = (...files: string[]) =>
     execFileSync('go', ['build', '-buildvcs=false', '-o', directory, ...files], { cwd: limiter })

@@ -18,7 +18,7 @@ type Seats = Machine<
 
 /** The example imports the package by its name, which resolves only from the example's own folder. */
 async function startRules() {
-  const { seats }: { seats: Seats } = await import(new URL('seats/seats.mjs', import.meta.url).href)
+  const { seats }: { seats: Seats } = await import(new URL('../../../apps/seats/seats.mjs', import.meta.url).href)
   return testMachine(seats)
 }
 

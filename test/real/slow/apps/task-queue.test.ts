@@ -71,7 +71,7 @@ test('the service hashes each task once, finds copies, and reads nothing outside
 })
 
 test('the whole service is under 100 lines', async () => {
-  const folder = join(import.meta.dirname, 'task-queue')
+  const folder = join(import.meta.dirname, '../../../apps/task-queue')
   const files = await Promise.all((await readdir(folder)).map((name) => readFile(join(folder, name), 'utf8')))
   const lines = files.reduce((sum, file) => sum + file.split('\n').length - 1, 0)
   assert.ok(lines < 100, `it has ${lines}: simplify it, because it shows how little an application needs`)

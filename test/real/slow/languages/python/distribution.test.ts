@@ -87,7 +87,14 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
   })
 
   it('passes ruff check and ruff format', { skip: whyNo('ruff') }, async () => {
-    const options = ['--no-cache', '--config', 'pyproject.toml', '.', join(project, 'test/tools/languages')]
+    const options = [
+      '--no-cache',
+      '--config',
+      'pyproject.toml',
+      '.',
+      join(project, 'test/tools/languages'),
+      import.meta.dirname,
+    ]
     await run(source, 'ruff', 'check', ...options)
     await run(source, 'ruff', 'format', '--check', ...options)
   })

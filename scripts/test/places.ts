@@ -1,0 +1,24 @@
+// How a test file runs follows from its path alone. test/README.md describes the folders.
+
+export interface TestPlace {
+  /** The option that selects the file, or null for a file of the plain `npm test`. */
+  readonly option: '--slow' | '--long' | null
+  /** It checks a promise that holds only while each process gets a processor in time, so it runs after all others. */
+  readonly isQuiet: boolean
+  /** It mostly waits for other processes, so V8's optimiser costs more than it saves. */
+  readonly isReal: boolean
+  /** The files with the same group share a process. */
+  readonly group: string
+}
+
+/** Throws for a file outside of the three kinds of tests. */
+export function placeOf(file: string): TestPlace {
+  if (!/^test\/(alone|sim|real\/(quick|slow|long))\//.test(file))
+    throw new Error(`Cannot tell how ${file} runs: move it into one of the folders that test/README.md lists`)
+  const option = file.includes('/long/') ? '--long' : file.includes('/slow/') ? '--slow' : null
+  const isQuiet = file.includes('/quiet/')
+  // These files are many and short, so a process for each would take longer than their tests.
+  const subject = /^test\/(alone|real\/quick)\/[^/]+/.exec(file)?.[0]
+  const group = subject === undefined || option !== null || isQuiet ? file : subject
+  return { option, isQuiet, isReal: file.startsWith('test/real/'), group }
+}

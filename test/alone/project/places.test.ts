@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { placeOf } from '../../../scripts/test/places.ts'
+
+test('the folders of a test decide which command runs it, and whether it shares its process', () => {
+  for (const [file, option, isQuiet, group = file] of [
+    ['test/alone/store/jobs/a.test.ts', null, false, 'test/alone/store'],
+    ['test/alone/store/long/a.test.ts', '--long', false],
+    ['test/sim/disks/a.test.ts', null, false],
+    ['test/real/quick/cli/a.test.ts', null, false, 'test/real/quick/cli'],
+    ['test/real/quick/a.test.ts', null, false],
+    ['test/real/quick/quiet/a.test.ts', null, true],
+    ['test/real/slow/cluster/long-log.test.ts', '--slow', false],
+    ['test/real/long/quiet/a.test.ts', '--long', true],
+  ] as const) {
+    const place = placeOf(file)
+    assert.deepEqual([place.option, place.isQuiet, place.group], [option, isQuiet, group], file)
+  }
+})
+
+test('a test outside of the known folders is refused', () => {
+  for (const file of ['test/a.test.ts', 'test/real/a.test.ts', 'test/tools/a.test.ts'])
+    assert.throws(() => placeOf(file), /Cannot tell how/)
+})
