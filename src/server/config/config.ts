@@ -1,5 +1,5 @@
-// Turns the environment into one frozen Config. Only src/server/config reads process.env, and the rest of the code can trust
-// the values.
+// Turns the environment into one frozen Config. Only src/server/config reads process.env, and the rest of the code can
+// trust the values.
 
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'

@@ -6,7 +6,9 @@
 
 import { since } from '../../common/cluster-version.ts'
 
-/** The heap that the store takes is at most this multiple of its count. test/alone/store/long/heap.test.ts measures it. */
+/**
+ * The heap that the store takes is at most this multiple of its count. test/alone/store/long/heap.test.ts measures it.
+ */
 export const heapPerCountedByte = 1.5
 
 export class Size {

@@ -1,5 +1,5 @@
-// What the compiler must take and refuse. It never runs: `npm run check` compiles it, and test/real/slow/package/ compiles it
-// against the installed package.
+// What the compiler must take and refuse. It never runs: `npm run check` compiles it, and test/real/slow/package/
+// compiles it against the installed package.
 
 import { type CommandContext, type Commands, defineMachine } from '../../../src/js/machine/machine.ts'
 import { testMachine } from '../../../src/js/testing/testing.ts'

@@ -1,5 +1,5 @@
-// Writes data directories of this version: `node --import tsx test/alone/storage/write-fixtures.ts DIRECTORY NAME…`. It never
-// overwrites files. The data is written to a disk in memory first, so every run produces the same bytes.
+// Writes data directories of this version: `node --import tsx test/alone/storage/write-fixtures.ts DIRECTORY NAME…`. It
+// never overwrites files. The data is written to a disk in memory first, so every run produces the same bytes.
 
 import assert from 'node:assert/strict'
 import { mkdir, writeFile } from 'node:fs/promises'

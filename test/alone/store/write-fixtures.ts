@@ -1,5 +1,5 @@
-// Writes a log with its results, and two snapshots of it: `node --import tsx test/alone/store/write-fixtures.ts VERSION`.
-// Run it on the release of that cluster version. It never overwrites files.
+// Writes a log with its results, and two snapshots of it: `node --import tsx test/alone/store/write-fixtures.ts
+// VERSION`. Run it on the release of that cluster version. It never overwrites files.
 
 import assert from 'node:assert/strict'
 import { mkdir, writeFile } from 'node:fs/promises'

@@ -1,5 +1,6 @@
-// npm run test:faults: faults with real processes. A cluster in namespaces under faults of every kind (test/real/faults/),
-// exactly once under SIGKILL (test/tools/cluster/exactly-once/), or one scenario of test/tools/cluster/scenarios/.
+// npm run test:faults: faults with real processes. A cluster in namespaces under faults of every kind
+// (test/real/faults/), exactly once under SIGKILL (test/tools/cluster/exactly-once/), or one scenario of
+// test/tools/cluster/scenarios/.
 
 import { parseArgs } from 'node:util'
 import { messageOf } from '../../../src/server/base/errors.ts'

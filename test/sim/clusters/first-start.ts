@@ -1,5 +1,5 @@
-// The first start of a node, as in src/server/sidecar/first-start.ts: the production code asks the addresses in MEMBERS until
-// the node has found its cluster, or may found it.
+// The first start of a node, as in src/server/sidecar/first-start.ts: the production code asks the addresses in MEMBERS
+// until the node has found its cluster, or may found it.
 
 import { formatAddress } from '../../../src/server/config/address.ts'
 import { emptyState } from '../../../src/server/founding/empty-state.ts'

@@ -462,7 +462,8 @@ test('workers in a thread warn once that they get no signals, unless `stopOnSign
   }
 })
 
-// A lock outlasts only a quick restart, which a busy machine cannot promise. See `restarts` in test/tools/languages/scenarios/.
+// A lock outlasts only a quick restart, which a busy machine cannot promise. See `restarts` in
+// test/tools/languages/scenarios/.
 test('a restart of the sidecar repeats no job', async (t) => {
   const { raft } = start(t)
   const queue = raft.queue('restart')
