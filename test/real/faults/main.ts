@@ -4,9 +4,9 @@
 
 import { parseArgs } from 'node:util'
 import { messageOf } from '../../../src/server/base/errors.ts'
-import { type Scenario, type Size, scenarios } from '../../faults/cluster/scenarios/long-forms.ts'
 import { describeReport } from '../../tools/cluster/exactly-once/report.ts'
 import { soak } from '../../tools/cluster/exactly-once/soak.ts'
+import { type Scenario, type Size, scenarios } from '../../tools/cluster/scenarios/long-forms.ts'
 import { Stage } from '../../tools/cluster/scenarios/stage.ts'
 import { type Hunt, hunts } from './bugs.ts'
 import { groupBy } from './checkers/checker.ts'

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { JobError } from '../../../../src/js/client/client.ts'
-import { patient } from '../../../tools/cluster/scenarios/actor-messages.ts'
-import type { Figure, Stage } from '../../../tools/cluster/scenarios/stage.ts'
+import { patient } from './actor-messages.ts'
+import type { Figure, Stage } from './stage.ts'
 
 export async function keepsJobs(stage: Stage, disturb: () => Promise<Figure[]>): Promise<Figure[]> {
   const queue = stage.nodes[0].client.queue<string, string>('kept')

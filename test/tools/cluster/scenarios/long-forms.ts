@@ -1,22 +1,15 @@
 // The scenarios of `npm run test:faults -- --only NAME`. scenarios.test.ts has their short forms.
 
 import { previousClusterVersion, previousRelease } from '../../../../scripts/harness/previous-release.ts'
-import { bullMqUnderKills, runningBullMqJob } from '../../../tools/cluster/scenarios/bullmq.ts'
-import { callUnderKills } from '../../../tools/cluster/scenarios/calls.ts'
-import { scale, upgradeTenVoters } from '../../../tools/cluster/scenarios/fleet.ts'
-import { jobsDuring, jobsUnderKills } from '../../../tools/cluster/scenarios/jobs.ts'
-import { ordersUnderKills } from '../../../tools/cluster/scenarios/orders.ts'
-import { scheduleUnderKills } from '../../../tools/cluster/scenarios/schedule.ts'
-import {
-  blockOwner,
-  cutOffHolder,
-  heldLock,
-  killOwners,
-  restartAll,
-  runningJob,
-} from '../../../tools/cluster/scenarios/sessions.ts'
-import type { Figure, Stage, StageOptions } from '../../../tools/cluster/scenarios/stage.ts'
+import { bullMqUnderKills, runningBullMqJob } from './bullmq.ts'
+import { callUnderKills } from './calls.ts'
+import { scale, upgradeTenVoters } from './fleet.ts'
+import { jobsDuring, jobsUnderKills } from './jobs.ts'
 import { keepsJobs } from './kept-jobs.ts'
+import { ordersUnderKills } from './orders.ts'
+import { scheduleUnderKills } from './schedule.ts'
+import { blockOwner, cutOffHolder, heldLock, killOwners, restartAll, runningJob } from './sessions.ts'
+import type { Figure, Stage, StageOptions } from './stage.ts'
 
 /** Each scenario has its own defaults. */
 export interface Size {
