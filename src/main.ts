@@ -24,7 +24,7 @@ async function main(): Promise<void> {
   const { runCommandLine } = await import('./cli/program.ts')
   const { terminalEnvironment } = await import('./cli/environment.ts')
   const environment = terminalEnvironment(async (...given) =>
-    (await import('./server/sidecar/ask-nodes.ts')).askNodes(...given),
+    (await import('./cli/offline/ask-nodes.ts')).askNodes(...given),
   )
   process.exitCode = await runCommandLine(process.argv, environment)
 }

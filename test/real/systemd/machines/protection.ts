@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { until } from '../../../../scripts/harness/until.ts'
-import { askNodes } from '../../../../src/server/sidecar/ask-nodes.ts'
+import { askNodes } from '../../../../src/cli/offline/ask-nodes.ts'
 import type { Machine } from './machine.ts'
 
 /** A node changes its protection only by a restart, and the next restart takes longer than this. */

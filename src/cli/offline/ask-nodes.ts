@@ -3,13 +3,13 @@
 
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
-import type { AskNodes } from '../../cli/environment.ts'
-import { messageOf } from '../base/errors.ts'
-import { type Address, formatAddress, parseAddress } from '../config/address.ts'
-import type { Asked } from '../founding/others.ts'
-import { introduce } from '../peers/introductions/introducing.ts'
-import { peerSettings } from '../peers/settings.ts'
-import { readCredentials } from './peer-credentials.ts'
+import { messageOf } from '../../server/base/errors.ts'
+import { type Address, formatAddress, parseAddress } from '../../server/config/address.ts'
+import type { Asked } from '../../server/founding/others.ts'
+import { introduce } from '../../server/peers/introductions/introducing.ts'
+import { peerSettings } from '../../server/peers/settings.ts'
+import { readCredentials } from '../../server/sidecar/peer-credentials.ts'
+import type { AskNodes } from '../environment.ts'
 
 const patienceMs = 3000
 const connectTimeoutMs = 500
