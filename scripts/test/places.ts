@@ -15,7 +15,7 @@ export interface TestPlace {
 export function placeOf(file: string): TestPlace {
   if (!/^test\/(alone|sim|real\/(quick|slow|long))\//.test(file))
     throw new Error(`Cannot tell how ${file} runs: move it into one of the folders that test/README.md lists`)
-  const option = file.includes('/long/') ? '--long' : file.includes('/slow/') ? '--slow' : null
+  const option = file.includes('/long/') ? '--long' : file.startsWith('test/real/slow/') ? '--slow' : null
   const isQuiet = file.includes('/quiet/')
   // These files are many and short, so a process for each would take longer than their tests.
   const subject = /^test\/(alone|real\/quick)\/[^/]+/.exec(file)?.[0]

@@ -1,7 +1,7 @@
 // Runs every example of the README and the manual. A comment "prints: TEXT" names a part of the output. Only the ports
-// are replaced. kit/manual-examples.ts explains the comments before a block.
+// are replaced. test/tools/cluster/manual-examples.ts explains the comments before a block.
 //
-// For one page: PAGE=docs/jobs/jobs.md npm test -- cluster/manual
+// For one page: PAGE=docs/jobs/jobs.md npm test -- cluster/manual.test
 
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'

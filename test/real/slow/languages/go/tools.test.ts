@@ -1,5 +1,5 @@
 // Runs `gofmt` and `go vet` on every module, and the tests in this folder with the race detector.
-// Those cover what only the Go package has. ../clients has the scenarios that all clients share.
+// Those cover what only the Go package has. test/tools/languages has the scenarios that all clients share.
 
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'

@@ -1,5 +1,6 @@
 // Random handlers meet a deployment, a rollback, mixed workers and crashes. With a version, each job has the effects of
-// one path. `SEED=7 RUNS=20 SCENARIO=random npm test -- clients/go.test` runs 20 seeds. A seed does not fix the timing.
+// one path. `SEED=7 RUNS=20 SCENARIO=random npm test -- slow/languages/go.test` runs 20 seeds. A seed does not fix the
+// timing.
 
 import assert from 'node:assert/strict'
 import { Random } from '../../../random.ts'
