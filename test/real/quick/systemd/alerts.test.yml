@@ -1,5 +1,5 @@
 # Unit tests of systemd/alerts.yml, for `promtool test rules`.
-rule_files: [../../systemd/alerts.yml]
+rule_files: [../../../../systemd/alerts.yml]
 evaluation_interval: 15s
 tests:
   - name: a critical problem alerts after half a minute, and a warning after five minutes
