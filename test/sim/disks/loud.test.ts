@@ -107,3 +107,17 @@ test('two followers find their fork, although their connection is older', () =>
     steps.assertLoud('no boot', witness, [copied, lagging])
     assert.equal(witness.node?.currentTerm, term)
   }))
+
+// Seed 55965940: the check took the election for decided, because the id of the candidate is not its name.
+test('a member that has joined later, and wins with its copy after the wait, causes a reported fork', () =>
+  play(2, (steps, [witness, lagging]) => {
+    steps.scene.grow(1)
+    steps.write('after the change')
+    steps.kill(lagging)
+    steps.write('so that the copy has the longer log')
+    const copied = steps.scene.members[2] ?? assert.fail()
+    steps.boot(copied, steps.copyAndWrite(copied))
+    steps.start(lagging)
+    assert.equal(steps.elect(35_000).id, copied.id)
+    steps.assertLoud('timeout', witness, [copied, lagging])
+  }))

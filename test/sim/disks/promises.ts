@@ -2,7 +2,7 @@
 // First: the history does not fork. Second, beyond the limits of the first: both sides stay, and report the fork.
 
 import type { RaftNode } from '../../../src/server/node/node.ts'
-import { decodeConfiguration, voterIds } from '../../../src/server/raft/configuration.ts'
+import { decodeConfiguration, nodeName, voterIds } from '../../../src/server/raft/configuration.ts'
 import { isUpToDate } from '../../../src/server/raft/entry.ts'
 import type { HardState, Save } from '../../../src/server/raft/work.ts'
 import type { DurableStorage } from '../../../src/server/storage/storage.ts'
@@ -161,7 +161,7 @@ export class DiskPromises {
   #isDecided(term: number): boolean {
     return [...this.#running.values()].every(({ id, node }) => {
       const { currentTerm, votedFor } = this.#hardStates.get(id) as HardState
-      const mayStand = node() === null || votedFor === node()?.id
+      const mayStand = node() === null || (votedFor !== null && nodeName(votedFor) === node()?.id)
       return term < Number.POSITIVE_INFINITY && (!mayStand || currentTerm > term || this.#reachOf(id).end.term >= term)
     })
   }
