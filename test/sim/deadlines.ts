@@ -15,8 +15,11 @@ import type { World } from './world/world.ts'
 
 /** A node does not show its loop, so the check attaches itself when the loop starts. */
 const checks = new WeakMap<NodeOptions, (loop: Loop) => void>()
+/** Each loop, by the one of its parts that its node shows. */
+export const loopsBySessions = new WeakMap<object, Loop>()
 const { start } = Loop.prototype
 Loop.prototype.start = function (this: Loop) {
+  loopsBySessions.set(this.parts.sessions, this)
   checks.get(this.core.options)?.(this)
   return start.call(this)
 }

@@ -8,9 +8,9 @@ import { ownChange } from '../../../src/server/node/writes/routing.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { storeCommand } from '../coordination/stage.ts'
+import { loopsBySessions } from '../deadlines.ts'
 import type { Member } from '../member.ts'
 import type { Scene } from '../scene.ts'
-import { privateFieldsOf } from './private-fields.ts'
 
 export const hourMs = 3_600_000
 export const dayMs = 24 * hourMs
@@ -60,7 +60,7 @@ export function skip(scene: Scene, byMs: number): void {
 }
 
 export function loopOf(member: Member): Loop {
-  return new Map(privateFieldsOf(nodeOf(member))).get('#loop') as Loop
+  return loopsBySessions.get(nodeOf(member).sessions) ?? assert.fail(`${member.id} has not started`)
 }
 
 export function stop(scene: Scene, ...members: Member[]): void {

@@ -3,14 +3,14 @@
 
 import type { Member } from '../member.ts'
 import { World } from '../world/world.ts'
-import { nodeOf } from './kit.ts'
+import { loopOf } from './kit.ts'
 import { privateFieldsOf } from './private-fields.ts'
 
 export type Sizes = Map<string, number>
 
 /** `scrape` is the text of the node's metrics. */
 export function sizesOf(member: Member, scrape: string): Sizes {
-  const sizes = tablesOf(nodeOf(member))
+  const sizes = tablesOf(loopOf(member))
   for (const [path, { cache }] of member.disk.files) {
     const kind = path.replace(/\d+/g, 'N')
     add(sizes, `files ${kind}`, 1)
