@@ -105,8 +105,15 @@ describe('a member that stands by', () => {
     await kit.advance(4500)
     const working = sourceOf(kit)
     assert.notEqual(working, 'n5')
-    await pass(kit, 30)
-    assert.deepEqual([sourceOf(kit), wanted(kit).includes('n5')], [working, true])
+    const { length } = kit.sent('FetchEntries')
+    for (let second = 0; second < 30; second++) {
+      await kit.advance(1000)
+      const { fetchId } = kit.sent('FetchEntries').findLast(({ to }) => to === working) ?? assert.fail()
+      await kit.receive(committedEntries(kit, { from: working, fetchId }))
+      assert.equal(kit.node.status().members.find(({ self }) => self)?.report?.source, working)
+    }
+    const probes = kit.sent('FetchEntries').filter(({ to }, at) => at >= length && to !== working)
+    assert.deepEqual([probes.map(({ to }) => to), wanted(kit).includes('n5')], [['n5', 'n5', 'n5'], true])
     await meet(kit, { n5: { zone: 'a', leader: 'n2' } })
     await pass(kit, 2)
     assert.equal(sourceOf(kit), 'n5')
