@@ -1,6 +1,7 @@
 // Beyond the first promise, a loss can end the single history. The committed log of the invariants then stops growing.
 // The checks that need this log end, and all others continue. Each node is compared with its own history instead.
 
+import type { NodeEvent } from '../../../src/server/node/ports.ts'
 import { type Entry, type EntryId, isCommand } from '../../../src/server/raft/entry.ts'
 import { digestOfText, ReferenceStore } from '../invariants/reference-store.ts'
 import type { World } from '../world/world.ts'
@@ -119,6 +120,12 @@ export class Aftermath {
     const entry = this.#disks.branches.committedAt(id, index)
     if (entry?.term !== term || Buffer.compare(entry.payload, payload) !== 0)
       this.#violated(`${id} uses a command at ${index}/t${term} that it has not committed`)
+  }
+
+  /** A node has reported a comparison of stores. Only stores that have applied different entries may differ. */
+  checkComparison({ outcome, index, sentence }: Extract<NodeEvent, { type: 'storesCompared' }>): void {
+    const isTrue = outcome === 'equal' || (outcome === 'different' && this.#disks.branches.differAt(index))
+    if (!this.hasBegun || !isTrue) this.#world.violated('equal stores have equal digests', sentence)
   }
 
   /** `text` is the node's store, as in a snapshot at this index. */

@@ -54,6 +54,11 @@ export class Branches {
     return !holds(one, other) && !holds(other, one)
   }
 
+  /** Whether two nodes have committed different entries at this index. */
+  differAt(index: number): boolean {
+    return new Set([...this.#logs.keys()].flatMap((id) => this.committedAt(id, index) ?? [])).size > 1
+  }
+
   /** An entry in the history of this node, even if it has left the log. Equal entries are the same object. */
   entryAt(id: string, index: number): Entry | undefined {
     const end = this.#logs.get(id)?.end

@@ -94,3 +94,18 @@ test('a store that applies an entry of the other side of a fork is caught', () =
     store.apply = (entry) => apply({ ...entry, key: null, payload })
     assert.throws(() => steps.write('later'), /a node follows its own history/)
   }))
+
+// Seed 55965940: a new member passed the digests of one side on to the other.
+test('stores may differ after the index of a fork, but not before it', () =>
+  play(3, (steps, [, copied, lagging]) => {
+    const { aftermath, invariants, world } = steps.scene
+    copied.forget(steps.copyAndWrite(copied, lagging))
+    const lostIndex = invariants.commitIndex
+    steps.start(copied, lagging)
+    steps.write('later')
+    const violations = [lostIndex, 1].map((index) => {
+      aftermath.checkComparison({ type: 'storesCompared', outcome: 'different', index, sentence: '' })
+      return world.violation?.invariant
+    })
+    assert.deepEqual(violations, [undefined, 'equal stores have equal digests'])
+  }))
