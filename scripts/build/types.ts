@@ -11,17 +11,18 @@ import { libraries } from './package.ts'
 const compiler = join(project, 'node_modules/typescript/bin/tsc')
 const configuration = join(project, 'scripts/tsconfig.types.json')
 /** The types of the client mention only these. The compiler also writes those of the modules behind the API. */
-const published = ['api', 'base', 'bullmq', 'client', 'common', 'machine', 'testing']
+const published = ['api', 'base', 'bullmq', 'client', 'machine', 'protocol', 'testing']
 
 export async function buildTypes(): Promise<void> {
   const directory = join(project, 'dist/types')
   await rm(directory, { recursive: true, force: true })
   await promisify(execFile)(process.execPath, [compiler, '--project', configuration, '--outDir', directory])
-  // The released paths have no folder for the side, as in dist/types/client/client.d.ts.
+  // The types keep their released paths, such as dist/types/client/client.d.ts.
   for (const side of ['js', 'server']) {
     for (const name of await readdir(join(directory, side)))
       await rename(join(directory, side, name), join(directory, name))
   }
+  await rename(join(directory, 'common'), join(directory, 'protocol'))
   for (const name of await readdir(directory)) {
     if (!published.includes(name)) await rm(join(directory, name), { recursive: true })
   }
@@ -31,7 +32,8 @@ export async function buildTypes(): Promise<void> {
     // The compiler keeps the extension of the source, which older compilers refuse in a package.
     const text = (await readFile(path, 'utf8'))
       .replace(/(from '\..*)\.ts'/g, "$1.js'")
-      .replace(/\.\.\/(?:server\/|(?=common\/))/g, '')
+      .replaceAll('../server/', '')
+      .replaceAll('../common/', 'protocol/')
     const types = file.startsWith('api') ? await plainTypes(file, text) : text
     const isUnused = file.startsWith('base') && basename(file) !== 'errors.d.ts'
     if (types === '' || isUnused) await rm(path)
