@@ -93,16 +93,16 @@ test('an application that is rolled back during a restore gets no command of the
     assert.match(follower.node?.status().application?.blocked ?? '', /knows only version 1/)
   }))
 
-test('an application that is rolled back while its node reads the log gets no command of the newer version', () =>
+test('an application that is rolled back while its node reads the log gets no command of the newer version', (t) =>
   play({ raft: { maxCachedBytes: 1 } }, (scene, leader, follower) => {
     upgrade(scene)
     follower.app.isDown = true
     scene.run(3000)
     for (let count = 0; count < 3; count++) propose(scene, leader)
     scene.run(1000)
-    const { atMs } = follower.app.told
+    const read = t.mock.method(follower.storage ?? assert.fail(), 'read')
     follower.app.heal()
-    untilEvent(scene, () => follower.app.told.atMs > atMs)
+    untilEvent(scene, () => read.mock.callCount() > 0)
     follower.app.deploy(0)
     scene.run(5000)
     assert.match(follower.node?.status().application?.blocked ?? '', /knows only version 1/)
