@@ -60,7 +60,7 @@ const versionBugs: readonly PlantedBug[] = [
   ),
   shownBy(
     'versions',
-    'an application that is rolled back gets no command and no snapshot',
+    'an application that is rolled back with its state',
     bug(
       'outdated application gets commands',
       'server/delivery/release/release.ts',

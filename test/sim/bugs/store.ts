@@ -1,6 +1,6 @@
 // The planted bugs of src/server/store/. See planted-bugs.ts.
 
-import { bug, type PlantedBug, withSessions } from './bug.ts'
+import { bug, inStoreTest, type PlantedBug, withSessions } from './bug.ts'
 
 export const storeBugs: readonly PlantedBug[] = [
   // Exactly once
@@ -221,12 +221,14 @@ export const storeBugs: readonly PlantedBug[] = [
       ' && this.#store.runsCountFromMs <= latestStartMs',
       '',
     ),
-    bug(
-      'blame: suspects run together',
-      'server/store/jobs/assignment.ts',
-      'if (isSuspect && sessions.runsSuspect(session)) continue',
-      '',
-    ),
+    ...inStoreTest('blame', 'a job that crashes its worker takes its neighbours with it only twice', [
+      bug(
+        'blame: suspects run together',
+        'server/store/jobs/assignment.ts',
+        'if (isSuspect && sessions.runsSuspect(session)) continue',
+        '',
+      ),
+    ]),
     bug(
       'blame: retry returns to the worker that failed it',
       'server/store/jobs/assignment.ts',

@@ -51,8 +51,12 @@ test('a finding names the first command that differs, also for a member without 
     const learner = scene.members[3] as Host
     propose(scene, learner)
     learner.app.goWrong('shown')
+    // So one answer shows both differences.
+    scene.network.isLost = ({ type, from }) => type === 'HashesRequest' && from === learner.id
     const index = proposeTelling(scene, leader)
     proposeTelling(scene, leader)
+    scene.run(2000)
+    scene.network.heal()
     scene.until('the instance is set aside', () => learner.isSetAside)
     assert.equal(findingOf(scene, learner)?.index, index)
     const quotes = scene.result(leader.node?.quoteResults(index))
@@ -350,7 +354,12 @@ function change(scene: Scene, { node }: Host, kind: 'demote' | 'promote', { id }
 test('the result of a former voter outvotes no instance', () =>
   play({ members: 5 }, (scene, leader, wrong, former, right, slow) => {
     splitWithoutMajority(scene, leader, [wrong, former], [slow])
+    // The right voters judge first, while the answers of the wrong instances still count.
+    scene.network.isLost = ({ type, from }) => type === 'MemberReport' && [wrong.id, former.id].includes(from)
     for (const host of [slow, former]) change(scene, leader, 'demote', host)
+    scene.run(1000)
+    assert.deepEqual([findingOf(scene, leader)?.isOutvoted, findingOf(scene, right)?.isOutvoted], [false, false])
+    scene.network.heal()
     scene.until('the two right voters outvote the third', () => findingOf(scene, wrong)?.isOutvoted === true)
     scene.run(5000)
     assert.deepEqual([findingOf(scene, leader), findingOf(scene, right)], [null, null])

@@ -52,6 +52,17 @@ test('an application that is rolled back gets no command and no snapshot until i
     untilApplied(scene)
   }))
 
+test('an application that is rolled back with its state is not sent the next command', () =>
+  play({}, (scene, leader, follower) => {
+    upgrade(scene)
+    follower.app.deploy(1)
+    scene.run(3000)
+    propose(scene, leader)
+    scene.run(5000)
+    assert.equal(scene.world.situations['rolled-back application refused a request'] ?? 0, 0)
+    assert.match(follower.node?.status().application?.blocked ?? '', /knows only version 1/)
+  }))
+
 test('a batch that meets a rolled-back application on its way is refused, and not sent again', () =>
   play({}, (scene, leader, follower) => {
     upgrade(scene)
