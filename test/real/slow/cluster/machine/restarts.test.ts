@@ -28,7 +28,7 @@ before(async () => {
 })
 after(() => stage.close())
 
-it('a late use of a draft or of the context is reported with its command, and is no unhandled rejection', async () => {
+it('using a draft or the context after a command reports that command, and does not crash the process', async () => {
   await (await stage.deploy('n1', bank)).deposit(5, patiently)
   assert.equal(await (await stage.deploy('n1', bank)).read(({ account }) => account.cents, patiently), 5)
   assert.match(stage.errors.join(), /Cannot use state.account after the command deposit has ended/)
