@@ -58,7 +58,7 @@ export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */
   suspension: Suspension | null = null
   readonly #run: HandlerRun
-  /** A worker without a version has only the first of these three, and one with a version only the others. */
+  /** Without a version, only `#path` is set. With a version, only `#missing` and `#pin` are. */
   readonly #path: Path | undefined
   readonly #missing: MissingCalls | undefined
   readonly #pin: Pin | undefined
