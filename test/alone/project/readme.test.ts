@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { createClient } from '../../../src/js/client/client.ts'
 import { readRunbooks } from '../../real/systemd/machines/runbooks.ts'
+import { excerptsOf, pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
 const pages = ['README.md', 'CHANGELOG.md', ...['docs', 'src', 'test', 'scripts', 'systemd'].flatMap(pagesIn)]
 
@@ -54,6 +55,25 @@ for (const readme of pages) {
 test('the index links to every page of the manual', () => {
   const others = pagesIn('docs').filter((page) => page !== 'docs/README.md')
   assertNames('docs/README.md', others, (page) => `](${relative('docs', page)})`)
+})
+
+test('every excerpt in the manual has the lines of its file', () => {
+  const unindented = (code: string) => code.replace(/^\s+/gm, '')
+  const excerpts = pagesOfManual().flatMap(excerptsOf)
+  assert.ok(excerpts.length > 0)
+  for (const { file, parts } of excerpts) {
+    const program = unindented(readFileSync(file, 'utf8'))
+    for (const part of parts) assert.ok(program.includes(unindented(part)), `${file} lacks these lines:\n${part}`)
+  }
+})
+
+test('every program in docs/examples is named by a test, and linked from a page', () => {
+  const textOf = (files: readonly string[]) => files.map((file) => readFileSync(file, 'utf8')).join('\n')
+  const [tests, manual] = [textOf(filesIn('test', /\.ts$/)), textOf(pagesOfManual())]
+  for (const name of readdirSync('docs/examples')) {
+    assert.ok(tests.includes(`docs/examples/${name}`), `No test names ${name}`)
+    assert.match(manual, new RegExp(`\\]\\([./a-z]*examples/${name}`), `No page links to ${name}`)
+  }
 })
 
 test('every page of the manual that a message, a script or a unit names exists', () => {

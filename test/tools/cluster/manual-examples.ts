@@ -3,6 +3,7 @@
 //   <!-- continues -->                the block and the example before it are one program
 //   <!-- given: CODE -->              this code runs before the block, and readers do not see it
 //   <!-- tested by test/x.test.ts --> another test runs the block
+//   <!-- from docs/examples/x.py -->  the block shows lines of this file, which a test runs. `# ...` marks a gap
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
@@ -22,13 +23,14 @@ const programLanguages = ['js', 'ts', 'python', 'go', 'php', 'sh']
 /** Blocks in these languages are not programs. Any other name is a mistake, which would keep a block from its test. */
 const otherLanguages = ['mermaid', 'text', 'json', 'sql', 'ini', 'nginx', 'yaml', 'http', 'promql']
 const blockWithComments = /((?:^<!--(?:(?!-->).)*-->\n+)*)^```(\w*)\n(.*?)^```$/gms
+const sourceOfExcerpt = /^<!-- from (\S+) -->$/m
 
 export function pagesOfManual(): readonly string[] {
   const files = readdirSync('docs', { recursive: true, encoding: 'utf8' })
   return ['README.md', ...files.filter((file) => file.endsWith('.md')).map((file) => `docs/${file}`)]
 }
 
-/** Leaves out the runbooks, which `npm run test:systemd` runs. */
+/** Leaves out the excerpts, and the runbooks, which `npm run test:systemd` runs. */
 export function examplesOf(page: string): readonly Example[] {
   const text = readFileSync(page, 'utf8')
   const examples: Example[] = []
@@ -36,6 +38,7 @@ export function examplesOf(page: string): readonly Example[] {
     const before = text.slice(0, index)
     const line = before.split('\n').length
     if (otherLanguages.includes(language) || before.match(/^## .*/gm)?.at(-1) === '## Runbooks') continue
+    if (sourceOfExcerpt.test(comments)) continue
     if (!programLanguages.includes(language)) throw new Error(`${page}:${line}: unknown language "${language}"`)
     const given = /given:(.*?)-->/s.exec(comments)?.[1]?.trim()
     const code = given === undefined ? shown : `${given}\n${shown}`
@@ -50,6 +53,14 @@ export function examplesOf(page: string): readonly Example[] {
     examples[at] = { ...begun, language: language === 'ts' ? 'ts' : begun.language, code: `${begun.code}\n${code}` }
   }
   return examples
+}
+
+/** The blocks that show parts of a file. */
+export function excerptsOf(page: string): readonly { readonly file: string; readonly parts: readonly string[] }[] {
+  return [...readFileSync(page, 'utf8').matchAll(blockWithComments)].flatMap(([, comments = '', , shown = '']) => {
+    const file = sourceOfExcerpt.exec(comments)?.[1]
+    return file === undefined ? [] : [{ file, parts: shown.split(/^\s*(?:\/\/|#) \.\.\.\n/m) }]
+  })
 }
 
 /** The parts of the output that the comments "prints: TEXT" of an example promise. */

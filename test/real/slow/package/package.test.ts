@@ -53,7 +53,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     path
       .replace(/^dist\/[a-z-]+-[A-Z0-9]{8}\.js$/, 'dist/part-of-main.js')
       .replace(/^dist\/types\/.*/, 'dist/types')
-      .replace(/^docs\/.*\.(md|png|mjs)$/, 'docs')
+      .replace(/^docs\/(examples\/.*|.*\.(md|png))$/, 'docs')
       .replace(/^src\/(go|python)\/(.*\.(go|py)|.*py\.typed|LICENSE|README\.md)$/, 'src/$1')
       .replace(/^(test\/apps\/(go\/limiter|task-queue))\/.*\.(go|mod|ts)$/, '$1'),
   )
