@@ -94,7 +94,10 @@ const advice: Advice = {
   'too-many-locks': ['no change', 'Release some locks.'],
   'too-many-matches': ['no change', 'Delete the keys in parts, with longer prefixes.'],
   'too-many-proposals': ['not_applied', 'Slow down, and retry.'],
-  'too-many-queues': ['no change', 'Delete unused queues, or use [groups](../jobs/groups.md) within one queue.'],
+  'too-many-queues': [
+    'no change',
+    'Delete unused queues, or use [groups](../jobs/order-and-limits.md) within one queue.',
+  ],
   'too-many-schedules': ['no change', 'Delete some schedules. For a single run, add a job with `at`.'],
   'too-many-sessions': ['no change', 'Use one client for each process.'],
   'too-many-streams': ['not_applied', 'Close some watches, or spread them over more nodes.'],

@@ -45,7 +45,7 @@ export function optionsPage(types: DocumentedTypes): string {
     '## Settings of a queue',
     'Pass these to `queue.configure(settings)`. They apply to the whole cluster, and a setting that you omit keeps its value. Give `null` to remove a limit whose default is none.',
     queueTable(),
-    'At `maxWaiting` or `maxBytes`, an add fails with `queue-full`, and schedules wait. Follow-up jobs and children are always added. See [Backpressure](../jobs/backpressure.md), [Groups](../jobs/groups.md) and [Rate limits](../jobs/rate-limits.md).',
+    'At `maxWaiting` or `maxBytes`, an add fails with `queue-full`, and schedules wait. Follow-up jobs and children are always added. See [Backpressure](../jobs/backpressure.md) and [Order and limits](../jobs/order-and-limits.md).',
 
     '## Options of a worker',
     'Pass these to `queue.work(handler, options)`, which starts a [worker](../concepts.md#worker).',

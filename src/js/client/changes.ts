@@ -39,21 +39,36 @@ export interface JobSettings {
   readonly minBackoff?: Duration
   /** The longest backoff between two attempts of this job. Default: the setting of the queue. */
   readonly maxBackoff?: Duration
-  /** The timeout of each attempt of this job. Default: the setting of the queue. */
+  /**
+   * The timeout of each attempt of this job. Default: the setting of the queue.
+   *
+   * A wait such as `sleep` does not count. A handler that ignores its `signal` keeps its slot, and `onError` hears of
+   * that after 3 seconds. For up to 10 seconds, it also holds up the next attempt, its group and its unique key, and
+   * counts toward `concurrency`.
+   */
   readonly maxRun?: Duration
   /**
    * Retention: how long the job and its `id` are kept after the job is done or cancelled. It does not apply to a failed
    * job. Default: `keepResults` of the queue for the job, and 24 hours for an `id` that you chose.
+   *
+   * An outage can prolong the time. A kept id takes 56 bytes plus its length. `removeAll('done')` frees the kept ids.
    */
   readonly keep?: Duration
   /**
    * The job is cancelled if it has not had its first start this long after it was due. A retry or a sleep never
-   * expires. Default: the setting of the queue.
+   * expires. Default: the setting of the queue. That setting also applies to jobs that already wait.
+   *
+   * An expired job has `expired: true`. It loses its data, so you cannot retry it. For its parent, it counts as failed.
+   * The metric `raft_sidecar_queue_events_total` counts it with `event="expired"`.
    */
   readonly expires?: Duration
   /**
    * When the job fails for good, the `queue` gets a job with this `name`, whose data is a `JobFailure`. Default: the
    * setting of the queue.
+   *
+   * Each new failure of a retried job adds another job. A cancelled or expired job adds none, and neither does the
+   * added job. A missing queue is created. On a full store, the first queue may start no job while this one has waiting
+   * jobs.
    */
   readonly onFailure?: { readonly queue: string; readonly name?: string }
 }
@@ -91,12 +106,13 @@ export interface JobOptions extends JobSettings {
   readonly priority?: number
   /**
    * A key that deduplicates jobs. While a job with this key has not started, another add does nothing. Once that job
-   * has started, the next add creates a job that waits for it to end.
+   * has started, the next add creates a job that waits for it to end. That includes its retries. A handler can add its
+   * own next run with the same key.
    */
   readonly unique?: string
   /**
    * Debounces, together with `unique`. If the job with that key has not started, it gets the new data and the new due
-   * time.
+   * time. It keeps its id, and each option that the new add leaves out.
    */
   readonly replace?: boolean
   /** Limits how long `replace` can postpone a job. The job is due at most this long after it was first added. */
@@ -137,7 +153,10 @@ export interface JobUpdate<Data = unknown> extends MetaPatch {
   /** For a waiting or delayed job. 0 runs it now. Of several waits, only the earliest moves. */
   readonly delay?: Duration
   readonly at?: Date | string
-  /** For a failed job, or a done one whose data is kept or given: it gets all its attempts again. */
+  /**
+   * For a failed job, or a done one whose data is kept or given: it gets all its attempts again. A done job repeats all
+   * its steps.
+   */
   readonly retry?: true
   /** For the flows of the BullMQ backend: the job keeps its entries `awaits:NAME`, but they no longer block it. */
   readonly unblock?: true

@@ -219,7 +219,9 @@ export class ConditionFailedError extends SidecarError {
  * with it, too. It then has the `name`, `message` and `code` of the error that the work threw.
  */
 export class JobError extends Error {
-  /** Milliseconds, a text such as `10m`, or `never`. Default: the back-off of the queue. */
+  /**
+   * Milliseconds, a text such as `10m`, or `never`. Default: the back-off of the queue. A given time gets no jitter.
+   */
   readonly retryIn: number | string | undefined
   /** Your own code for the kind of error. It is saved with the failure of a step. */
   declare readonly code?: string | number

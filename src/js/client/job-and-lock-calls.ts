@@ -26,7 +26,10 @@ export type Schedule = Omit<ScheduleRequest, 'every' | 'at' | 'job'> & {
   readonly job?: Omit<NonNullable<ScheduleRequest['job']>, keyof JobSettings> & JobSettings
   /** Runs at this interval, which is at least 100 ms. The first run is one interval from now. */
   readonly every?: Duration
-  /** Runs once, at this time. The schedule stays until you delete it. */
+  /**
+   * Runs once, at this time. The schedule stays until you delete it. You can set it at every start, because it runs
+   * again only for a time after its last run.
+   */
   readonly at?: Date | string
 }
 

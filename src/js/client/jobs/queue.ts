@@ -77,7 +77,8 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   get(id: string, options?: ReadOptions): Promise<JobInfo<Data, Result> | null>
   /**
    * Waits until the job is done. Rejects with `job-failed`, `job-cancelled` or `job-not-found`, and with `job-pending`
-   * after `timeoutMs`. By default, the wait has no end.
+   * after `timeoutMs`. By default, the wait has no end. A waiting call gets even a result that is deleted at once,
+   * unless its node is down.
    */
   result(id: string, options?: OnceOptions): Promise<Result>
   /** Continues over restarts of the sidecar. After `reset`, events may be missing, and the stream begins again. */
@@ -101,7 +102,10 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   /** No job starts until `resume`. Running jobs continue. */
   pause(options?: CallOptions): Promise<QueueResponse>
   resume(options?: CallOptions): Promise<QueueResponse>
-  /** Deletes the queue with its jobs, ids and settings. Running jobs are cancelled. Workers and schedules stay. */
+  /**
+   * Deletes the queue with its jobs, ids and settings. Running jobs are cancelled. Workers and schedules stay. Jobs
+   * that you add afterwards start once the memory has been freed.
+   */
   delete(options?: CallOptions): Promise<{ readonly existed: boolean }>
 }
 

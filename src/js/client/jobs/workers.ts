@@ -25,7 +25,12 @@ import { SpoiledJobs } from './workflow/spoiled-jobs.ts'
 import { jobVersionOf } from './workflow/version.ts'
 
 export interface WorkOptions<Data = unknown> {
-  /** The concurrency of this worker: how many jobs it runs at the same time. Default: 1. */
+  /**
+   * The concurrency of this worker: how many jobs it runs at the same time. Default: 1.
+   *
+   * Each failure pauses a slot for 50 ms to 1 second, so that a broken worker cannot use up the attempts of every job.
+   * A `retryIn` of `'never'`, or of at least a second, causes no pause.
+   */
   readonly slots?: number
   /**
    * The version of a workflow, a whole number from 1. Raise it whenever the steps or waits change. Each job keeps the
@@ -34,9 +39,15 @@ export interface WorkOptions<Data = unknown> {
   readonly version?: number
   /**
    * Receives what the handler throws, and errors that occur while a result is saved. Default: `onError` of the client.
+   * Its second argument is the job, or undefined if the error is not about one job.
    */
   readonly onError?: OnError<Data>
-  /** Whether SIGTERM and SIGINT shut the worker down gracefully, and then end the process. Default: true. */
+  /**
+   * Whether SIGTERM and SIGINT shut the worker down gracefully, and then end the process. Default: true.
+   *
+   * A second signal ends the grace period, and a third ends the process at once. Signals within half a second count as
+   * one, because npm forwards a copy. A worker thread gets no signals, so call `stop` there.
+   */
   readonly stopOnSignals?: boolean
   /**
    * The grace period in milliseconds: how long running jobs may continue when the worker stops. After that, their
@@ -45,7 +56,8 @@ export interface WorkOptions<Data = unknown> {
   readonly graceMs?: number
   /**
    * Middleware that wraps each attempt, for logging, metrics or tracing. It gets the job and a function `run`, which it
-   * must call.
+   * must call. `run` settles like the handler, and resolves with undefined when the job begins to wait. The middleware
+   * cannot change the result or swallow an error. If it throws, the attempt fails.
    */
   readonly around?: Around<Data>
 }

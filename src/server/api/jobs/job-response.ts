@@ -92,7 +92,10 @@ export const JobResponse = Type.Object(
         startedAt: Type.Optional(Type.String({ format: 'date-time' })),
         endedAt: Type.String({ format: 'date-time' }),
       }),
-      { description: 'The last 10 attempts that have ended, oldest first' },
+      {
+        description:
+          'The last 10 attempts that have ended, oldest first. A full store records no attempt that another follows, including snoozes and sleeps. A child may then also lack its last attempt and its error',
+      },
     ),
     progress: Type.Optional(Type.Unknown({ description: 'The entry `progress` of its meta' })),
     meta: Type.Optional(MetaResponse),

@@ -33,7 +33,7 @@ export type QueueSettingsRequest = Partial<ShownSettings> & { pauseFor?: string 
 const properties = Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), schemaOf(row)]))
 
 export const ShownSettings = Type.Unsafe<ShownSettings>(Type.Object(properties))
-const pauseFor = Duration('Pauses the queue for this long. `0s` ends such a pause')
+const pauseFor = Duration('Pauses the queue for this long, and replaces an earlier `pauseFor`. `0s` ends such a pause')
 export const QueueSettingsRequest = Type.Partial(Type.Object({ ...properties, pauseFor }), {
   ...closed,
   $id: 'QueueSettings',

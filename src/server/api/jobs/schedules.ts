@@ -44,12 +44,17 @@ export const ScheduleRequest = Type.Object(
   {
     cron: Type.Optional(
       Type.String({
-        description: 'Minute, hour, day, month and weekday. A sixth field in front gives the seconds',
+        description:
+          'Minute, hour, day, month and weekday. A sixth field in front gives the seconds, and a seventh at the end gives the year. `0 9 1 * MON` runs on the first of the month and on every Monday. With `+MON`, both must match',
         examples: ['0 3 * * *'],
       }),
     ),
     timezone: Type.Optional(
-      Type.String({ description: 'Time zone of `cron`. Default: UTC', examples: ['Europe/Berlin'] }),
+      Type.String({
+        description:
+          'Time zone of `cron`. Ambiguous abbreviations such as `BST` are refused, and `Etc/GMT+2` means UTC-2. An expression with `*` or a step in its seconds, minutes or hours counts as an interval. When the clocks change, it runs through a repeated hour twice, and does not make up for a skipped hour. Default: UTC',
+        examples: ['Europe/Berlin'],
+      }),
     ),
     every: Type.Optional(Duration('The interval, at least 100ms. The first run is one interval from now')),
     at: Type.Optional(Time('Run once, at this time')),

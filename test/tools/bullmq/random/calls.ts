@@ -1,7 +1,7 @@
 // The calls of a random program. Each is drawn once, and then made on both backends.
 //
 // Every job gets an id, because the backends number jobs differently. The ids come from a short list, so that calls
-// meet each other's jobs. The calls avoid the differences that docs/jobs/bullmq-differences.md lists.
+// meet each other's jobs. The calls avoid the differences that docs/jobs/bullmq.md and its backend's README list.
 
 import type { FlowJob, Job, JobsOptions, JobType, Queue } from 'bullmq'
 import type { Random } from '../../random.ts'
