@@ -2,29 +2,112 @@
 # Makes the package that holds this script a service of systemd. Running it again changes only what differs.
 set -eu
 
+# docs/reference/installer.md and the man page are made from this text.
 usage() {
   cat <<'END'
-Usage: raft-sidecar-install NAME [SETTING=VALUE ...]   install, change or start the service raft-sidecar@NAME
-       raft-sidecar-install NAME --restore [BACKUP] [--until TIME|INDEX] [--paused]
-                                                       on one machine, after all nodes have stopped: go back to a backup, or to a time
-       raft-sidecar-install NAME --recover [--accept-loss]
-                                                       on one machine, when the majority is lost: continue with the data of this node
-       raft-sidecar-install NAME --rejoin              on each other machine: empty this node, so that it joins again
-       raft-sidecar-install NAME --undo [OLD]          put back the files that one of these three has replaced
-       raft-sidecar-install --hand-over NAME FILE      only give the application its token from this file of tokens, before the node requires it
-       raft-sidecar-install --restart NAME             restart the service once the other nodes can do without it, and wait until it is ready
-       raft-sidecar-install --upgrade                  after you have installed another release: do the same for each running service
-       raft-sidecar-install --uninstall                remove the services, and keep their data, settings and secrets
+Usage: raft-sidecar-install NAME [SETTING=VALUE ...]
 
-The settings go to /etc/raft-sidecar/NAME.env. NODE_ID is the name of the machine, and CLUSTER is NAME, unless you give them.
-To get commands by webhook, give APP_WEBHOOK_URL for a listener, or APP_URL for a state machine. Quote a URL that has & or $.
-NODE_EXTRA_CA_CERTS names a PEM file with the private authority of an https:// URL. It is copied, unless services can read it at that full path.
-On machines that an autoscaler removes, give JOIN, ZONE and LEAVE_ON_STOP=true.
-PEER_SECRET_FILE, TLS_CERT, TLS_KEY, TLS_CA, API_TOKEN_FILE and APP_SECRET_FILE name files. They are copied to /etc/raft-sidecar, where only root can
-read them. PEER_SECRET_FILE=- reads standard input.
-Certificates replace the secret, and the secret replaces certificates. With --keep-secret after NAME, the node uses both, so that a cluster can change over.
-API_TOKENS_FILE names the tokens of the cluster, which a running node takes over without a restart. With an empty value, the node requires none.
-The last token with the name `application` goes to /etc/raft-sidecar/NAME.application-token, for LoadCredential= of the application.
+The installer runs a node as a systemd service. NAME is a name that you choose,
+such as `orders`. The installer needs root, and systemd 247 or later. Running it
+again changes only what differs.
+
+Commands:
+  NAME [SETTING=VALUE ...]
+      Install, change or start the service raft-sidecar@NAME, with hourly
+      backups. A running node restarts only if its settings have changed.
+  --restart NAME
+      Restart the node, and wait until it is ready. The installer refuses if the
+      node does not answer, or if the other nodes need it for their majority.
+      With fewer than three voters, or without a leader, it restarts the node
+      anyway.
+  --upgrade
+      Restart each running service in the same way, after you have installed
+      another release. Installing a package never restarts a node, and neither
+      does Ubuntu's needrestart.
+  --hand-over NAME FILE
+      Give the application its token from this file of tokens, before the node
+      requires it. Restart the application afterwards.
+  --uninstall
+      Remove all services. Their data, backups, settings and secrets stay.
+  --help
+      Print this help.
+
+Commands that stop the node, replace its data, and start it:
+  NAME --restore [BACKUP] [--until TIME|INDEX] [--log PATH] [--paused]
+      Go back to a backup, by default the newest on this machine. Stop all nodes
+      first, and run this on one machine only. --until goes back to a time or a
+      log index, and --paused pauses queues and schedules. `raft-sidecar restore
+      --help` explains the options.
+  NAME --recover [--accept-loss]
+      Begin a new cluster with the data of this node, when the majority is lost
+      for good. Run this on one machine only. Read `raft-sidecar recover --help`
+      first.
+  NAME --rejoin
+      Empty this node, so that it joins again. Run this on each other machine
+      after --restore or --recover.
+  NAME --undo [OLD]
+      Put back the files that --restore, --recover or --rejoin has replaced. OLD
+      is the folder that holds them.
+
+Settings:
+  MEMBERS=n1=HOST:PORT,...  JOIN=HOST:PORT
+      A new service needs one of these: MEMBERS to create a cluster, or JOIN to
+      join one. On machines that an autoscaler removes, give JOIN, ZONE and
+      LEAVE_ON_STOP=true.
+  NODE_ID=ID  CLUSTER=NAME
+      By default, the node is named after the machine, and the cluster after the
+      service.
+  APP_WEBHOOK_URL=URL  APP_URL=URL
+      Where the node delivers commands: APP_WEBHOOK_URL for a listener, or
+      APP_URL for a state machine. The installer refuses both together. Quote a
+      URL that has & or $.
+  NODE_EXTRA_CA_CERTS=FILE
+      A PEM file with the private certificate authority of an https:// URL. It
+      is copied, unless services can read it at that full path.
+  SETTING=VALUE
+      Any other setting of a node. A setting that you leave out keeps its value.
+
+Secrets, which are copied to where only root can read them:
+  PEER_SECRET_FILE=FILE
+      The secret that the nodes share. It replaces their certificates.
+      PEER_SECRET_FILE=- reads standard input.
+  TLS_CERT=FILE  TLS_KEY=FILE  TLS_CA=FILE
+      The certificate of this node, its key, and the certificate authority. They
+      replace the secret.
+  --keep-secret
+      Use both the secret and the certificates, while a cluster changes from one
+      to the other. Give it after NAME.
+  API_TOKENS_FILE=FILE
+      The tokens of the API. A running node that already has such a file reads
+      the new one without a restart. An empty value removes these tokens. The
+      installer refuses a file that replaces the token of a running application.
+      It can check only services that load NAME.application-token as the
+      credential API_TOKEN.
+  API_TOKEN_FILE=FILE
+      A single token, with the role `operator`.
+  APP_SECRET_FILE=FILE
+      The secret that signs requests to your application. Under
+      application@.service, the application finds it in
+      `$CREDENTIALS_DIRECTORY/APP_SECRET`.
+
+Files:
+  /etc/raft-sidecar/NAME.env
+      The settings. After you edit them by hand, use --restart. The secrets are
+      in the same directory.
+  /etc/raft-sidecar/NAME.application-token
+      The last token with the name `application`, for LoadCredential= in the
+      unit of your application.
+  /var/lib/private/raft-sidecar/NAME
+      The data directory. To use another disk, mount it at
+      /var/lib/private/raft-sidecar before you install, and list it in
+      /etc/fstab. The node and its backups do not start without their disks.
+      After you mount a missing disk, or move the data or the backups, run
+      `raft-sidecar-install NAME`.
+  /var/lib/raft-sidecar-backups/NAME
+      The newest 48 backups. Copy them to another machine yourself.
+  /usr/lib/raft-sidecar
+      Where the deb puts the program, its runtime, the manual, and examples for
+      systemd.
 END
 }
 
