@@ -411,13 +411,13 @@ $(single_token)"
   # The application also runs while its node is stopped, or not yet installed.
   for unit in $(applications); do
     [ -z "$for_application" ] || [ -z "$(first_missing "$(loaded_token "$unit")" "$accepted")" ] ||
-      fail "$1 lacks the token that $unit runs with, so it would be locked out. First run: raft-sidecar-install --hand-over $name $1 && systemctl restart $unit. See $package/docs/operate/access.md"
+      fail "$1 lacks the token that $unit runs with, so it would be locked out. First run: raft-sidecar-install --hand-over $name $1 && systemctl restart $unit. See $package/docs/operate/security.md"
   done
   is_following=
   if systemctl is-active --quiet "raft-sidecar@$name"; then
     provide_application_token
     [ -z "$for_application" ] || [ -z "$(first_missing "$(cat "$(application_token_file)")" "$accepted")" ] ||
-      fail "$1 lacks the token that the application has now, so it would be locked out. First run \`raft-sidecar-install --hand-over $name $1\`, and restart the application. See $package/docs/operate/access.md"
+      fail "$1 lacks the token that the application has now, so it would be locked out. First run \`raft-sidecar-install --hand-over $name $1\`, and restart the application. See $package/docs/operate/security.md"
     case $(ask_about "$(printf '%s\n' "$old" | head -n 1)" || true) in '' | 'anonymous '*) ;; *) is_following=yes ;; esac
   fi
   install -d -m 700 "$settings/private"
@@ -606,7 +606,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   # Until the restart, the installer itself needed a token.
   [ -z "$opens" ] || rm -rf "${settings:?}/private/$name"
   [ -e "$(tokens_file)" ] || [ -n "$(single_token)" ] || grep -Eq '^API_TOKENS?(_FILE)?=.' "$env" ||
-    echo "raft-sidecar@$name has no tokens, so every user of this machine may do everything. See $package/docs/operate/access.md" >&2
+    echo "raft-sidecar@$name has no tokens, so every user of this machine may do everything. See $package/docs/operate/security.md" >&2
   check_applications
   echo "raft-sidecar@$name runs. Its settings are in $env. To see the cluster: raft-sidecar status --instance $name"
 }

@@ -56,6 +56,7 @@ import {
   readText,
 } from './input.ts'
 import { addJobCommands, addLockCommands, addScheduleCommands, examples } from './job-and-lock-program.ts'
+import { operatingHelp } from './operating-help.ts'
 import { type CommonOptions, callSidecar, type Printout, printFailure, runHere } from './sidecar-call.ts'
 import { printable } from './terminal.ts'
 
@@ -199,7 +200,9 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     'show every problem with what to do, and the evidence, such as the answers of instances that differ',
   ).action(call(showWhy))
 
-  command('whoami', 'show the name and the role of the token in use').action(call(showCaller))
+  command('whoami', 'show the name and the role of the token in use')
+    .addHelpText('after', operatingHelp.whoami)
+    .action(call(showCaller))
 
   command('leader', 'show the leader').action(call(showLeader))
 
@@ -209,6 +212,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   command('members', 'show the members, as this node sees them')
     .option('--all', 'also list each healthy member that stands by; --json always does')
+    .addHelpText('after', operatingHelp.members)
     .action(call(showMembers))
 
   const change = (usage: string, description: string) =>
@@ -216,11 +220,13 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   change('voters', 'show which members vote, or set how many do at most')
     .argument('[limit]', '3, 5, 7 or 9; a cluster begins with 5', parseVoters)
+    .addHelpText('after', operatingHelp.voters)
     .action(call(voterLimit))
 
   change('add', 'add a node that waits to join, and show its progress until it votes or stands by')
     .argument('<address>', 'the peer address of the node, as host:port')
     .option('--force', 'replace the member of the same name even if it still answers')
+    .addHelpText('after', operatingHelp.add)
     .action(call(addMember))
 
   change('remove', 'remove members, one after the other; their nodes stop permanently')
@@ -238,6 +244,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   timed('audit', 'show the audit log: the last thousand actions of operators, and changes of many jobs or keys')
     .option('--local', 'read the state of this node, which needs no leader')
+    .addHelpText('after', operatingHelp.audit)
     .action(call(listActions))
 
   const builders = { command, timed, call }
@@ -400,6 +407,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
         'failed',
       ]),
     )
+    .addHelpText('after', operatingHelp.snapshot)
     .action(
       call((client, file: string | undefined, options: SnapshotFlags & { readonly erase?: boolean }) =>
         options.erase ? eraseCluster(client, file) : snapshot(client, file, options),
@@ -412,6 +420,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .argument('<file>', 'a backup that `snapshot FILE` has downloaded')
     .option('--state <file>', "write the application's state to this new file")
     .option('--json', jsonHelp)
+    .addHelpText('after', operatingHelp.verify)
     .action(here(async () => (await import('./offline/verify.ts')).verify))
 
   timed('resume', 'list what `restore --paused` has paused and the waits that would time out, or let it run again')
@@ -423,6 +432,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     )
     .addOption(new Option('--queue <name>', 'only this queue').argParser(parseName).conflicts('schedule'))
     .option('--schedule <name>', 'only this schedule', parseName)
+    .addHelpText('after', operatingHelp.resume)
     .action(call(resume))
 
   program
@@ -452,6 +462,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
     .option('--instance <name>', 'use the settings and the data directory of the service raft-sidecar@NAME')
+    .addHelpText('after', operatingHelp.restore)
     .action(
       here(async () => {
         const { restore } = await import('./offline/restore.ts')
@@ -483,6 +494,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
     .option('--instance <name>', 'ask the other members with the settings of the service raft-sidecar@NAME')
+    .addHelpText('after', operatingHelp.recover)
     .action(
       here(async () => {
         const { recover } = await import('./offline/recover.ts')

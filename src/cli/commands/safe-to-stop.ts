@@ -74,7 +74,7 @@ function judgeVotes(status: Status): Verdict {
     return { safeToStop: true, reason: 'majority-remains', detail }
   }
   if (well + expired.length > voters.length / 2) {
-    const next = 'Follow "Renew expired certificates" in docs/operate/secrets.md.'
+    const next = 'Follow "Renew expired certificates" in docs/operate/security.md.'
     return no('certificate-expired', `Without ${id}, too few voters are known to have valid certificates. ${next}`)
   }
   if (doubts.length === 0)

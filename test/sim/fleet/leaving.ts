@@ -7,7 +7,7 @@ import type { World } from '../world/world.ts'
 const movingMs = 2000
 
 /**
- * Each member leaves with an entry of its own, and waits only for a limited time (docs/operate/autoscaling.md). So on a
+ * Each member leaves with an entry of its own, and waits only for a limited time (see LEAVE_ON_STOP). So on a
  * slow network, a member without a vote may give up at the end of a line that still moves.
  */
 export function leaveTogether(world: World, members: readonly Member[]): void {

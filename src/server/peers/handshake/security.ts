@@ -205,7 +205,7 @@ export function describeError(error: NodeJS.ErrnoException & { readonly reason?:
     case 'ERR_SSL_UNSUPPORTED_PROTOCOL':
       return 'it offers a secret to a node with certificates, or the reverse. That is normal only while the cluster changes over'
     case 'CERT_HAS_EXPIRED':
-      return 'its certificate or an authority has expired: follow "Renew expired certificates" in docs/operate/secrets.md'
+      return 'its certificate or an authority has expired: follow "Renew expired certificates" in docs/operate/security.md'
     case 'CERT_NOT_YET_VALID':
       return 'its certificate or an authority is not valid yet: check the clocks of this machine and of the issuer'
     default:

@@ -1,0 +1,80 @@
+// What --help prints below the options of the commands for members, tokens and backups.
+
+export const operatingHelp = {
+  whoami: `
+Every command takes its token from --token-file or API_TOKEN. The file holds the
+token, or the line that \`token\` has printed. Otherwise the command takes the
+strongest token that it can read from API_TOKENS_FILE or the systemd service.`,
+
+  members: `
+Roles:
+  voter    It counts towards the majority, and may become the leader.
+  standby  It has all the data, and gets a vote when the cluster needs one.
+  joining  It is new, and is still catching up.
+  learner  You have run \`demote\` for it. Only \`promote\` gives it a vote.
+
+Under load, the watches and the application of a standby lag by up to 100 ms. On
+an unused standby, the first read with consistency=local may be a second old.`,
+
+  voters: `
+When a voter has not answered for a minute, a standby takes its vote. If a cluster
+of five voters has no standby, it continues with three voters. The leader never
+reduces the voters below three.`,
+
+  add: `
+To replace a member that still answers, start an empty node with its NODE_ID,
+another address and JOIN. Then add it with --force. The old node stops permanently.`,
+
+  audit: `
+The log records every action that needs the role operator, changed settings and
+schedules, deleted queues, revoked locks and \`resume\`. The role read can see all
+entries, including the filters of bulk changes.
+
+The log leaves out changes of single jobs or keys, requests that changed nothing,
+the leader's automatic actions, \`restore\` and \`recover\`. A restored cluster has
+the audit log of its backup.
+
+An interrupted action failed midway, or its node did not answer for 90 seconds.
+Every node also logs each action with "event":"audit". While the cluster has no
+majority, only the node that took the action logs it.`,
+
+  snapshot: `
+A backup has every write that was acknowledged before it began, unless the node
+cannot catch up with a majority within two seconds. It also works without a
+majority, but status then does not show it. A node refuses a backup while its
+hooks do not work, or while its instance is set aside.
+
+While no commands arrive, backups reuse the application's state from the last
+snapshot. Without a file, this command asks the application again.
+
+On the file system of the node's data, --keep first deletes the oldest backups
+until a tenth of the disk is free, plus the size of two backups. It keeps the
+newest two. If that cannot make room, it deletes none and fails. Another Btrfs
+subvolume or ZFS dataset counts as another file system, so give it a quota.`,
+
+  verify: `
+This command and \`restore\` load the whole store. If your nodes need a larger heap,
+give these commands the same heap in NODE_OPTIONS. For the application's state,
+only the checksums are verified.`,
+
+  resume: `
+An application that sets \`paused: false\` at startup resumes that queue. Setting a
+schedule again does not resume it. Queues and schedules that are not in the backup
+run immediately. A resumed schedule follows its rule for missed runs. To skip them
+all, first set the schedule with --missed skip.`,
+
+  restore: `
+Stop all nodes first. If the log of this machine lacks the point that --until
+names, restore on another machine. After an interruption, the node does not start
+until you repeat the command, or run \`reset --undo\`.
+
+Jobs that have finished since the backup run again, and a job that was running
+loses one attempt. Schedules treat their due times since the backup as missed.
+Every session ends, and locks are free after about 10 seconds. Watches start over.
+Log indexes and fencing tokens continue at higher numbers.`,
+
+  recover: `
+Stop this node first, and leave the other survivors running. Never recover from a
+node that has left the cluster. Every session ends, as after \`restore\`. If you had
+changed the maximum number of voters, set it again.`,
+} as const
