@@ -35,6 +35,21 @@ export function addCheckHooksCommand(
     .option('--json', 'print one JSON document instead of lines')
     .addHelpText(
       'after',
+      `
+Run the instance behind the web server that you use in production. The secret is also read from .env.
+Give one command whose result depends on the state that it changes.
+Give another that adds a new row, to find a restore that keeps old rows. A failed check makes the exit code 1.
+
+Hooks get repeated and overlapping batches, large bodies and odd JSON, and must take and restore snapshots.
+The text fields of your first 50 commands also get texts that databases refuse, such as \\u0000.
+Equal SQLite databases can differ in their bytes, so only results and digests can check the restore of such a file.
+
+A listener gets thousands of commands, with odd JSON and texts, bytes, repeats and a gap.
+It also gets a body of 2 MiB, indexes of 16 digits, and wrong signatures. If it saves its position, its 409 is checked.
+Empty its database before each run: the checks stop if the first answer is a 409 with a position above 0.`,
+    )
+    .addHelpText(
+      'after',
       examples(
         `check-hooks http://127.0.0.1:8080/raft --command '{"add":{n}}'`,
         `check-hooks --listener http://127.0.0.1:8080/raft/commands --allow-reset --command '{"drop":"user/{n}"}'`,

@@ -47,6 +47,11 @@ export function addDevCommand(program: Command, environment: CliEnvironment, don
 Each copy gets RAFT_SIDECAR_URL, RAFT_NODE and PORT, with --hooks RAFT_APP_URL, and with --hooks or --webhook APP_SECRET.
 Without a program, --hooks alone sends webhooks to port 8080, or to --app-port.
 The nodes read neither .env nor the settings in your environment.
+Ctrl-C sends each copy SIGTERM, and gives it 30 seconds to exit.
+From a script, signal the whole process group, because npx may not pass the signal on.
+A copy that exits is not restarted, and dev ends when the last copy has exited.
+With --kill, a killed node starts again after three seconds.
+After an upgrade of a state machine, its earlier version cannot use the folder of --data, so copy the folder first.
 ${examples('dev', 'dev --data .raft -- npm start', 'dev --nodes 3 --kill -- node app.js', 'dev --nodes 3 --webhook /commands -- node listener.js', 'dev --nodes 3 --hooks -- node machine.js')}`,
     )
     .action(async (application: string[], options: DevOptions) => {

@@ -329,6 +329,15 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .addOption(
       new Option('--accept', 'change no state, and accept the answers of NODE, or of all instances').conflicts('from'),
     )
+    .addHelpText(
+      'after',
+      `
+A repair needs the role operator, and the hooks snapshot and restore. It also replaces the node's snapshot.
+Without --from, it first compares digests, so that it does not copy a wrong state.
+The repair continues if you interrupt this command, and fails after 15 minutes.
+The file replaced-state-INDEX in DATA_DIR of the repaired node holds the old state, as the snapshot hook sent it.
+After --accept, the results so far are no longer compared, and stopped instances get commands again.`,
+    )
     .addHelpText('after', examples('repair n3', 'repair n2 --from n3', 'repair --accept'))
     .action(call(repair))
 

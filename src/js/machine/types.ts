@@ -48,6 +48,13 @@ export interface CommandContext {
   /**
    * Runs a command of this machine, such as `this.release`, after a duration or at a date. A number is a duration in
    * milliseconds. It replaces the timer with the same name.
+   *
+   * All due timers run in order before each command, and also when no command comes. A timer never runs early. After an
+   * outage it runs late, and `now` is the time at which it runs.
+   *
+   * If its command throws, the timer is gone, and `onError` and `raft-sidecar status` report that. Set it again from a
+   * command or an upgrade. With `atomic`, a timer that finds the outbox full waits for room, while commands and other
+   * timers overtake it. If a deadline must hold even then, store it in the state, and compare it with `now`.
    */
   readonly setTimer: <One extends Command<never>>(
     name: string,
@@ -57,7 +64,16 @@ export interface CommandContext {
   ) => void
   /** Does nothing if there is no such timer. */
   readonly clearTimer: (name: string) => void
-  /** Adds one job for the whole cluster, soon after the command. Throws if it is invalid, or if the outbox is full. */
+  /**
+   * Adds one job for the whole cluster, soon after the command. Throws if it is invalid, or if the outbox is full.
+   *
+   * The outbox is a list in the state, where jobs wait while their queue is full. Other queues are not delayed. The key
+   * `machine/outbox/QUEUE` records which jobs were added, so do not edit it. A repair does not remove the jobs that a
+   * wrong instance has added.
+   *
+   * After the restore of a backup, the timers and jobs since that backup run again, and `restore --paused` does not
+   * pause timers. If another system must recognise a repeated job, give the job an `id`.
+   */
   readonly addJob: (queue: string, data: unknown, options?: MachineJobOptions) => void
 }
 
@@ -66,14 +82,43 @@ export interface Definition<State, All> {
   readonly version?: number
   /**
    * Set it in every new machine. A command that throws then changes nothing, and the instances compare their whole
-   * state after each command. To add it to an existing machine, also raise `version`. It cannot be taken back.
+   * state after each command. To add it to an existing machine, also raise `version`. It cannot be taken back. Older
+   * commands replay as before. A command that counts a failure and then throws must return a result under the new
+   * version, or the count is dropped.
+   *
+   * An atomic command sees the state through drafts, which are proxies that collect its changes:
+   * - A draft stops working when its command ends.
+   * - `structuredClone` refuses a draft, and `util.types.isMap` does not recognise one. Use `copy(value)`.
+   * - Store a shared default as `copy(emptyCart)`. With `{ ...emptyCart }`, commands would share its arrays.
+   * - The keys of a Map or a Set cannot be objects.
+   * - A scan is about 200 times slower than without drafts: 10,000 rows take 5 ms. A `splice` hashes up to half of its
+   *   array again.
+   * - Dates and bytes are copied when a command reads them, so keep buffers small.
    */
   readonly atomic?: boolean
-  /** The state of a new cluster. Changing it later has no effect on an existing one. */
+  /**
+   * The state of a new cluster. Changing it later has no effect on an existing one. It must fit into
+   * `MAX_COMMAND_BYTES`, so load more data with commands.
+   *
+   * A command fails if it stores a class instance, a function, or one object in two places. Without `atomic`, the next
+   * snapshot fails instead, and the log grows until a command or an upgrade replaces the value.
+   *
+   * Commands continue while a snapshot is written, after a short pause at its start. Keep large collections in a Map,
+   * because listing the keys of a large object blocks the event loop.
+   */
   readonly state: () => State
   readonly commands: All &
     ThisType<All> & { readonly [Name in 'read' | 'close' | 'then']?: 'Rename this command: its name is reserved' }
-  /** `upgrades[2]` changes the state in place when version 2 comes into force. */
+  /**
+   * `upgrades[2]` changes the state in place when version 2 comes into force. That is up to about a second after
+   * `raft-sidecar status` shows the version. Until then, commands and reads get the old version. A new cluster starts
+   * at the newest version, and runs no upgrades.
+   *
+   * Before a new instance becomes ready, it rehearses the upgrade on a copy of the state, and needs memory for that
+   * copy. After a failed rehearsal, it tries again automatically, so a command can correct the data.
+   *
+   * A release stops if it lacks an upgrade that it must replay. Deploy one that has it, and do not skip the command.
+   */
   readonly upgrades?: Readonly<Record<number, (state: State, context: CommandContext) => void>> & ThisType<All>
 }
 
@@ -101,13 +146,16 @@ export interface WatchOptions {
 }
 
 export interface ReadOptions {
-  /** Default: 30,000. */
+  /** Applies to each request to the node, including the wait for a node that is down. Default: 30,000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
 
 export interface CommandOptions extends ReadOptions {
-  /** Idempotency key. Only one of all calls with the same key takes effect, and all get its result. */
+  /**
+   * Idempotency key. Only one of all calls with the same key takes effect, and all get its result. A repeat gets
+   * `result-unknown` if the result is larger than 4 KiB. A repeated error may keep only its `name` and `code`.
+   */
   readonly key?: string
   readonly traceparent?: string
 }
@@ -121,7 +169,10 @@ export type Connection<All> = {
     ...args: ArgumentsOf<All[Name], [options?: CommandOptions]>
   ) => Promise<All[Name] extends (...args: never) => infer Returned ? Returned : never>
 } & {
-  /** Waits for the calls in progress, and stops the hooks, if there are any. */
+  /**
+   * Waits for the calls in progress, and stops the hooks, if there are any. Whatever calls commands must stop first. So
+   * await `server.close()`, `worker.stop()` and `client.close()` before it, in that order.
+   */
   close(): Promise<void>
 }
 
@@ -142,6 +193,7 @@ interface Reader<State> {
   /**
    * Yields what `read` would give, and then a copy of each different value. A slow reader gets only the newest one. The
    * function runs after each batch of commands, so select little. It throws if the function or the first read fails.
+   * End the loop with `break`, the option `signal`, or `close()`.
    */
   watch<Value>(
     select: (state: Readonly<State>, about: { readonly version: number }) => Value,
@@ -152,6 +204,10 @@ interface Reader<State> {
 export interface Machine<State, All> {
   /** Resolves when the hooks listen. Calls wait until the sidecar has filled the state. */
   start(options?: StartOptions): Promise<Instance<State, All>>
-  /** Calls the commands without a copy of the state. Another process beside the node must have called `start`. */
+  /**
+   * Calls the commands without a copy of the state. Another process beside the node must have called `start`. Under pm2
+   * or `node:cluster`, start the machine in one separate process, and connect from the workers. When a command throws,
+   * `cause` has at most its message.
+   */
   connect(options?: ConnectOptions): Connection<All>
 }

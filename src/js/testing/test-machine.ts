@@ -30,7 +30,11 @@ export interface TestMachineOptions {
   readonly now?: Date
   /**
    * Begins with the state in this file, from `raft-sidecar verify --state`, and upgrades an older version. The default
-   * of `now` is then the present, or the moment before the first timer if that is earlier.
+   * of `now` is then the present, or the moment before the first timer if that is earlier. To start at the time of the
+   * backup, which `verify` prints, pass it as `now`.
+   *
+   * To find a forgotten upgrade, begin with the old machine, and call `upgradeTo`. With a file above 1 MiB, commands
+   * are not checked for mistakes.
    */
   readonly from?: string | URL
 }
@@ -49,7 +53,8 @@ export type TestMachine<State, All> = Instance<State, All> & {
   addedJobs(queue: string): readonly AddedTestJob[]
   /**
    * Deploys another release. It replays all commands so far, and rejects if one of them acts differently. Then it runs
-   * the upgrades. Continue with the machine that it returns.
+   * the upgrades. Continue with the machine that it returns. It also rejects for a new field of `state()` that no
+   * upgrade adds, a deleted upgrade, and `atomic` without a new version.
    */
   upgradeTo<NewState, NewAll>(next: Machine<NewState, NewAll>): Promise<TestMachine<NewState, NewAll>>
 }
@@ -57,6 +62,10 @@ export type TestMachine<State, All> = Instance<State, All> & {
 /** A timer that sets itself again without a delay would never let the time end. */
 const maxTicks = 100_000
 
+/**
+ * Runs a machine without a node. Each command also runs on a copy that was restored from a snapshot, and an atomic
+ * command on a copy without drafts. The call rejects if the copies differ.
+ */
 export function testMachine<State, All>(
   machine: Machine<State, All>,
   options?: TestMachineOptions,

@@ -25,12 +25,19 @@ export interface TestSidecar {
   readonly client: Client
   /**
    * Skips delays, backoffs, sleeps and the timeouts of messages, in the order of their times, and lifts rate limits
-   * meanwhile. Resolves when all jobs have ended, also as failed. Rejects with DrainError when they cannot.
-   * Schedules keep real time. With `until: 'idle'`, it skips nothing, and resolves when every job has ended or waits.
+   * meanwhile. Resolves when all jobs have ended, also as failed. Rejects with DrainError when they cannot. Schedules
+   * keep real time. With `until: 'idle'`, it skips nothing, and resolves when every job has ended or waits.
+   *
+   * The jobs that `onUnread` adds need a worker too. The order of the times has these exceptions:
+   * - If a handler runs for more than a second, delayed jobs that were added meanwhile may start before it ends.
+   * - A date in `at` keeps its place if it has whole minutes, or is `Date.now()` plus a multiple of five minutes.
+   *   Another date counts as a delay from the time at which its job was added.
+   * - `Date.now()` does not move, so a sleep that you compute from a date is too long by the time skipped before.
    */
   drain(options?: DrainOptions): Promise<void>
   /** Closes `client` with its workers, ends the node, and deletes its data. Close other clients first. */
   stop(): Promise<void>
+  /** With `await using sidecar = await startSidecar()`, the node stops at the end of the block. */
   [Symbol.asyncDispose](): Promise<void>
 }
 
@@ -38,7 +45,10 @@ export interface TestSidecar {
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose')
 const maxLogLength = 4000
 
-/** Starts a real node with empty data, on a free port. It does not keep the process alive. */
+/**
+ * Starts a real node with empty data, on a free port. It does not keep the process alive. It stops when the process
+ * ends.
+ */
 export async function startSidecar(options?: SidecarOptions): Promise<TestSidecar> {
   const { appPort, hooks } = refuseUnknown('startSidecar', options, { appPort: true, hooks: true })
   const application = appPort === undefined ? [] : ['--app-port', String(appPort)]
