@@ -46,6 +46,7 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
     'make delayed jobs due now; this ends the earliest wait of a workflow, and a wait for a message times out',
   )
     .option('--all', 'all delayed jobs of the queue')
+    .addHelpText('after', '\nIn a terminal, a change of many jobs asks first if some of them wait for a message.')
     .addHelpText(
       'after',
       examples(

@@ -30,6 +30,14 @@ export interface Builders {
 
 const dashesHint = '(--help lists the options; put -- before the program, so that it gets its own options)'
 
+const programHelp = `The program and its children end before their lock or job is freed, even if this
+command gets SIGKILL. A small shell process, the guard, sees to that, unless it is
+killed too. It cannot end a daemon that calls setsid, a process of another user,
+or a container. Outside Linux, it ends only the program's process group.
+Children that outlive the program get SIGTERM after 1 second, and SIGKILL after 5.
+The program cannot open /dev/tty to ask for a password, and Ctrl-Z is ignored.
+It starts through /bin/sh, which may drop variables with names such as a.b.`
+
 export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  raft-sidecar ${line}`).join('\n')}`
 }
@@ -39,10 +47,10 @@ export function addJobCommands({ command, timed, call }: Builders, environment: 
     .argument('<queue>', 'name of the queue', parseName)
     .argument('[data]', 'a JSON value; any other text is a string; - is standard input')
     .addOption(
-      new Option('--lines <path>', 'add one job for each line of this file; - is standard input').conflicts([
-        'id',
-        'wait',
-      ]),
+      new Option(
+        '--lines <path>',
+        'add one job for each non-empty line of this file, after checking all lines; - is standard input',
+      ).conflicts(['id', 'wait']),
     )
     .option('--wait', 'wait until the job has ended, and print its result; exit code 10 if it failed or was cancelled')
     .addHelpText(
@@ -85,11 +93,19 @@ fails the attempt, and the end of standard error is its error. File descriptor 3
 takes reports. After a snooze, the job runs again later, and no attempt is spent:
   echo progress 50 >&3
   echo snooze 10m >&3; exit 0
+Any other line there fails the attempt. A result is truncated after 128 KiB.
+If the job is cancelled or times out, the program gets SIGTERM, and SIGKILL a
+second later. If the program cannot start, this command exits, and no job loses
+an attempt.
+
+${programHelp}
 
 The URL gets the data as a JSON body, and headers such as raft-job-id. A status of
 2xx finishes the job, and the body is its result. Any other status fails the
 attempt, and Retry-After sets the pause before the next one. The answer may have
 the headers raft-job-snooze and raft-job-progress; a 102 or 103 may have the latter.
+The job's headers are percent-encoded, and Retry-After counts up to 7 days. If the
+job is cancelled or times out, the connection is closed.
 ${examples(
   'work mails --slots 4 -- ./send-mail.sh',
   `work archives --raw -- sh -c 'read -r file && gzip -- "$file"'`,
@@ -218,7 +234,10 @@ export function addLockCommands({ command, timed, call }: Builders): void {
       `
 The program gets the standard streams, signals, and the variables RAFT_LOCK and
 RAFT_FENCING_TOKEN. Its exit code is that of this command. When the lock is lost,
-the program and its children get SIGTERM, then SIGKILL, and the exit code is 9.
+the program and its children get SIGTERM, and SIGKILL 0.2 seconds later. The
+exit code is then 9.
+
+${programHelp}
 ${examples('lock migrations -- ./migrate.sh', 'lock nightly --wait 0s -- ./report.sh --full')}`,
     )
     .action(call(runLocked, true))

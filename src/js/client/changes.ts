@@ -12,18 +12,23 @@ import type { Trace } from './jobs/trace.ts'
 export type Duration = number | string
 
 export type Condition =
-  /** `modifiedIndex` is 0 for a key that must not exist. */
+  /** The key has this version. With a `modifiedIndex` of 0, the key must not exist. */
   | { readonly key: string; readonly modifiedIndex: number }
+  /** The lock is still held with this fencing token. */
   | { readonly lock: string; readonly fencingToken: number }
-  /** The job with the id `job` exists, and has all that is given. With `token`, it runs in that attempt. */
+  /** The queue has a job with the id `job`. Further fields narrow the condition. */
   | {
       readonly job: string
       readonly queue: string
+      /** It is running in the attempt that has this token. */
       readonly token?: number
+      /** It is in this state. */
       readonly state?: JobResponse['state']
+      /** It still has the `version` that `queue.get` returned. */
       readonly version?: string
       /** Its meta has no entry with this name. */
       readonly lacksMeta?: string
+      /** Its meta has an entry with this name. */
       readonly hasMeta?: string
       /** Whether its meta has an entry `awaits:NAME`, which the BullMQ backend uses for flows. */
       readonly awaits?: boolean
@@ -129,6 +134,7 @@ export interface JobOptions extends JobSettings {
 interface MetaPatch {
   /** Sets these entries of the job's meta. The others stay. */
   readonly meta?: Readonly<Record<string, unknown>>
+  /** Deletes these entries of the job's meta. */
   readonly deleteMeta?: readonly string[]
 }
 
@@ -149,9 +155,11 @@ export interface JobUpdate<Data = unknown> extends MetaPatch {
   readonly data?: Data
   /** With `data`: the job keeps its saved steps, waits and children, so no finished step runs again. */
   readonly keepSteps?: true
+  /** The new priority. Jobs with a higher priority start first. */
   readonly priority?: number
   /** For a waiting or delayed job. 0 runs it now. Of several waits, only the earliest moves. */
   readonly delay?: Duration
+  /** Like `delay`, but gives the new due time. */
   readonly at?: Date | string
   /**
    * For a failed job, or a done one whose data is kept or given: it gets all its attempts again. A done job repeats all
@@ -165,13 +173,24 @@ export interface JobUpdate<Data = unknown> extends MetaPatch {
 }
 
 export type TransactionChange =
-  /** `session` is the id of a session. */
+  /**
+   * Writes the key that `set` names. It expires with its `ttl` or its `session`, which is the `id` from
+   * `raft.session()`.
+   */
   | { readonly set: string; readonly value: unknown; readonly ttl?: Duration; readonly session?: string }
+  /** Deletes the key. */
   | { readonly delete: string }
-  /** The key lives for at least this long from now on, without a new version. */
+  /** The key lives for at least this long from now on, without a new version. Watches get no event. */
   | { readonly extend: string; readonly ttl: Duration }
-  /** `addJob` is the queue. `numbered` is for the BullMQ backend: the id is the next number of the queue. */
+  /**
+   * Adds a job to the queue that `addJob` names, and takes the options of a job. `numbered` is for the BullMQ backend:
+   * the id is the next number of the queue.
+   */
   | ({ readonly addJob: string; readonly data: unknown; readonly numbered?: true } & JobOptions & Place)
+  /**
+   * Ends the attempt that has this token, with a `result`, an `error`, `release` or `snooze`. A worker does this for
+   * you.
+   */
   | ({
       readonly finishJob: string
       readonly token: number
@@ -197,6 +216,7 @@ export type TransactionChange =
    * session.
    */
   | { readonly takeJobs: string; readonly session: string; readonly count: number; readonly wait?: true }
+  /** Changes the job with this id, and takes the same fields as `queue.update`. */
   | ({ readonly updateJob: string; readonly queue: string } & JobUpdate & Place)
   /**
    * For the BullMQ backend. Uses up the next number of this queue. The result has it as `id`, for a job that is added
@@ -205,7 +225,7 @@ export type TransactionChange =
   | { readonly drawNumber: string }
   /** Like `send` of a queue. `sendMessage` is the id of the job, and the result has the `status`. */
   | { readonly sendMessage: string; readonly queue: string; readonly name: string; readonly value?: unknown }
-  /** A job that has ended stays as it is. */
+  /** Cancels the job with this id. A job that has ended stays as it is. */
   | { readonly cancelJob: string; readonly queue: string }
   /** Deletes the job in any state, and frees its id at once. */
   | { readonly deleteJob: string; readonly queue: string }

@@ -183,44 +183,47 @@ export interface Client extends JobAndLockCalls, Operations {
     commands: readonly unknown[],
     options: ProposeOptions & { readonly wait: 'committed' },
   ): Promise<readonly (Committed | SidecarError)[]>
+  /** The keys of the built-in store. */
   readonly kv: KeyValue
   /**
    * Makes all changes together if all conditions hold. Otherwise `succeeded` is false. It takes effect exactly once.
    */
   transaction(transaction: Transaction, options?: TransactionOptions): Promise<TransactionResponse>
   /**
-   * Waits until this node's listener has every committed command. `position` is its last command. A read is
-   * linearizable if it finds at least that position in the listener's database.
+   * With `wait: 'delivered'`, waits until this node's listener has every committed command. `position` is its last
+   * command. A read is linearizable if it finds at least that position in the listener's database.
    */
   barrier(options: BarrierOptions & { readonly wait: 'delivered' }): Promise<Required<BarrierResponse>>
-  /** After this, reads from this node's application are linearizable, if it has hooks. */
+  /** By default, waits until this node's hooks have applied every committed command. A read is then linearizable. */
   barrier(options?: BarrierOptions): Promise<BarrierResponse>
-  /** Null when this node knows no leader, or when it led and a quorum no longer confirms it. */
+  /** Returns the leader. Returns null if this node knows none, or if it led and a quorum no longer confirms it. */
   leader(options?: NowOptions): Promise<LeaderResponse | null>
   /** Whether this node leads and a quorum has recently confirmed it. */
   isLeader(options?: NowOptions): Promise<boolean>
   /**
-   * Committed commands in log order, each once, also after interruptions. Rejects with CompactedError when the log no
-   * longer holds the next command.
+   * Follows the committed commands in log order, each once, also after interruptions. Rejects with CompactedError when
+   * the log no longer holds the next command.
    */
   watch(options?: WatchOptions): AsyncIterable<LoggedCommand>
   /** Like `watch`, but reads one page and does not wait for new commands. */
   readCommands(options?: ReadCommandsOptions): Promise<CommandPage>
   /**
-   * Events of the cluster, as this node sees them. Starts with the current state, also after an interruption, and
-   * continues with every change.
+   * Follows the events `leader`, `membership`, `snapshot` and `health`, as this node sees them. Starts with the current
+   * state, also after an interruption, and continues with every change.
    */
   events(options?: EventsOptions): AsyncIterable<ClusterEvent>
+  /** Returns the status of this node and of the cluster, with all current problems. */
   status(options?: NowOptions): Promise<Status>
   /** The name and the role of this client's token. */
   caller(options?: NowOptions): Promise<CallerResponse>
+  /** Lists the members of the cluster, as this node sees them. */
   members(options?: NowOptions): Promise<readonly Member[]>
   /**
    * Adds the node that waits at this address (`host:port`). Its role is `joining` until it has caught up. Then it votes
    * or stands by.
    */
   addMember(peerAddress: string, options?: AddMemberOptions): Promise<MembershipResponse>
-  /** Resolves when the cluster has no member with this id, even if it had none before. */
+  /** Removes a member. Resolves when the cluster has no member with this id, even if it had none before. */
   removeMember(id: string, options?: MembershipOptions): Promise<MembershipResponse>
   /** Makes a member a voter. Another voter may then stand by, so that their number stays odd. */
   promoteMember(id: string, options?: MembershipOptions): Promise<MembershipResponse>
@@ -236,7 +239,7 @@ export interface Client extends JobAndLockCalls, Operations {
   snapshot(options?: SnapshotOptions): Promise<Snapshot>
   /** Takes a snapshot and opens it for a backup. It is consistent, and its checksums cover every byte. */
   openBackup(options?: SnapshotOptions): Promise<Backup>
-  /** `detail` has one line per check. */
+  /** Checks whether this node is ready to serve. `detail` has one line per check. */
   ready(options?: NowOptions): Promise<{ readonly ready: boolean; readonly detail: string }>
 }
 

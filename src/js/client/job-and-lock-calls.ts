@@ -34,8 +34,9 @@ export type Schedule = Omit<ScheduleRequest, 'every' | 'at' | 'job'> & {
 }
 
 export interface JobAndLockCalls {
-  /** A queue needs no declaration, and this call sends nothing. */
+  /** Returns the queue with this name. A queue needs no declaration, and this call sends nothing. */
   queue<Data = unknown, Result = unknown>(name: string): Queue<Data, Result>
+  /** Lists all queues, with their counts and settings. */
   queues(options?: ReadOptions): Promise<readonly QueueInfo[]>
   /**
    * Waits in line, runs the work while no other holder has the lock, and releases it. Resolves with the result of the
@@ -46,7 +47,10 @@ export interface JobAndLockCalls {
   locks(options?: PageOptions & { readonly prefix?: string }): AsyncIterable<LockInfo>
   /** Takes the lock from its holder, whose signal aborts. */
   revokeLock(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
-  /** With the same timing as before, the due times stay. So every instance can set its schedules at each start. */
+  /**
+   * Creates or replaces a schedule. With the same timing as before, the due times stay. So every instance can set its
+   * schedules at each start.
+   */
   schedule(
     name: string,
     schedule: Schedule,
@@ -61,9 +65,20 @@ export interface JobAndLockCalls {
     schedules: Readonly<Record<string, Schedule>>,
     options?: CallOptions,
   ): Promise<{ readonly removed: readonly string[] }>
+  /** Deletes a schedule. */
   unschedule(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  /** Lists the schedules, by name. */
   schedules(options?: PageOptions): AsyncIterable<ScheduleInfo>
-  /** The session of this client. Opens one if necessary. */
+  /**
+   * The session of this client. Opens one if necessary.
+   *
+   * The session keeps your process alive while you have workers or locks, and once you have set a key with `session:
+   * true`. With the option `fetch`, an open session always does.
+   *
+   * If the session ends unexpectedly, workers and locks continue in a new one. Set its keys again yourself. A session
+   * cannot move to another node. With several addresses, the signals of its jobs and locks abort at most 7.5 seconds
+   * after its node's last confirmation.
+   */
   session(options?: OnceOptions): Promise<CurrentSession>
   /** The sessions of the cluster, oldest first. */
   sessions(options?: ReadOptions): Promise<readonly SessionInfo[]>

@@ -50,18 +50,18 @@ export interface ListOptions extends ReadOptions {
 }
 
 export interface KeyValue {
-  /** Null when the key does not exist. */
+  /** Reads a key. Returns null if the key does not exist. */
   get<Value = unknown>(key: string, options?: ReadOptions): Promise<(KvItem & { readonly value: Value }) | null>
-  /** Rejects with ConditionFailedError when a condition was given and did not hold. */
+  /** Writes a key. Rejects with ConditionFailedError when a condition was given and did not hold. */
   set(key: string, value: unknown, options?: SetOptions): Promise<KvSetResponse>
-  /** Rejects like `set`. */
+  /** Deletes a key. Rejects like `set`. */
   delete(key: string, options?: Omit<WriteOptions, 'ifNoneMatch'>): Promise<KvDeleteResponse>
   /**
    * Deletes all keys that begin with the prefix together. Rejects with `too-many-matches`, and deletes none, if there
    * are more than 10,000.
    */
   deletePrefix(prefix: string, options?: Omit<WriteOptions, 'ifMatch' | 'ifNoneMatch'>): Promise<KvDeletePrefixResponse>
-  /** In the order of the keys. Each page is a separate read, and `timeoutMs` limits each of them. */
+  /** Lists the keys in order, with their values. Each page is a separate read, and `timeoutMs` limits each of them. */
   list<Value = unknown>(options?: ListOptions): AsyncIterable<KvItem & { readonly value: Value }>
   /**
    * The current items of the keys that begin with the prefix, then `synced`, then every change. Continues after any

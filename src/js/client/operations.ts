@@ -32,11 +32,11 @@ export interface Operations {
   dataDisk(options?: OnceOptions): Promise<DataDiskResponse>
   /** Makes every member remove deleted data from its files. Resolves when that has begun. */
   erase(options?: CallOptions): Promise<{ readonly index: number }>
-  /** The erasure at this index is complete when it has no holders. */
+  /** Lists the members that still hold the deleted data. The erasure at this index is complete when there are none. */
   erasure(index: number, options?: CallOptions): Promise<Erasure>
   /** Resumes the queues and schedules that `restore --paused` has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
-  /** `count` is 0 if no such schedule was paused. */
+  /** Resumes one schedule that `restore --paused` has paused. `count` is 0 if no such schedule was paused. */
   resumeSchedule(name: string, options?: CallOptions): Promise<{ readonly count: number }>
   /**
    * Gives the application of this member the state of another instance, after it has saved its own to a file. Check
@@ -57,7 +57,8 @@ export interface Operations {
   deliveries(options?: OnceOptions): Promise<Deliveries>
   /**
    * Sends this node's listener all commands after this position again: 0, or the index of a command in the log. Check
-   * `outcome`, which is the listener's first answer. The request is sent only once.
+   * `outcome`, which is the listener's first answer. The request is sent only once. Without an answer, `deliveries`
+   * shows what happened.
    */
   redeliver(after: number, options?: OnceOptions): Promise<Redelivery>
 }

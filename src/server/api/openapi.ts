@@ -16,8 +16,8 @@ import {
 } from './http/route.ts'
 import { NoQuery } from './http/schemas.ts'
 
-const commonHeaders = ['raft-index', 'raft-term', 'raft-leader', 'Retry-After'] as const
-const commonProblems: readonly Code[] = [
+export const commonHeaders = ['raft-index', 'raft-term', 'raft-leader', 'Retry-After'] as const
+export const commonProblems: readonly Code[] = [
   'invalid-parameter',
   'forbidden-host',
   'not-founded',
@@ -47,8 +47,7 @@ export function addOpenApi(route: AddRoute, version: string, routes: readonly Ad
 function describe(version: string, routes: readonly AddedRoute[]): object {
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
-    // The key is the rest of the path.
-    const path = route.url.replace('*', `{${restName(route.url)}}`).replace(/:(\w+)/g, '{$1}')
+    const path = pathTemplate(route.url)
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(route) }
   }
   const schemas: Record<string, object> = {}
@@ -167,7 +166,12 @@ function mapValues<T, U>(from: Readonly<Record<string, T>>, change: (value: T) =
   return Object.fromEntries(Object.entries(from).map(([name, value]) => [name, change(value)]))
 }
 
+/** `/v1/jobs/:queue` gives `/v1/jobs/{queue}`. */
+export function pathTemplate(url: string): string {
+  return url.replace('*', `{${restName(url)}}`).replace(/:(\w+)/g, '{$1}')
+}
+
 /** The name of the parameter that is the rest of the path. */
-function restName(url: string): string {
+export function restName(url: string): string {
   return url.startsWith('/v1/kv/') ? 'key' : 'name'
 }

@@ -202,7 +202,8 @@ export function createApi(options: ApiOptions): Api {
   }
 }
 
-const routes = [
+/** docs/reference/http.md lists the routes of each subject in this order. */
+export const routes = [
   addHealth,
   addDashboard,
   addCaller,

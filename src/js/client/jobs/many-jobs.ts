@@ -14,15 +14,22 @@ export type JobInfo<Data = unknown, Result = unknown> = JobResponse & { readonly
 
 /** A job must match all that is given. */
 export interface JobFilter {
+  /** The job is in this state. */
   readonly state?: JobState
+  /** The job has exactly this name. */
   readonly name?: string
+  /** The job belongs to this group. */
   readonly group?: string | number
+  /** The job has this unique key. */
   readonly unique?: string | number
-  /** The job's `at` is this time or later. */
+  /** The job entered its state at this time or later. For a delayed job, the due time counts. */
   readonly from?: Date | string
-  /** The job's `at` is before this time. */
+  /** Like `from`, but before this time. */
   readonly to?: Date | string
-  /** A text in its data, result or error. Case, accents and the escapes of JSON do not matter. */
+  /**
+   * A text in its data, result or last error, or in the error of a step that is in a backoff. A whole id, name, group
+   * or unique key also matches. Case, accents and the escapes of JSON do not matter.
+   */
   readonly search?: string
   /** Whether it has an open wait for a message. With `false`, `runAllNow` times out no such wait. */
   readonly waitsForMessage?: boolean
@@ -42,7 +49,9 @@ export interface ChangeJobsOptions extends JobFilter, CallOptions {}
 
 /** A change of many jobs is not repeated when its outcome is unknown. A job that stops matching is `skipped`. */
 export interface ManyJobs<Data, Result> {
+  /** Lists the jobs that match. A job that changes between two pages may be skipped, or appear twice. */
   list(options?: ListJobsOptions): AsyncIterable<JobInfo<Data, Result>>
+  /** Counts the jobs that match. */
   count(options?: JobFilter & ReadOptions): Promise<number>
   /**
    * Retries the failed jobs that match, and ends the backoffs of jobs and steps. It skips a child whose parent has
@@ -54,7 +63,9 @@ export interface ManyJobs<Data, Result> {
   cancelAll(options: ChangeJobsOptions): Promise<JobCount>
   /** Makes the delayed jobs that match due now, which ends their earliest wait. It needs a filter. */
   runAllNow(options: ChangeJobsOptions): Promise<JobCount>
-  /** Like `remove`, for all jobs in this state, or for those that match. */
+  /**
+   * Like `remove`, for all jobs in this state, or for those that match. Results that a parent job still needs are kept.
+   */
   removeAll(which: JobState | ChangeJobsOptions, options?: CallOptions): Promise<JobCount>
 }
 

@@ -58,22 +58,30 @@ export interface SentMessage {
 }
 
 export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, Result> {
+  /** The name of the queue. */
   readonly name: string
-  /** Adds the job exactly once, however often the request is sent. */
+  /**
+   * Adds the job exactly once, however often the request is sent. To keep the order within a group, await each call
+   * before the next.
+   */
   add(data: Data, options?: AddOptions): Promise<AddedJob>
-  /** Adds the jobs in this order, up to 128 in each step. After an error, the jobs of earlier steps stay. */
+  /**
+   * Adds the jobs in this order, up to 128 in each transaction. After an error, the jobs of earlier transactions stay.
+   */
   addMany(data: readonly Data[], options?: AddManyOptions<Data>): Promise<readonly AddedJob[]>
   /**
    * Runs the handler for each job. What it returns is the result, and what it throws fails the attempt.
    *
    * An object has a handler for each name. A job with another name is snoozed for 30 s, because a newer release may
    * know it. From an hour after its add, it spends attempts.
+   *
+   * If the node refuses the worker, `worker.ready` rejects, and `onError` gets the error.
    */
   work<Jobs = Record<string, unknown>>(
     handler: JobHandler<Data, Result> | (JobHandlers<Jobs, Result, Data> & NoFunction),
     options?: WorkOptions<Data>,
   ): Worker
-  /** Null when the queue has no such job. */
+  /** Reads a job. Returns null if the queue has no such job. */
   get(id: string, options?: ReadOptions): Promise<JobInfo<Data, Result> | null>
   /**
    * Waits until the job is done. Rejects with `job-failed`, `job-cancelled` or `job-not-found`, and with `job-pending`
@@ -81,7 +89,10 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
    * unless its node is down.
    */
   result(id: string, options?: OnceOptions): Promise<Result>
-  /** Continues over restarts of the sidecar. After `reset`, events may be missing, and the stream begins again. */
+  /**
+   * Follows the events of the queue, or of one job. Continues over restarts of the sidecar. After `reset`, events may
+   * be missing, and the stream begins again.
+   */
   events(options?: JobEventsOptions): AsyncGenerator<JobEvent<Result>, void, undefined>
   /** The children of a job, by step and position, until that job is done. */
   children(id: string, options?: ChildrenOptions): AsyncIterable<ChildInfo>
@@ -90,17 +101,22 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
    * failed. Only the first message with a name counts. Rejects with `job-not-found`.
    */
   send(id: string, name: string, value?: unknown, options?: CallOptions): Promise<SentMessage>
-  /** Changes what is given. Rejects with `job-not-found`, or with a code that names the state that forbids it. */
+  /**
+   * Changes the given fields of a job. Rejects with `job-not-found`, or with a code that names the state that forbids
+   * it.
+   */
   update(id: string, update: JobUpdate<Data>, options?: CallOptions): Promise<void>
   /** Cancels the job, or deletes it if it has ended. */
   remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
   /** Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. */
   retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
+  /** Reads the counts and the settings of the queue. */
   info(options?: ReadOptions): Promise<QueueResponse>
-  /** Settings that are not named stay as they are. */
+  /** Changes the settings of the queue. Settings that are not named stay as they are. */
   configure(settings: QueueSettings, options?: CallOptions): Promise<QueueResponse>
   /** No job starts until `resume`. Running jobs continue. */
   pause(options?: CallOptions): Promise<QueueResponse>
+  /** Lets the jobs of a paused queue start again. */
   resume(options?: CallOptions): Promise<QueueResponse>
   /**
    * Deletes the queue with its jobs, ids and settings. Running jobs are cancelled. Workers and schedules stay. Jobs

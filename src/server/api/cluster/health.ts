@@ -85,6 +85,7 @@ export function addHealth(route: AddRoute, { node, problems }: ApiContext, shown
       role: 'none',
       tag: 'health',
       summary: 'Check whether this node is ready to serve',
+      description: 'A node counts as caught up when its log is at most 3 s behind, and its application at most 10 s.',
       query: ReadyQuery,
       answers: { 200: plainText('Every check is ok'), 503: plainText('A check failed: one line per check.') },
     },

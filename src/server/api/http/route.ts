@@ -40,7 +40,8 @@ export const requestHeaders = {
 } as const
 
 export const answerHeaders = {
-  'raft-index': 'Index of the command, or the last index that this node has applied',
+  'raft-index':
+    'Index of the command, or the last index that this node has applied: in its store for keys and jobs, and in the application for commands',
   'raft-term': 'Term of the command, or of this node',
   'raft-leader': 'Id of the leader, when it is known',
   'Retry-After': 'Seconds to wait before the next attempt; with some codes of 429 and 503',

@@ -51,24 +51,33 @@ const JobEvent = Type.Object(
 )
 
 const changeEvents = {
+  /** The job was added. */
   added: JobEvent,
   /** Its delay, pause or wait is over, its children have ended, or its message or signals have come. */
   due: JobEvent,
+  /** An attempt has begun. */
   started: JobEvent,
+  /** The job has reported progress. */
   progress: JobEvent,
   /** Its data, priority, due time or other meta has changed, or it has got a message. */
   updated: JobEvent,
-  /** Another attempt follows. */
+  /** An attempt has failed, and another follows. */
   'attempt-failed': JobEvent,
+  /** A worker gave the job back, for example because the worker is stopping. */
   released: JobEvent,
+  /** The job has postponed itself, sleeps, or waits for a message. */
   snoozed: JobEvent,
+  /** The job waits for its children. */
   blocked: JobEvent,
+  /** The job has succeeded. */
   done: JobEvent,
+  /** The job has failed, and no attempt follows. */
   failed: JobEvent,
+  /** The job was cancelled, or has expired. */
   cancelled: JobEvent,
   /** A failed or done job got all its attempts again. */
   retried: JobEvent,
-  /** By a request, or because it is no longer kept. The event shows its last state. */
+  /** The job was deleted by a request, or because it is no longer kept. The event shows its last state. */
   deleted: JobEvent,
 }
 type ChangeEvent = keyof typeof changeEvents
@@ -81,8 +90,9 @@ export const JobEvents = Type.Object({
   drained: Type.Object({ queue: Type.String() }),
   /** Begins the stream of a queue: every later change follows. */
   synced: Type.Object({}),
-  /** One of these two begins the stream of a job. */
+  /** Begins the stream of a job, with its current state. */
   state: JobEvent,
+  /** Begins the stream of a job that does not exist. */
   missing: Type.Object({ queue: Type.String(), id: Type.String() }),
   /** Events may have been missed. The stream begins again. */
   reset: Type.Object({}),

@@ -39,13 +39,15 @@ const StoreIndex = Type.Object({
 const KvDeleted = Type.Object({ key: Type.String(), modifiedIndex: Type.Integer() }, { $id: 'KvDeleted' })
 
 export const KvEvents = Type.Object({
+  /** The key existed when the watch began, or has been written since. */
   set: KvItem,
+  /** The key was deleted. */
   deleted: KvDeleted,
   /** The time or the session of the key is over. */
   expired: KvDeleted,
-  /** All current items were sent. */
+  /** All current keys were sent. Changes follow. */
   synced: StoreIndex,
-  /** The changes since the last event are no longer known: all current items follow. */
+  /** The changes since the last event are no longer known. Forget all keys, because the current ones follow. */
   reset: StoreIndex,
 })
 export type KvEvents = Static<typeof KvEvents>

@@ -116,7 +116,7 @@ export function addTransactions(route: AddRoute, context: ApiContext): void {
       tag: 'kv',
       summary: 'Apply many independent transactions',
       description:
-        'They are applied in order, and share entries of the log. The limits are those of a batch of commands. When a line is not a transaction, nothing is proposed. To repeat the request, send all of it with the same Idempotency-Key.',
+        'They are applied in order, and share entries of the log. The limits and the rules of order are those of a batch of commands. The batch continues after a failed condition. When a line is not a transaction, nothing is proposed. To repeat the request, send all of it with the same Idempotency-Key.',
       query: WaitQuery,
       headers: proposalHeaders,
       body: { 'application/x-ndjson': TransactionRequest },
