@@ -50,7 +50,7 @@ export function addChannel(route: AddRoute, context: ApiContext, app: FastifyIns
       role: 'read',
       tag: 'sessions',
       summary: 'Carry many calls and a session on this connection',
-      description: `It needs the headers \`Connection: upgrade\` and \`Upgrade: ${channelProtocol}\`. Each call needs the role of its own route. `src/server/api/README.md` describes the messages.`,
+      description: `It needs the headers \`Connection: upgrade\` and \`Upgrade: ${channelProtocol}\`. Each call needs the role of its own route. \`src/server/api/README.md\` describes the messages.`,
       query: Type.Object({}, closed),
       answers: {
         101: { description: 'The connection is a channel now' },
