@@ -99,7 +99,13 @@ export function sleepRecord(n: number, ms: readonly [startMs: number, endMs: num
 export const messageStatuses = ['accepted', 'duplicate', 'late'] as const
 export type MessageStatus = (typeof messageStatuses)[number]
 
-/** The data of a job that `onUnread` has added. `queue`, `id` and `name` are those of the job that got the message. */
+/**
+ * The data of a job that `onUnread` has added. `queue`, `id` and `name` are those of the job that got the message.
+ *
+ * That job is added in the write that ends the workflow. The message moves to it, so a retry of the workflow does not
+ * receive the message. A failed job keeps its messages for a retry. Deleting a failed or open job makes them unread,
+ * but deleting its whole queue does not.
+ */
 export interface UnreadMessage<Value = unknown> {
   readonly queue: string
   readonly id: string

@@ -3,6 +3,10 @@
 // A call outlasts a missing sidecar or leader until the deadline of its context, or for 30 s if that has none.
 // A write takes effect once, however often it is sent. Concurrent calls share requests.
 // Values travel as JSON. A number that is read into an `any` is a json.Number, which keeps its digits.
+//
+// The defaults, retries and error codes are those of the TypeScript client. A workflow can change its language between
+// any two runs. A wrong argument gives ErrInvalidArgument. For a proxy with TLS, give an https: address. For members,
+// backups, repairs and redeliveries, use the command line.
 package raftsidecar
 
 import (

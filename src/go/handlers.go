@@ -43,6 +43,10 @@ type Parent struct {
 // Handler returns the result of a job. An error or a panic fails the attempt.
 // The context ends when the outcome no longer counts, and Reason says why. Give it to Step, OnFinish and Progress.
 // It has a deadline if the job or its queue replaces the default of MaxRun.
+// That deadline is fixed when the attempt starts, even if MaxRun is raised or the cluster has no leader. A later result
+// does not count. The deadline does not extend the default timeout of the client's calls.
+//
+// A failed attempt stores the message of its error. Only a panic also stores a stack trace.
 type Handler[Data, Result any] func(ctx context.Context, job *Job[Data]) (Result, error)
 
 // RawHandler takes the data of any job, and returns any result.
@@ -50,6 +54,7 @@ type RawHandler = Handler[json.RawMessage, any]
 
 // Around wraps each attempt, for logs, metrics and traces. It must call run, with its context or one derived from it.
 // The outcome is that of the handler, unless Around returns an error. When the job begins to wait, run returns nil.
+// To continue a trace, set Options.Trace in the producer, and read the job's Meta here.
 type Around func(ctx context.Context, job *RawJob, run func(context.Context) error) error
 
 // Raw lets a handler with its own types serve one name of ByName. Data that does not fit fails the attempt.
@@ -159,6 +164,7 @@ func (e *JobError) Unwrap() error { return e.Err }
 func Permanent(err error) error { return RetryIn(Never, err) }
 
 // RetryIn returns an error after which the next attempt follows this pause. It is nil for nil.
+// After a negative pause, the job is retried at once, as with None.
 func RetryIn(pause time.Duration, err error) error {
 	if err == nil {
 		return nil

@@ -70,6 +70,8 @@ func (f JobFilter) requestOf(method, path, queue string) *request {
 }
 
 // List yields the jobs that match. A job that changes between two pages may be on both, or on neither.
+// It skips the jobs that do not fit the queue's types, and then ends with an ErrWrongType that names them. To get those
+// jobs too, use json.RawMessage as the type.
 func (q Queue[Data, Result]) List(ctx context.Context, listing JobListing) *Iterator[JobInfo[Data, Result]] {
 	r := listing.requestOf("GET", "/v1/jobs/*", q.name).with("order", listing.Order)
 	return newIterator[JobInfo[Data, Result]](ctx, q.client.caller, r, "jobs", listing.PageSize)

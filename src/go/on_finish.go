@@ -22,6 +22,7 @@ type runningWork struct {
 // another way. In the work of a step, they are saved with that step. A goroutine that the work starts must pass the
 // context of the work for that. A change that is not JSON fails the job.
 // It panics outside a handler, and after the handler or the step has returned, because the changes would be lost.
+// Each change is saved with the value that it has at this call.
 func OnFinish(ctx context.Context, changes ...Change) {
 	given := scopeOf(ctx)
 	if given == nil {

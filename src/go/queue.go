@@ -10,6 +10,8 @@ import (
 )
 
 // Queue has jobs whose data and results have these types.
+// Data that does not fit fails its attempt, but a missing field is zero. A time.Time needs a zone, so Python must send
+// an aware datetime.
 type Queue[Data, Result any] struct {
 	client *Client
 	name   string

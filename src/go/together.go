@@ -9,6 +9,8 @@ import (
 
 // Together runs the branches side by side, and waits for all. Their steps are saved and their children are added before
 // a wait ends the attempt. Each wait has its own time. It returns the first failure, or that of a wait.
+// Every run gets the same outcomes, but in any order, so do not let the first one decide anything. Prefer Together to
+// your own goroutines, with which the worker may not notice that you forgot to raise the version.
 func Together(ctx context.Context, branches ...func(context.Context) error) (err error) {
 	own, err := enterScope(ctx, "Together")
 	if err != nil {

@@ -1,4 +1,11 @@
-"""The client of raft-sidecar. `Sidecar` is for threads, and `AsyncSidecar` has the same calls for asyncio."""
+"""The client of raft-sidecar. `Sidecar` is for threads, and `AsyncSidecar` has the same calls for asyncio.
+
+The defaults, retries and error codes are those of the TypeScript client. A workflow can change its language between any
+two runs. A number as a duration means seconds. A missing job or key is None, and a wrong argument raises TypeError or
+ValueError. Answers are dicts whose fields are also attributes.
+
+For members, backups, repairs and redeliveries, use the command line. `watch` is the only call that reads commands.
+"""
 
 from ._aio.client import AsyncSidecar
 from ._aio.job import AsyncJob

@@ -44,6 +44,11 @@ class JobError(Exception):
     """A handler raises it to choose the pause before the next attempt: a duration, or "never".
 
     A step that has failed finally raises it in every run, with the message of the error that its work has raised.
+
+    `name` and `code` then have the class name and the code of that error.
+
+    In an exception group, the longest pause counts. The pause is ignored if it is negative, or if the JobError is only
+    the cause of another error.
     """
 
     name: str = "JobError"
@@ -57,7 +62,25 @@ class JobError(Exception):
 
 
 class WrongTypeError(TypeError):
-    """A value or its JSON does not fit the type that the program declares for it, or would change on its way."""
+    """A value or its JSON does not fit the type that the program declares for it, or would change on its way.
+
+    To find a change, `add`, `add_many` and `update` read the value back, which runs your validators once more. Data
+    from another producer that does not fit fails its attempt. These are the usual causes:
+
+    - The value is of a subclass. JSON names no class, so declare a union such as `Created | Deleted`.
+      If both have the same fields, add one such as `kind: Literal["created"] = "created"`.
+    - A field "would arrive with another value". Look for `exclude=True`, a serializer that rounds,
+      a validator that converts again, or `ser_json_bytes` without `val_json_bytes`.
+    - A field "would arrive as str". Replace `Any` with the real type of the field.
+    - Go has sent a nil slice or map as null. Declare such a field as `list[str] | None`.
+
+    Typed results of jobs and steps are checked too. So are children, transactions and schedules for a queue whose type
+    this client has declared. There, a subclass comes back as the declared class, and a field of the type `Any` as plain
+    JSON. In a handler, any other change fails the job without a retry.
+
+    Some changes raise no error. A model loses its private attributes, and all its fields count as set. A datetime keeps
+    its offset, but not its ZoneInfo. A tuple becomes a list unless it is declared as a tuple.
+    """
 
 
 class JobSuspended(BaseException):

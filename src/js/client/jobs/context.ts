@@ -60,6 +60,9 @@ export interface JobContext {
   /**
    * Whether an earlier run has saved this step or a failed attempt of it, or has begun this wait or these children. It
    * repairs a release that forgot to raise its version: `if (version >= 2 || saved('check-stock'))`.
+   *
+   * If that release has removed the step `audit`, and the very next step or wait is `ship`, run `audit` if `version < 2
+   * && (saved('audit') || !saved('ship'))`.
    */
   readonly saved: (name: string) => boolean
   /**
@@ -72,7 +75,12 @@ export interface JobContext {
    * Within the work of a step, they belong to that step.
    */
   readonly onFinish: (...changes: readonly TransactionChange[]) => void
-  /** Sets `progress` of the job. Call it as often as you like: the newest value is written twice a second. */
+  /**
+   * Sets `progress` of the job. Call it as often as you like: the newest value is written twice a second.
+   *
+   * It is also written at the end. Beside an open step or wait, the call does not wait for the write. A value that
+   * cannot be saved goes to `onError`, and does not fail the job.
+   */
   readonly progress: (value: unknown) => Promise<void>
   /** Ends the attempt without spending it, and rejects. The job keeps its place in its group, and runs again later. */
   readonly snooze: (duration: Duration) => Promise<never>
@@ -83,17 +91,36 @@ export interface JobContext {
    * `retryIn: 'never'`. That failure is saved, and every run gets a JobError with its `name`, `message` and `code`. If
    * this error ends the handler, the job fails at once. Any other error is not saved, and the next run repeats the
    * work.
+   *
+   * The result must be JSON and fit into MAX_COMMAND_BYTES, or the job fails at once. All steps share the limits of the
+   * job's `meta`. A run ends only when all its steps have returned, so put timeouts inside the work. The work cannot
+   * call `sleep`, `waitFor`, `waitForAny` or `children`.
    */
   readonly step: <Value>(
     name: string,
     work: (context: StepContext) => Value,
     options?: StepOptions,
   ) => Promise<Saved<Awaited<Value>>>
-  /** Ends the attempt without spending it, and rejects. After the time, the handler runs again, and this resolves. */
+  /**
+   * Ends the attempt without spending it, and rejects. After the time, the handler runs again, and this resolves.
+   *
+   * A wait begins only when no step is running, and its time is fixed then. The job is `delayed`, and later joins its
+   * group at the end. `update(id, { delay: 0 })` ends the earliest wait, but keeps the outcome of one that is over.
+   *
+   * A wait that you have not awaited can end the run while the handler awaits something outside a step, such as a
+   * query. `drain()` hides that in a test. Put the query into a step.
+   *
+   * Promises that you derive from a wait reject too. The client keeps these errors from `unhandledRejection` until the
+   * handler has returned, and for one more second after parallel calls. That does not work with
+   * `--unhandled-rejections=strict`.
+   */
   readonly sleep: (name: string, duration: Duration) => Promise<void>
   /**
    * Waits like `sleep` for the message with this name, which `send` of the queue delivers. A message that was sent
    * earlier counts too. Resolves with its value, with null if it has none, or with undefined after the timeout.
+   *
+   * Either the message or the timeout wins, for all runs. A message is late after the deadline, even if no worker has
+   * run since. A job keeps its messages while it is failed, and after a retry or new data.
    */
   readonly waitFor: <Value = unknown>(name: string, options: WaitOptions) => Promise<Value | undefined>
   /**
@@ -101,6 +128,9 @@ export interface JobContext {
    * timeout. Later waits can still receive each of the messages. `timeout: 0` only looks for those that have come.
    *
    * To type the values, call `waitForAny<{ paid: number; cancel: null }>(…)`.
+   *
+   * The message that reached the cluster first wins, and the winner is saved. A message that comes after the timeout is
+   * still accepted, and the next wait gets it. Like every wait, `timeout: 0` ends the current run.
    */
   readonly waitForAny: {
     <Name extends string>(
@@ -117,6 +147,13 @@ export interface JobContext {
   /**
    * Adds the jobs, and waits for them like `sleep`. Resolves with their results in this order, or rejects with
    * ChildrenError. Every run must give the same list, and gets the same outcome.
+   *
+   * Other queues, names or data in the list hold the job. The outcome is fixed when the parent starts again, even if
+   * you retry or delete a child later. With a `version`, a retry of the parent does not run failed children again if
+   * later steps, such as a refund, rely on their failure.
+   *
+   * The parent is `blocked` while it waits only for children, and has no events. To show how many have ended, poll
+   * `queue.get(id)`, and subtract `openChildren` from the total. To share workers fairly, give each child a `group`.
    */
   readonly children: <Result = unknown>(name: string, jobs: readonly ChildJob[]) => Promise<Result[]>
 }

@@ -29,6 +29,17 @@ import { exactJson } from '../exact-json.ts'
 import { connectionOf, isDirect, offsetMsOf, type StreamConnection } from './sidecar-clock.ts'
 import { Validity } from './validity.ts'
 
+/**
+ * The session owns the locks, running jobs and session keys of this process. The cluster frees them when it ends.
+ *
+ * If the node restarts, the process keeps its locks if it reconnects within 6 s, and its jobs within 9 s. The same
+ * times apply to a blocked process that must send pings, which it does every second. If such a process dies, its
+ * session ends 10 s after the last ping.
+ *
+ * A session also ends when its node has lagged more than 7 s behind the cluster for about 10 s. If the process is gone
+ * and its node keeps crashing, a leader on another node ends the session. That usually happens 10 to 20 s after the
+ * second restart. A cluster of one node keeps the session until the node has run for 10 s.
+ */
 export interface CurrentSession {
   /** A secret. It names the session in transactions. */
   readonly id: string

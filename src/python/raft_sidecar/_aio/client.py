@@ -47,6 +47,10 @@ class AsyncSidecar:
 
     Values may hold dataclasses, pydantic models, enums, UUID, Decimal, dates and times. For other classes,
     `to_json(value)` returns a simpler value, and `from_json(type, value)` makes the object again.
+
+    These two hooks get only what the client does not know, such as a set or a timedelta. A hook declines by returning
+    the value unchanged, and the client then raises an error. `to_json` runs on the client's event loop, so it must not
+    block or query a database. A handler or step whose result cannot become JSON fails its job without a retry.
     """
 
     def __init__(
@@ -92,6 +96,10 @@ class AsyncSidecar:
         """A queue needs no declaration, and this call sends nothing.
 
         With `data`, handlers get `job.data` as that type. With `result`, the call `result` returns that type.
+
+        Lists, tuples, dicts and unions work too. WrongTypeError describes the checks. The records from `get` and
+        `list`, keys, messages and the results of children are plain JSON, where a UUID, a Decimal or a time is a
+        string.
         """
         return AsyncQueue(self._cores, name, data, result)
 

@@ -40,6 +40,9 @@ class AsyncJob(BaseJob[Data]):
 
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
+
+        With `asyncio.gather` or a task group, every run gets the outcomes in the same order, if the tasks await only
+        steps and waits. After a cancelled step, the worker may not notice that you forgot to raise `version`.
         """
         steps = self._attempt.steps
         own = Work(name, work)

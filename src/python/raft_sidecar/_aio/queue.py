@@ -140,6 +140,9 @@ class AsyncQueue(Generic[Data, Result]):
         Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
         with which it began, and is held if the handler leaves its path.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
+        For that, start the worker in the main thread. `stop_on_signals=False` leaves the signal alone.
+
+        A failed attempt stores the class, message and stack of its exception. `around` sees a wait as JobSuspended.
         """
 
         async def run(chosen: AsyncHandler[Data, Result], attempt: Attempt) -> Any:
@@ -261,7 +264,10 @@ class AsyncQueue(Generic[Data, Result]):
         await self._cores().transactions.send(self._json.dumps({"then": [change]}), timeout)
 
     async def send(self, id: Name, name: str, value: Any = None, *, timeout: Duration = TIMEOUT) -> SentMessage:
-        """Keeps a message for the job's waits. The answer's `status` is `accepted`, `duplicate` or `late`."""
+        """Keeps a message for the job's waits. The answer's `status` is `accepted`, `duplicate` or `late`.
+
+        With `duplicate`, `unread` says that the job has ended, and that no wait has received the earlier message.
+        """
         change = {"sendMessage": _id_of(id), "queue": self.name, "name": name, "value": value}
         answer = await self._cores().transactions.send(self._json.dumps({"then": [change]}), timeout)
         return SentMessage({key: one for key, one in answer["results"][0].items() if key in ("status", "unread")})
@@ -289,6 +295,8 @@ class AsyncQueue(Generic[Data, Result]):
         """Makes the delayed jobs that match due now. It needs a filter.
 
         That times out their waits for messages. `waits_for_message=False` leaves such jobs out.
+
+        The answer counts the jobs that waited for a message in `message_waits`.
         """
         return await self._change_all("run_all_now", Request("POST", f"{self._jobs}/run"), filters, timeout)
 

@@ -50,7 +50,11 @@ class BaseJob(Generic[Data]):
         return has_saved(self._attempt.job, name)
 
     def on_finish(self, *changes: Fields) -> None:
-        """These changes take effect in one step with the result. Within the work of a step, they belong to that."""
+        """These changes take effect in one step with the result. Within the work of a step, they belong to that.
+
+        A step may use thread and process pools. A call from a task or thread of a step also belongs to that step. If
+        you change an object after this call, its later value is saved.
+        """
         self._check_adds(changes, "add_job", "addJob")
         self._attempt.add_changes(changes)
 

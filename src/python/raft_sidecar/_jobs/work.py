@@ -22,6 +22,9 @@ class Step:
 
     With `attempts`, the pauses between the tries double, free the slot, and spend none of the job's attempts. When the
     last try has failed, the failure is saved, and every run gets it as a JobError.
+
+    Give `returns` also if only TYPE_CHECKING imports the class of the result, or if the annotation has only built-in
+    types. Otherwise the step returns plain JSON, so a `tuple[int, int]` becomes a list.
     """
 
     name: str

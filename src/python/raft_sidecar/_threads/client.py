@@ -52,7 +52,10 @@ class Keys:
 
 
 class Sidecar:
-    """It has the options and the calls of AsyncSidecar. Threads may share it, and a forked child may keep using it."""
+    """It has the options and the calls of AsyncSidecar. Threads may share it, and a forked child may keep using it.
+
+    Workers and locks stay with the parent after a fork. Under gevent, handlers run in greenlets.
+    """
 
     def __init__(
         self,
@@ -96,6 +99,10 @@ class Sidecar:
         """A queue needs no declaration, and this call sends nothing.
 
         With `data`, handlers get `job.data` as that type. With `result`, the call `result` returns that type.
+
+        Lists, tuples, dicts and unions work too. WrongTypeError describes the checks. The records from `get` and
+        `list`, keys, messages and the results of children are plain JSON, where a UUID, a Decimal or a time is a
+        string.
         """
         return Queue(self._inner.queue(name, data=data, result=result))
 

@@ -38,6 +38,10 @@ class Job(BaseJob[Data]):
 
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
+
+        Steps in several threads get the same outcomes in every run, but in any order. The worker may then not notice
+        that you forgot to raise `version`. So give each branch its own thread and a copy of the `contextvars` context,
+        and leave the `with ThreadPoolExecutor` block before the next step.
         """
         with self._calling() as steps:
             own = Work(name, work)

@@ -114,6 +114,9 @@ class Queue(Generic[Data, Result]):
         Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
         with which it began, and is held if the handler leaves its path.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
+        For that, start the worker in the main thread. `stop_on_signals=False` leaves the signal alone.
+
+        A failed attempt stores the class, message and stack of its exception. `around` sees a wait as JobSuspended.
         """
         if any(map(inspect.iscoroutinefunction, handler.values() if isinstance(handler, Mapping) else [handler])):
             raise TypeError("Cannot run an async handler with Sidecar: use AsyncSidecar, or a plain function")

@@ -45,7 +45,7 @@ export const TimelineItem = Type.Object(
     state: Type.Enum(['done', 'failed', 'retrying', 'waiting', 'timed-out', 'abandoned'], {
       description: '`abandoned`: the job has ended without it',
     }),
-    startedAt: nullable(Time, 'Null if the worker has not saved the time'),
+    startedAt: nullable(Time, 'For a step: by the clock of its worker. Null if the worker has not saved the time'),
     endedAt: nullable(Time),
     until: Type.Optional(Type.String({ format: 'date-time', description: 'The end of its wait, or of its backoff' })),
     attempts: Type.Optional(Type.Integer({ description: 'For a step: how often its work has run' })),
