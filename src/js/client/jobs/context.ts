@@ -158,6 +158,10 @@ export interface JobContext {
   readonly children: <Result = unknown>(name: string, jobs: readonly ChildJob[]) => Promise<Result[]>
 }
 
+/**
+ * The job fails at once if the result is too large or is not JSON. It also does if `onFinish` has a change that the
+ * cluster can never accept. Keep a large result elsewhere, and return a reference.
+ */
 export type JobHandler<Data = unknown, Result = unknown> = (
   job: Job<Data>,
   context: JobContext,

@@ -28,7 +28,8 @@ export interface JobFilter {
   readonly to?: Date | string
   /**
    * A text in its data, result or last error, or in the error of a step that is in a backoff. A whole id, name, group
-   * or unique key also matches. Case, accents and the escapes of JSON do not matter.
+   * or unique key also matches. Case, accents and the escapes of JSON do not matter. A search reads every job, so
+   * narrow a slow one with `state` or `from`.
    */
   readonly search?: string
   /** Whether it has an open wait for a message. With `false`, `runAllNow` times out no such wait. */
@@ -47,7 +48,11 @@ export interface ListJobsOptions extends JobFilter, PageOptions {
 
 export interface ChangeJobsOptions extends JobFilter, CallOptions {}
 
-/** A change of many jobs is not repeated when its outcome is unknown. A job that stops matching is `skipped`. */
+/**
+ * A change of many jobs is not repeated when its outcome is unknown. A job that stops matching is `skipped`. One that
+ * only starts or saves a step is still changed. After an interruption, `raft-sidecar audit` shows how many jobs were
+ * changed. Repeat the call for the rest.
+ */
 export interface ManyJobs<Data, Result> {
   /** Lists the jobs that match. A job that changes between two pages may be skipped, or appear twice. */
   list(options?: ListJobsOptions): AsyncIterable<JobInfo<Data, Result>>
@@ -56,7 +61,8 @@ export interface ManyJobs<Data, Result> {
   /**
    * Retries the failed jobs that match, and ends the backoffs of jobs and steps. It skips a child whose parent has
    * ended or has read its failure. A retry does not undo the job that `onFailure` has added, such as a refund.
-   * `withFailureJob` counts such retries, and `hasFailureJob: false` leaves them out.
+   * `withFailureJob` counts such retries, and `hasFailureJob: false` leaves them out. Sleeps and other waits keep their
+   * times. To run a skipped child, retry its failed parent, or retry the child by its id.
    */
   retryAll(options?: ChangeJobsOptions): Promise<JobCount>
   /** Cancels the jobs that match and have not ended. It needs a filter. */

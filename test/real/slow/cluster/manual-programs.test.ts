@@ -20,7 +20,7 @@ import { examplesOf, installInto, promisedBy } from '../../../tools/cluster/manu
 
 const [app = '', dev = '', enqueue = '', failover = '', watch = '', reloaded = ''] = blocksOf('docs/developing.md', 6)
 const [workProgram = '', workUrl = ''] = blocksOf('docs/clients/command-line.md', 2)
-const [traced = ''] = blocksOf('docs/jobs/tracing.md', 1)
+const [traced = ''] = blocksOf('docs/jobs/workers.md', 1)
 
 /** `count` makes the test fail when a page gains a block that nothing here runs. */
 function blocksOf(page: string, count: number): readonly string[] {
@@ -134,7 +134,7 @@ test('work posts a job to the URL of docs/clients/command-line.md', async (t) =>
   assert.equal(await resultOf({ to: 'ada' }), '/mail got {"to":"ada"}')
 })
 
-test('the attempt in docs/jobs/tracing.md is a child of the span that added its job', async (t) => {
+test('the attempt in docs/jobs/workers.md is a child of the span that added its job', async (t) => {
   const { startDev, evaluate } = await openProject(t)
   const { url } = await startDev()
   const { ended } = startTracing(t)
