@@ -182,19 +182,24 @@ func TestVersions(t *testing.T) {
 				// Around runs the handler in another goroutine.
 				options.Around = func(ctx context.Context, _ *rs.RawJob, run flow) error { return run(ctx) }
 				id := must(queue.Add(ctx, 0, rs.JobOptions{Meta: one.meta})).ID
-				defer queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) {
+				worker := queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) {
 					if at := int(runs.Add(1)) - 1; at < len(one.runs) {
 						return 0, one.runs[at](ctx)
 					}
 					return 0, one.runs[len(one.runs)-1](ctx)
-				}).Stop(ctx)
+				})
+				defer worker.Stop(ctx)
+				// A drain waits only two seconds for a worker, and the drains of the other cases keep the node busy.
+				is(t, worker.Ready(ctx), nil)
 				err := sidecar.TryDrain(ctx, queue.Name())
 				job := must(queue.Get(ctx, id))
 				if one.heldAt == "" {
 					equal(t, []any{err, job.State, holds.Load(), int(runs.Load()) >= len(one.runs)}, []any{nil, rs.Done, int64(0), true})
 					return
 				}
-				equal(t, err != nil && job.Held != nil && holds.Load() > 0, true)
+				if !errors.Is(err, sidecartest.ErrHeld) || job.Held == nil || holds.Load() == 0 {
+					t.Fatalf("After %d runs and %d holds, the drain has returned %v. The job is %s, with %s", runs.Load(), holds.Load(), err, job.State, job.Meta)
+				}
 				equal(t, []any{job.Held.Step, len(job.Meta["step:added"]), len(job.Meta["step:refund"])}, []any{one.heldAt, 0, 0})
 			})
 		}(verdict + title)
@@ -204,7 +209,9 @@ func TestVersions(t *testing.T) {
 		queue := rs.NewQueue[int, int](sidecar.Client, "corrected")
 		start := func(version int, handle flow) *rs.Worker {
 			options := rs.WorkOptions{Version: version, OnError: func(error, *rs.RawJob) {}}
-			return queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) { return rs.Version(ctx), handle(ctx) })
+			worker := queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) { return rs.Version(ctx), handle(ctx) })
+			is(t, worker.Ready(ctx), nil)
+			return worker
 		}
 		worker, id := start(2, inOrder(a, a)), must(queue.Add(ctx, 0, rs.JobOptions{})).ID
 		is(t, sidecar.TryDrain(ctx, queue.Name()), sidecartest.ErrHeld)
