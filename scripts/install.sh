@@ -124,6 +124,9 @@ needrestart=/etc/needrestart/conf.d/raft-sidecar.conf
 data=/var/lib/private/raft-sidecar
 package=$(dirname "$(dirname "$(readlink -f "$0")")")
 program=$package/dist/main.js
+# The deb and the archive have a launcher, which fits the heap to MAX_STORE_BYTES.
+launcher=$package/bin/raft-sidecar
+[ -e "$launcher" ] || launcher=
 
 # Writes a file, unless it has this content already.
 put() { # FILE MODE CONTENT
@@ -179,11 +182,11 @@ install_units() {
   check_systemd
   find_node
   # Another copy on the PATH may hide the one that the operator has just installed.
-  earlier=$(sed -n 's/^ExecStart=[^ ]* \(.*\) run$/\1/p' "$units/raft-sidecar@.service" 2>/dev/null || true)
-  [ "${earlier:-$program}" = "$program" ] ||
-    echo "The services now use release $("$node" "$program" --version) in $package, instead of ${earlier%/dist/main.js}." >&2
+  earlier=$(sed -En 's#^ExecStart=([^ ]* )?([^ ]*)/(dist/main.js|bin/raft-sidecar) run$#\2#p' "$units/raft-sidecar@.service" 2>/dev/null || true)
+  [ "${earlier:-$package}" = "$package" ] ||
+    echo "The services now use release $("$node" "$program" --version) in $package, instead of $earlier." >&2
   for unit in $unit_files; do
-    put "$units/$unit" 644 "$(sed -E "s#(^ExecStart=|[{] )raft-sidecar #\\1$node $program #" "$package/systemd/$unit")"
+    put "$units/$unit" 644 "$(sed -E "s#(^ExecStart=|[{] )raft-sidecar #\\1${launcher:-$node $program} #" "$package/systemd/$unit")"
   done
   # With the unit of release 0.6, systemd 247 has created these for root alone.
   for parent in /var/lib/raft-sidecar /run/raft-sidecar; do [ ! -d "$parent" ] || chmod go+x "$parent"; done
@@ -687,7 +690,9 @@ while_stopped() { # COMMAND [ARGUMENT ...]
   shift
   # These commands load the whole store, so they need the heap of the service.
   heap=$(saved_value NODE_OPTIONS | grep -Eo -- '--max[-_]old[-_]space[-_]size=[0-9]+' | tail -n 1)
-  NODE_OPTIONS=$heap "$node" "$program" "$action" --instance "$name" "$@" || code=$?
+  set -- "$action" --instance "$name" "$@"
+  if [ -n "$launcher" ]; then set -- "$launcher" "$@"; else set -- "$node" "$program" "$@"; fi
+  MAX_STORE_BYTES=$(saved_value MAX_STORE_BYTES) NODE_OPTIONS=$heap "$@" || code=$?
   if [ "$code" != 0 ]; then
     case $before in active | activating) start "$name" ;; esac
     exit "$code"

@@ -21,6 +21,11 @@ async function main(): Promise<void> {
     await runSidecar()
     return
   }
+  if (process.argv[2] === '--heap-flag') {
+    const { heapFlag } = await import('./server/sidecar/heap-flag.ts')
+    console.log(heapFlag())
+    return
+  }
   const { runCommandLine } = await import('./cli/program.ts')
   const { terminalEnvironment } = await import('./cli/environment.ts')
   const environment = terminalEnvironment(async (...given) =>

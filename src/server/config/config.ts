@@ -110,6 +110,11 @@ export function loadInstanceDirectoryConfig(name: string, directory = instanceDi
   return loadDirectoryConfig({ ...dataDir, ...given, ...(hasOwn ? {} : credentials) }, directory)
 }
 
+/** MAX_STORE_BYTES, whatever the other settings are. Null when it is not set, or is not a size. */
+export function givenStoreBytes(): number | null {
+  return parseSizeBytes(readEnvironment(process.env, process.cwd(), new SettingProblems()).MAX_STORE_BYTES ?? '')
+}
+
 function readConfig(env: Environment, workingDirectory: string, problems: SettingProblems, storeBytes = GiB): Config {
   const environment = readEnvironment(env, workingDirectory, problems)
   const read = readSettings(settings, environment, workingDirectory, problems)

@@ -11,6 +11,8 @@ const besideStoreBytes = 96 * MiB
 const nodeRelease = Number.parseInt(process.versions.node, 10)
 /** The limit of the heap includes up to this much for new objects, which holds nothing for long. */
 const youngBytes = (nodeRelease < 23 ? 48 : nodeRelease < 26 ? 192 : 96) * MiB
+/** The runtime, its threads and the buffers. */
+const besideHeapBytes = 128 * MiB
 export const largestDefaultBytes = 1024 * MiB
 /** Machines of one kind differ a little in their memory, and should still get the same default. */
 const defaultStepBytes = 16 * MiB
@@ -35,6 +37,28 @@ export function defaultStoreBytes(heapLimitBytes: number): number {
   return roundedDown(Math.min(largestLimitBytes(heapLimitBytes), largestDefaultBytes))
 }
 
+/** The value of --max-old-space-size that holds a store with this limit. */
+function neededHeapMiB(maxStoreBytes: number): number {
+  return Math.ceil((maxStoreBytes * heapPerLimitByte + besideStoreBytes) / MiB)
+}
+
+/**
+ * The value of --max-old-space-size for this limit. Null when the default heap should stay, which is never lowered.
+ * The heap stays within the memory, so that `heapShortage` still warns of a limit that the machine cannot hold.
+ */
+export function derivedHeapMiB(given: {
+  readonly maxStoreBytes: number
+  readonly heapLimitBytes: number
+  readonly memoryBytes: number
+}): number | null {
+  if (given.maxStoreBytes <= largestLimitBytes(given.heapLimitBytes)) return null
+  const availableMiB = Math.floor((given.memoryBytes - youngBytes - besideHeapBytes) / MiB)
+  // The default includes a space for new objects, whose size is unknown on a small machine.
+  const defaultMiB = Math.ceil(given.heapLimitBytes / MiB)
+  if (availableMiB < defaultMiB) return null
+  return Math.min(Math.max(neededHeapMiB(given.maxStoreBytes), defaultMiB), availableMiB)
+}
+
 /** What is wrong, and what to do. Null when the heap holds a store with this limit. */
 export function heapShortage(
   id: string,
@@ -43,7 +67,7 @@ export function heapShortage(
 ): { readonly what: string; readonly next: string } | null {
   const largestBytes = largestLimitBytes(heapLimitBytes)
   if (maxStoreBytes <= largestBytes) return null
-  const neededMiB = Math.ceil((maxStoreBytes * heapPerLimitByte + besideStoreBytes) / MiB)
+  const neededMiB = neededHeapMiB(maxStoreBytes)
   return {
     what: `The heap of ${id} is too small for MAX_STORE_BYTES, so the process may run out of memory before the store is full.`,
     next: `Set MAX_STORE_BYTES=${roundedDown(largestBytes) / MiB}MiB on every member, or give ${id} NODE_OPTIONS=--max-old-space-size=${neededMiB} and the memory for it.`,

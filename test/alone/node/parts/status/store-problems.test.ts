@@ -8,7 +8,7 @@ import type { NodeStatus, StoreStatus } from '../../../../../src/server/node/con
 import { describeQueues } from '../../../../../src/server/node/services/jobs/queue-status.ts'
 import { DueTimes } from '../../../../../src/server/node/services/schedules/due-times.ts'
 import { ScheduleWatch } from '../../../../../src/server/node/services/schedules/schedule-watch.ts'
-import { defaultStoreBytes, usableHeapBytes } from '../../../../../src/server/node/shared/heap.ts'
+import { defaultStoreBytes, derivedHeapMiB, usableHeapBytes } from '../../../../../src/server/node/shared/heap.ts'
 import { findProblems, sentencesOf } from '../../../../../src/server/node/status/diagnosis.ts'
 import type { Timing } from '../../../../../src/server/store/commands/schedule-commands.ts'
 import type { SomeQueueSettings } from '../../../../../src/server/store/jobs/settings.ts'
@@ -167,6 +167,24 @@ test('the default limit fits the heap, and both remedies for a limit that does n
     }
   }
   assert.equal(defaultStoreBytes(4096 * MiB), 1024 * MiB)
+})
+
+test('the derived heap holds the limit, never shrinks, and leaves the warning on a machine that is too small', () => {
+  const [MiB, GiB] = [2 ** 20, 2 ** 30]
+  const derive = (maxStoreBytes: number, memoryBytes: number) =>
+    derivedHeapMiB({ maxStoreBytes, heapLimitBytes: GiB, memoryBytes })
+  const warningOf = (maxBytes: number, heapMiB: number | null) =>
+    problemsOf({ maxBytes }, {}, usableHeapBytes(GiB, `--max-old-space-size=${heapMiB ?? 0}`))
+  assert.equal(derive(16 * MiB, 64 * GiB), null)
+  for (let maxBytes = 16 * MiB; maxBytes <= 8 * GiB; maxBytes += 16 * MiB) {
+    const heapMiB = derive(maxBytes, 64 * GiB)
+    assert.ok(heapMiB === null || heapMiB >= 1024, `${heapMiB}`)
+    assert.equal(warningOf(maxBytes, heapMiB), '')
+  }
+  const cappedMiB = derive(4 * GiB, 4 * GiB) ?? assert.fail()
+  assert.ok(cappedMiB > 3072 && cappedMiB < 4096, `${cappedMiB}`)
+  assert.match(warningOf(4 * GiB, cappedMiB), /^heap-small: /)
+  assert.equal(derive(4 * GiB, GiB), null)
 })
 
 test('a full store names its largest parts, and advice that deletes something says what is lost', () => {

@@ -1,0 +1,21 @@
+// Node.js fixes the size of its heap before it runs any code. So the launcher of the deb, the archive and the image first
+// asks this file for the option that fits MAX_STORE_BYTES, and then starts the program with that option.
+
+import { totalmem } from 'node:os'
+import { getHeapStatistics } from 'node:v8'
+import { givenStoreBytes } from '../config/config.ts'
+import { nodeOptions } from '../config/environment.ts'
+import { derivedHeapMiB } from '../node/shared/heap.ts'
+
+/** Empty when the heap should stay as it is. */
+export function heapFlag(): string {
+  const maxStoreBytes = givenStoreBytes()
+  const isChosenByUser = /--max[-_](old[-_]space|heap)[-_]size/.test(nodeOptions())
+  if (maxStoreBytes === null || isChosenByUser) return ''
+  const heapMiB = derivedHeapMiB({
+    maxStoreBytes,
+    heapLimitBytes: getHeapStatistics().heap_size_limit,
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+  })
+  return heapMiB === null ? '' : `--max-old-space-size=${heapMiB}`
+}
