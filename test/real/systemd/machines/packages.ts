@@ -1,6 +1,7 @@
 // The ways to install raft-sidecar, and what an upgrade and a removal of the deb must leave alone.
 
 import assert from 'node:assert/strict'
+import { totalmem } from 'node:os'
 import { version } from '../../../../src/common/package.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
@@ -51,6 +52,10 @@ export const checkArchive: PackageCheck = async (operator, machines) => {
   await n1.sh(unpack)
   await n1.sh('raft-sidecar secret | raft-sidecar-install orders PEER_SECRET_FILE=- MEMBERS=n1=n1:4000')
   await n1.sh('raft-sidecar status --wait && raft-sidecar set greeting hello')
+
+  await n1.sh('raft-sidecar-install orders MAX_STORE_BYTES=3GiB')
+  const commandLine = await n1.sh('cat /proc/$(systemctl show --value -p MainPID raft-sidecar@orders)/cmdline')
+  if (totalmem() > 7 * 2 ** 30) assert.match(commandLine, /--max-old-space-size=5856/)
 
   const next = 'raft-sidecar-99.0.0-linux-amd64'
   await n1.sh(`cd && cp -a /opt/raft-sidecar-* ${next} && tar -cf ${next}.tar.gz ${next}`)
