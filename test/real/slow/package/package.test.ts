@@ -344,25 +344,20 @@ test('the example of the manual proposes a command, applies it, and reads the ou
   assert.equal(await application('example.mjs', { API_URL: apiUrl, APP_PORT: String(appPort) }), '1\n')
 })
 
-async function exampleOfReadme(path: string): Promise<string> {
-  const examples = (await readFile('README.md', 'utf8')).match(/(?<=```js\n).*?(?=```)/gs) ?? []
-  return examples.find((example) => example.includes(`from '${path}'`)) ?? assert.fail(`No example imports ${path}`)
-}
-
-test('the machine of the README prints what it says under `dev`', async () => {
-  await writeFile(join(directory, 'seats.mjs'), await exampleOfReadme('raft-sidecar/machine'))
+test('the example of a machine prints what it says under `dev`', async () => {
+  await writeFile(join(directory, 'seats.mjs'), await readFile('docs/examples/seats.mjs'))
   const output = await sidecar({}, 'dev', '--port', '0', '--hooks', '--', 'node', 'seats.mjs')
   assert.deepEqual(output.match(/(?<=^app1 \| ).*/gm), ['held', 'taken', '1'])
 })
 
-test('the jobs of the README print what they say', async (t) => {
+test('the example of jobs prints what it says', async (t) => {
   const cluster = await ClusterProcesses.start({
     size: 1,
     program: join(directory, 'node_modules/raft-sidecar/dist/main.js'),
   })
   t.after(() => cluster.close())
   const { apiUrl } = await cluster.leader()
-  const example = await exampleOfReadme('raft-sidecar/client')
+  const example = await readFile('docs/examples/mails.mjs', 'utf8')
   await writeFile(join(directory, 'jobs.mjs'), example.replace('createClient()', `createClient({ url: '${apiUrl}' })`))
   assert.equal(await application('jobs.mjs', {}), /\/\/ prints: (.*\n)/.exec(example)?.[1])
 })
