@@ -17,5 +17,6 @@ ENV STATUS_LISTEN=[::]:4002
 USER 65532:65532
 VOLUME /data
 EXPOSE 4000 4001 4002
+# The node starts no child processes, and needs no init. `work` and `lock` do, so give them an init that reaps zombies.
 ENTRYPOINT ["raft-sidecar"]
 CMD ["run"]

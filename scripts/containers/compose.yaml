@@ -1,6 +1,6 @@
 # Three nodes on one machine, with their APIs at 127.0.0.1:4001, 4011 and 4021. See docs/operate/containers.md.
 
-x-settings: &settings
+x-settings: &settings # A name may resolve late, and its address may change.
   MEMBERS: n1=n1:4000,n2=n2:4000,n3=n3:4000
   API_LISTEN: 0.0.0.0:4001
   PEER_SECRET: ${PEER_SECRET:?Set it to the output of raft-sidecar secret}
@@ -10,7 +10,10 @@ x-node: &node
   build:
     context: ../../dist/packages
     dockerfile: ../../scripts/containers/Dockerfile
+  # After a crash, the node watches its old lock file for 10 s, in case another process uses the volume. Do not delete
+  # that file. A node that is stopped while it starts exits with 143.
   restart: unless-stopped
+  # Docker's default is 10 s. The node waits up to 28 s for workers that stop with it.
   stop_grace_period: 55s
   read_only: true
   cap_drop: [ALL]

@@ -48,13 +48,15 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # With fewer than three machines, Pods stay Pending, and no cluster forms. For a trial, remove this.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: raft-sidecar }
-      # application.yaml adds your application as a second container.
+      # application.yaml adds your application as a second container. Do not make the node an init container, which
+      # would keep your application from starting while there is no majority.
       containers:
         - name: raft-sidecar
           image: registry.example.com/raft-sidecar:VERSION
@@ -83,17 +85,21 @@ spec:
             preStop:
               exec: { command: [sleep, "30"] }
           # A rolling update waits until this node has caught up. The probe waits for a week, because a restart does not
-          # bring back a majority.
+          # bring back a majority. The update also waits, for up to two minutes, until the other running voters know the
+          # node's new address. Without a majority, only a Pod whose node starts stays out of the Service.
           startupProbe:
             httpGet: { path: /readyz, port: status }
             periodSeconds: 5
             failureThreshold: 120960
+          # Never use /readyz here. It fails on every node while there is no leader.
           livenessProbe:
             httpGet: { path: /livez, port: status }
             timeoutSeconds: 5
           # There is no readinessProbe. Without a majority, it would take every Pod out of your application's Service.
           # `kubectl describe pod` shows why a node has exited.
           terminationMessagePolicy: FallbackToLogsOnError
+          # Without MAX_STORE_BYTES, the heap and the size of the store follow the memory limit. A node warns if its heap
+          # could grow beyond that limit.
           resources:
             requests: { cpu: 250m, memory: 1Gi }
             limits: { memory: 1Gi }
@@ -103,6 +109,7 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+  # A node with a new, empty volume joins again after a minute, as long as the others have a majority.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -88,7 +88,7 @@ const advice: Advice = {
   'storage-full': ['not_applied', 'Free space on the disk of the data directory.'],
   'store-full': [
     'no change',
-    'Delete keys or jobs, or [raise the limit](../operate/memory.md). Retry with a new idempotency key.',
+    'Delete keys or jobs, or [raise the limit](../operate/production.md#memory). Retry with a new idempotency key.',
   ],
   'too-many-keys': ['not_applied', 'Slow down, or raise `MAX_IDEMPOTENCY_KEYS`.'],
   'too-many-locks': ['no change', 'Release some locks.'],

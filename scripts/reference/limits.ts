@@ -23,6 +23,7 @@ import { maxPlainNameLength } from '../../src/server/store/commands/fields.ts'
 import { limits } from '../../src/server/store/commands/limits.ts'
 import { maxHistory } from '../../src/server/store/jobs/job.ts'
 import { maxSkips } from '../../src/server/store/skips.ts'
+import { exceptionsSection } from './exceptions.ts'
 import { number, page, table } from './markdown.ts'
 
 const yearMs = 366 * 24 * 60 * 60 * 1000
@@ -34,12 +35,12 @@ export function limitsPage(): string {
   const runningJobs = Math.floor(maxEventChars / listedJob.length / 10_000) * 10_000
   return page(
     'Limits',
-    'the constants in `src/` that enforce the limits',
+    'the constants in `src/` that enforce the limits, and `scripts/reference/exceptions.ts`',
     'A limit that names a [setting](settings.md) can be changed. The other limits are fixed. [Error codes](errors.md) says what to do when a call exceeds a limit.',
     ...section('Data', [
       [
         'All keys, jobs and schedules in the [store](../concepts.md#store)',
-        `\`MAX_STORE_BYTES\`. The default is ${size(largestDefaultBytes)}, or less with a [small heap](../operate/memory.md).`,
+        `\`MAX_STORE_BYTES\`. The default is ${size(largestDefaultBytes)}, or less with [little memory](../operate/production.md#memory).`,
       ],
       ['One command or transaction, including the value of a key, or the data or result of a job', commandBytes],
       ['Changes in one transaction', number(limits.changes)],
@@ -110,6 +111,7 @@ export function limitsPage(): string {
       ['Entries of one Map or Set', number(machineLimits.entries)],
       ['Queues that have an outbox at the same time', number(machineLimits.queues)],
     ]),
+    ...exceptionsSection(),
   )
 }
 

@@ -1,5 +1,6 @@
-// Everything that the simulator excuses or leaves out, with the words of docs/guarantees.md that allow it.
-// test/alone/project/exemptions.test.ts compares these lists with that page, and with the table in test/README.md.
+// Everything that the simulator excuses or leaves out, with the words that allow it. They are from docs/guarantees.md,
+// or from the exceptions in docs/reference/limits.md.
+// test/alone/project/exemptions.test.ts compares these lists with those pages, and with the table in test/README.md.
 
 export interface Exemption {
   /** Where it is made, relative to this folder. */
@@ -13,7 +14,7 @@ export const excusedOutcomes = {
   timeout: {
     files: ['disks/promises.ts'],
     what: 'An election may fork the history, if a node votes without its lost data after the wait.',
-    guarantees: ['no acknowledged write is lost, if the node catches up with a leader within 30 seconds'],
+    guarantees: ['No acknowledged write is lost, if the node catches up with a leader within 30 seconds'],
   },
   'no boot': {
     files: ['disks/promises.ts'],
@@ -26,7 +27,7 @@ export const excusedOutcomes = {
   'sole voter': {
     files: ['disks/promises.ts'],
     what: 'The same for a sole voter.',
-    guarantees: ['The first promise excludes a sole voter'],
+    guarantees: ['The first promise for a disk that goes back excludes a sole voter'],
   },
   'two voters become three': {
     files: ['disks/promises.ts'],
@@ -36,7 +37,7 @@ export const excusedOutcomes = {
   'frozen leader': {
     files: ['disks/promises.ts'],
     what: 'A history may fork if a leader of a forgotten term runs when the node starts.',
-    guarantees: ['It also excludes a deposed leader that was frozen throughout the boot.'],
+    guarantees: ['if a former leader was paused while the machine booted, and wakes up believing that it still leads.'],
   },
   'second disk': {
     files: ['disks/promises.ts', 'nemesis.ts', 'clusters/faults.ts'],
@@ -62,18 +63,18 @@ export const excusedOutcomes = {
     what: 'Nothing is checked after a fork by a copy from before the upgrade. No copy includes memory.',
     guarantees: [
       "Both promises exclude snapshots that include the machine's memory",
-      'and a disk that goes back to a time before every node ran release 0.8.',
+      'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
     ],
   },
   'copy of a sole voter': {
     files: ['clusters/faults.ts', 'clusters/clients.ts'],
     what: 'The copy of a sole voter counts as another cluster, whose reads are not checked.',
-    guarantees: ['The first promise excludes a sole voter'],
+    guarantees: ['The first promise for a disk that goes back excludes a sole voter'],
   },
   'cut end': {
     files: ['member.ts'],
     what: 'A log may be shorter after damage to its newest batch.',
-    guarantees: ['the node may take damage to the writes of its last second for a torn write, and cut them off.'],
+    guarantees: ['it may mistake damaged writes of its last second for unfinished ones, and cut them off.'],
   },
   'damaged disk': {
     files: ['member.ts', 'nemesis.ts'],
@@ -110,14 +111,15 @@ export const excusedOutcomes = {
     what: 'A voter does not count for that majority while it catches up, or waits after a boot.',
     guarantees: [
       'A voter that is behind must catch up before it counts.',
-      'After a power cut, the election waits for one voter more than a majority, or for those 30 seconds.',
+      'After a power cut, the election waits for one voter more than a majority, or for 30 seconds',
     ],
   },
   'regular tick': {
     files: ['deadlines.ts'],
     what: "The leader's own proposals may wait for a regular tick. So may work after a disk fills or a clock moves.",
     guarantees: [
-      "The leader's housekeeping, and a node's reaction to a full disk or a changed clock, may wait for a heartbeat.",
+      "The leader's background work, and a node's reaction to a full disk or a changed clock",
+      'may wait for the next heartbeat.',
     ],
   },
   'lost by a restore': {
@@ -169,7 +171,7 @@ export const excusedOutcomes = {
   'failed leave': {
     files: ['fleet/leaving.ts'],
     what: 'A member without a vote may fail to leave.',
-    guarantees: ['A member may time out while many leave at once.'],
+    guarantees: ['If many are stopped at once, some may stop before their turn, and stay in the list of members.'],
   },
   'wrong majority': {
     files: ['invariants/instances.ts'],
@@ -195,7 +197,7 @@ export const excusedOutcomes = {
     files: ['instances/isolation.ts', 'nemesis.ts'],
     what: 'A leader that is set aside may send its snapshot. Under the rules of 0.6, all members are healed.',
     guarantees: [
-      'A leader that is set aside sends its snapshot only if writes cannot continue otherwise.',
+      'A leader whose instance is set aside still sends its snapshot if writes cannot continue otherwise.',
       'Some guarantees are weaker during an upgrade.',
     ],
   },
@@ -216,8 +218,8 @@ export const excusedOutcomes = {
     files: ['listeners/gaps.ts', 'listeners/inbox.ts'],
     what: 'A listener may miss what one of these causes has taken from its node. It must be told.',
     guarantees: [
-      'It can miss commands before its first delivery',
-      "while its node is not a member, when its node's disk is nearly full or goes back",
+      'A listener can miss commands before its first delivery, while its node is not a member',
+      "The same holds when its node's disk is nearly full or goes back",
     ],
   },
   'inherited gap': {
@@ -230,7 +232,7 @@ export const excusedOutcomes = {
     what: 'A position of another history may pass, unless the node could have recognised it.',
     guarantees: [
       'If the log has already passed that position',
-      'the node needs `positionTimestamp`, and an entry there with another timestamp.',
+      'the node notices this only by comparing `positionTimestamp` with its own entry there.',
     ],
   },
   'read before the barrier': {

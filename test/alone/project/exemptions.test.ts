@@ -3,14 +3,15 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { project } from '../../../scripts/build/compile.ts'
+import { limitsPage } from '../../../scripts/reference/limits.ts'
 import { describeExcuses } from '../../sim/driver/excuses.ts'
 import { excusedOutcomes, omittedFaults } from '../../sim/exemptions.ts'
 
 const read = (path: string) => readFileSync(join(project, path), 'utf8')
 const exemptions = Object.entries({ ...excusedOutcomes, ...omittedFaults })
 
-test('the guarantees have the words that each exemption quotes', () => {
-  const page = read('docs/guarantees.md').replace(/\[(.*?)\]\(.*?\)/g, '$1')
+test('the guarantees and their exceptions have the words that each exemption quotes', () => {
+  const page = (read('docs/guarantees.md') + limitsPage()).replace(/\[(.*?)\]\(.*?\)/g, '$1')
   const missing = exemptions.flatMap(([, { guarantees }]) => guarantees.filter((words) => !page.includes(words)))
   assert.deepEqual(missing, [])
 })

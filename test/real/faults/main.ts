@@ -18,7 +18,7 @@ import { hasPassed } from './verdict.ts'
 const usage = `Usage: npm run test:faults -- [options]
 Without options: two minutes of faults in namespaces, and then 200 SIGKILLs on loopback.
   --seed N      decides which faults happen, and when (default: random); timing still differs between runs
-Only the faults in namespaces (Linux; docs/testing.md lists the tools that they need; disks and delays need root):
+Only the faults in namespaces (Linux; test/README.md lists the tools that they need; disks and delays need root):
   --minutes N   how long new faults begin (default 2)
   --once        instead of --minutes: each fault happens once
   --receiver R  what gets the commands: ${receivers.join(', ')} (default: by the seed)

@@ -48,9 +48,8 @@ describe('the examples of the manual', { concurrency: 2 }, () => {
     })
   }
 
-  it('of the README and docs/testing.md name the commands that CI runs', () => {
-    const commands = ['README.md', 'docs/testing.md']
-      .flatMap(examplesOf)
+  it('of the README name the commands that CI runs', () => {
+    const commands = examplesOf('README.md')
       .filter(({ testedBy }) => testedBy === ci)
       .flatMap(({ code }) => code.match(/npm (ci|test|run test:slow)/g) ?? [])
     assert.ok(commands.length > 0)

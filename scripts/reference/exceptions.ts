@@ -1,0 +1,70 @@
+// The last section of docs/reference/limits.md: the rare cases in which a promise of docs/guarantees.md ends.
+// test/sim/exemptions.ts quotes these sentences.
+
+const exceptions: Readonly<Record<string, readonly string[]>> = {
+  Disks: [
+    'The first promise for [a disk that goes back](../guarantees.md#a-disk-that-goes-back) excludes a sole voter, and a cluster of two voters while it adds a third.',
+    'It also fails if a former leader was paused while the machine booted, and wakes up believing that it still leads.',
+    'A data directory that you set back without a boot gets only the second promise. Restarting a container does not count as a boot.',
+    'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
+    'A node may not know of the commits of its last second. The second promise does not cover those writes, so they can vanish silently.',
+    'A fork is reported only while both sides run and reach each other, and only if it began within the last 100 terms.',
+    'After a fork, reads can be stale, and a lock can have two holders. Indexes and fencing tokens can repeat. Jobs and retried writes can take effect again, instances can differ, and a side without a majority stops.',
+    'The other nodes refuse an old copy of a disk only if they have seen a newer state of its node.',
+    'A node refuses to start from a damaged log. But after a crash, it may mistake damaged writes of its last second for unfinished ones, and cut them off. It does not notice if those writes are gone without a trace. For a sole voter, this risk ends about a tenth of a second after its last write.',
+    'A node saves each vote twice, the second time when its disk is idle. Damage between those two writes can lose the vote.',
+    'A node exits when its disk fails, and may need free space to start.',
+    'The log can outgrow its limit while a snapshot is impossible or postponed, or while a listener lacks a command.',
+  ],
+  Availability: [
+    'A new cluster needs every node in `MEMBERS`. It may not start while two machines have the same `NODE_ID`.',
+    'After a power cut, the election waits for one voter more than a majority, or for 30 seconds (`BOOT_WAIT_MS`).',
+    'A member that has left can return only through a machine that it knew, or one in `JOIN`.',
+    'Members leave one at a time. If many are stopped at once, some may stop before their turn, and stay in the list of members.',
+    "The leader's background work, and a node's reaction to a full disk or a changed clock, may wait for the next heartbeat.",
+    'Timestamps never go back. After a write while most clocks were ahead, delays, schedules and timers wait until the true time has caught up. `status` then reports [`time-ahead`](problems.md#time-ahead).',
+  ],
+  'Reads and writes': [
+    'Even on a healthy follower, the first local read after a pause can be a heartbeat old.',
+    "With two or three voters, a follower can acknowledge a write before the leader knows that it is committed. The leader's status and local reads can then lack that write. A linearizable read may wait until a follower has saved a write in progress.",
+    'In such a cluster, reads can stop if all followers fail or fill their disks within two heartbeats of each other. Sessions may then lose their locks.',
+    'The cluster may forget a long result before its idempotency key. A retry then gets `result-unknown`.',
+  ],
+  'Jobs and workflows': [
+    'On a nearly full store, the job that `onFailure` adds may lack the data of the failed one.',
+    'A workflow with a `version` starts no new work until it has repeated its saved steps. This check leaves out the steps after an error that was not saved, and is weaker with goroutines and threads.',
+  ],
+  Listeners: [
+    "A listener can miss commands before its first delivery, while its node is not a member, and after a restore or a recovery. The same holds when its node's disk is nearly full or goes back. It can also miss commands if its node catches up from a node with such a gap in its log.",
+    "A read after `GET /v1/barrier?wait=delivered` is linearizable only if the listener saves its position, and the reader finds at least the barrier's position in the database.",
+    'A `skip` leaves the command in the databases that have it. `skip --strict` refuses then, but a node that was just killed may have forgotten a delivery.',
+    'A node refuses a listener whose position belongs to another history. If the log has already passed that position, the node notices this only by comparing `positionTimestamp` with its own entry there.',
+  ],
+  'State machines': [
+    'An answer is not compared if it was lost, or if its node was killed before the comparison.',
+    'If most voters are wrong in the same way, they can outvote a right instance, or hide a wrong answer.',
+    'A repair needs a running member with a right state. A difference from an absent member stays reported.',
+    'A leader whose instance is [set aside](../machines/differences.md) still sends its snapshot if writes cannot continue otherwise.',
+    'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
+    'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
+    'A skip does not ask a node that has left or was removed, so its instance may have applied the command.',
+  ],
+  'The status': [
+    'A call that times out does not count as failed if the client has shortened the timeout.',
+    "An answer with `internal-error` is a bug of raft-sidecar, and may show only in the node's log.",
+    'A job that waits for the rate or the turn of its group does not count as late.',
+    'With more than 20 members, the problems of a member without a vote take longer to show on the other nodes.',
+    'The nodes compare their stores every five minutes, but only with nodes of the same release. That cannot find a bug that all nodes share.',
+  ],
+}
+
+export function exceptionsSection(): readonly string[] {
+  return [
+    '## Exceptions to the guarantees',
+    'The [guarantees](../guarantees.md) name their main limits. These are the rarer ones.',
+    ...Object.entries(exceptions).flatMap(([title, items]) => [
+      `### ${title}`,
+      items.map((item) => `- ${item}`).join('\n'),
+    ]),
+  ]
+}
