@@ -6,9 +6,14 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cp, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../scripts/harness/previous-release.ts'
+import {
+  buildPreviousRelease,
+  previousClusterVersion,
+  releaseOf,
+  versionOfRelease,
+} from '../../../scripts/harness/previous-release.ts'
 import { createImage, installTools } from './machines/image.ts'
 import { isChosen, runRunbooks } from './machines/scenario.ts'
 
@@ -39,7 +44,9 @@ await run('npm', ['run', 'package', '--', '--node', values.node])
 const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
 try {
   await cp('dist/packages', directory, { recursive: true })
-  if (isChosen('Move from npm to the deb', positionals)) await packPreviousRelease(join(directory, 'previous.tgz'))
+  if (isChosen('Move from npm to the deb', positionals)) await packOldRelease(join(directory, 'old.tgz'))
+  if (isChosen('Upgrade from the previous release', positionals))
+    await buildPreviousDeb(join(directory, 'previous.deb'))
   const site = JSON.stringify({ image, imageWithNode, directory })
   const program = [process.execPath, String(process.argv[1]), '--site', site, ...positionals]
   const namespaces = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
@@ -51,8 +58,21 @@ try {
   await rm(directory, { recursive: true, force: true })
 }
 
+async function buildPreviousDeb(file: string): Promise<void> {
+  const { directory: cwd } = await buildPreviousRelease(previousClusterVersion())
+  try {
+    // The copy has no history, from which the build would take the time of its files.
+    const env = { ...process.env, SOURCE_DATE_EPOCH: '1700000000' }
+    await run('npm', ['run', 'package', '--', '--node', resolve(values.node)], { cwd, env })
+    const packages = join(cwd, 'dist/packages')
+    await cp(join(packages, String((await readdir(packages)).find((name) => name.endsWith('.deb')))), file)
+  } finally {
+    await rm(cwd, { recursive: true })
+  }
+}
+
 /** The move begins with the runbook of release 0.6, which installs with npm and without tokens. */
-async function packPreviousRelease(file: string): Promise<void> {
+async function packOldRelease(file: string): Promise<void> {
   const { directory: cwd } = await buildPreviousRelease(releaseOf(versionOfRelease['0.6.0']))
   const packed = `${file}.packed`
   try {

@@ -12,7 +12,7 @@ export interface Runbooks {
 
 const manual = new URL('../../../../docs/', import.meta.url)
 
-/** Reads the section "Runbooks" of every page that has one. */
+/** Reads the section "Runbooks" of every page that has one, and the files in docs/examples/runbooks. */
 export function readRunbooks(): Runbooks {
   let preparation = ''
   const blocks = new Map<string, readonly string[]>()
@@ -23,6 +23,14 @@ export function readRunbooks(): Runbooks {
     const [first = '', ...others] = sections.find((section) => section.startsWith('Runbooks\n'))?.split(/^### /m) ?? []
     preparation += blocksOf(first).join('')
     for (const part of others) blocks.set(part.slice(0, part.indexOf('\n')), blocksOf(part))
+  }
+  const folder = new URL('examples/runbooks/', manual)
+  for (const name of readdirSync(folder)) {
+    const text = readFileSync(new URL(name, folder), 'utf8')
+    const title = /^# Runbook: (.+)/.exec(text)?.[1] ?? assert.fail(`${name} does not begin with its title`)
+    assert.deepEqual(blocks.get(title) ?? [], [], `"${title}" has commands in two places`)
+    // A comment or an empty line ends a block.
+    blocks.set(title, text.match(/(?:^[^#\n].*\n)+/gm) ?? [])
   }
   return { preparation, blocks }
 }

@@ -8,7 +8,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { compiledDirectory } from '../../../../scripts/build/compile.ts'
 import { until } from '../../../../scripts/harness/until.ts'
-import type { Member } from '../../../../src/js/client/client.ts'
+import { newestVersion } from '../../../../src/common/cluster-version.ts'
+import { version } from '../../../../src/common/package.ts'
+import type { Member, Status } from '../../../../src/js/client/client.ts'
 import { beginningAfter } from '../../../../src/server/founding/beginning.ts'
 import type { ApplicationState } from '../../../tools/cluster/application/main.ts'
 import { checkApplicationWrites, checkClosed, checkOpen, tokenOf } from './access.ts'
@@ -44,7 +46,7 @@ exec /opt/node /opt/programs/test/tools/cluster/application/main.mjs --name "$(u
 `
 
 /** The runbook Install of release 0.6, without tokens. */
-const installPrevious = `copy previous.tgz && each "npm install --global ./previous.tgz" &&
+const installPrevious = `copy old.tgz && each "npm install --global ./old.tgz" &&
   (umask 077 && ssh -n root@n1 raft-sidecar secret > peer.secret) && copy peer.secret &&
   each "raft-sidecar-install $name PEER_SECRET_FILE=peer.secret STATUS_LISTEN=0.0.0.0:4002 APP_URL=http://127.0.0.1:8080/raft MEMBERS=$members" &&
   each "raft-sidecar status --instance $name --wait 5m"`
@@ -187,11 +189,11 @@ class Scenario {
     this.#clients = new Clients()
     this.#clients.start()
     await this.#settled()
-    await this.#report('Upgrade of the previous release with npm, on one machine', async () => {
+    await this.#report('Upgrade of release 0.6 with npm, on one machine', async () => {
       await this.#operator.paste(`machines=n3\n${withNpm(upgrade)}`)
       await this.#settled()
     })
-    await this.#report('Upgrade of the previous release to the deb', async () => {
+    await this.#report('Upgrade of release 0.6 to the deb', async () => {
       await this.#operator.paste(move)
       for (const machine of this.#members) {
         await machine.sh('test ! -e "$(npm root --global)/raft-sidecar" && rm "$(command -v node)" "$(command -v npm)"')
@@ -213,6 +215,42 @@ class Scenario {
     await this.#operator.paste(`machines=n1\n${reopen}`)
     await checkOpen(n1)
     await this.#settled()
+    await this.#discardCluster()
+  }
+
+  /** The deb of the previous release is upgraded, with one rollback on the way. Afterwards, its machines are gone. */
+  async #upgradePrevious(): Promise<void> {
+    const [n1] = this.#members as [Machine]
+    const [install = '', addHooks = ''] = this.#runbooks.get('Install') ?? []
+    const [upgrade = ''] = this.#runbooks.get('Upgrade') ?? []
+    const [restart = ''] = this.#runbooks.get('Restart one node after the other') ?? []
+    const get = ({ address }: Machine, path: string) => fetch(`http://${address}:4002${path}`)
+    const isUpgraded = async () => (await (await get(n1, '/metrics')).text()).includes(`version="${version}"`)
+    const settledAt = async (wanted: number) => {
+      for (const machine of this.#members)
+        await until(`${machine.name} to have cluster version ${wanted}`, async () => {
+          const { clusterVersion } = (await (await get(machine, '/v1/status')).json()) as Status
+          return clusterVersion === wanted
+        })
+      await this.#settled()
+    }
+    await Promise.all(this.#members.map((machine) => this.#boot(machine)))
+    await this.#operator.paste(`package=previous.deb\n${addHooks}\n${install}`)
+    this.#clients = new Clients()
+    this.#clients.start()
+    await settledAt(newestVersion - 1)
+
+    await this.#operator.paste(`machines='n1 n2'\n${upgrade}`)
+    await settledAt(newestVersion - 1)
+    assert.equal(await isUpgraded(), true)
+
+    await n1.sh('dpkg -i /root/previous.deb && raft-sidecar-install orders')
+    await this.#operator.paste(`machines=n1\n${restart}`)
+    await settledAt(newestVersion - 1)
+    assert.equal(await isUpgraded(), false)
+
+    await this.#operator.paste(upgrade)
+    await settledAt(newestVersion)
     await this.#discardCluster()
   }
 
@@ -412,6 +450,7 @@ class Scenario {
       'Containers of Compose': () => this.#onEmptyMachines([n1, n2, n3], checkCompose),
       'Containers of the StatefulSet': () => this.#onEmptyMachines([n1, n2, n3], checkStatefulSet),
       'Move from npm to the deb': (move = '') => this.#moveAndClose(move),
+      'Upgrade from the previous release': () => this.#upgradePrevious(),
       Deploy: (...blocks) => this.#deploy(blocks),
       Install: async (commands = '', addHooks = '') => {
         this.#operator.adapt(addHooks)
