@@ -3,7 +3,6 @@
 import { readFileSync } from 'node:fs'
 import { load } from 'js-yaml'
 import type { NodeStatus, ProposalCounters } from '../../src/server/node/contract.ts'
-import { problemNames } from '../../src/server/node/shared/problem.ts'
 import type { Problem } from '../../src/server/node/status/diagnosis.ts'
 import { watchedLimits } from '../../src/server/node/status/problems/limits.ts'
 import { createMetrics } from '../../src/server/telemetry/metrics.ts'
@@ -21,7 +20,7 @@ interface Alert {
   readonly alert: string
   readonly for?: string
   readonly labels: { readonly severity: string }
-  readonly annotations: { readonly summary: string }
+  readonly annotations: { readonly summary: string; readonly runbook: string }
 }
 
 const prefix = 'raft_sidecar_'
@@ -72,8 +71,7 @@ export async function metricsPage(): Promise<string> {
       table(['Metric', 'Type', 'Labels', 'Meaning'], own.filter((metric) => groupOf(metric) === group).map(row)),
     ]),
     '## Problems and reasons',
-    `The label \`name\` of \`${prefix}problem\` has one of these values, of which the worst come first. Run \`raft-sidecar why\` to see what a current problem means, and what to do.`,
-    problemNames.map(code).join(', '),
+    `The label \`name\` of \`${prefix}problem\` names one of the [problems](problems.md). Run \`raft-sidecar why\` to see what a current problem means, and what to do.`,
     `The label \`reason\` of \`${prefix}queue_stuck\` says why the jobs wait. The same command explains the reason.`,
     `The label \`limit\` of \`${prefix}limit_used\` names a [limit](limits.md): ${watchedLimits.map(({ name }) => code(name)).join(', ')}. The series for meta show the largest unfinished job, once one has reached a tenth of a limit.`,
     '## Process',
@@ -164,8 +162,19 @@ function alertTable(): string {
   const file = load(readFileSync('systemd/alerts.yml', 'utf8')) as { groups: readonly { rules: readonly Alert[] }[] }
   const rows = file.groups
     .flatMap(({ rules }) => rules)
-    .map((rule) => [code(rule.alert), rule.labels.severity, rule.for ?? '0s', plainSummary(rule.annotations.summary)])
-  return table(['Alert', 'Severity', 'After', 'Message'], rows)
+    .map((rule) => [
+      code(rule.alert),
+      rule.labels.severity,
+      rule.for ?? '0s',
+      plainSummary(rule.annotations.summary),
+      linkTo(rule.annotations.runbook),
+    ])
+  return table(['Alert', 'Severity', 'After', 'Message', 'Runbook'], rows)
+}
+
+function linkTo(runbook: string): string {
+  const [, name = ''] = plainSummary(runbook).split('#')
+  return name === '{name}' ? '[{name}](problems.md)' : `[${code(name)}](problems.md#${name})`
 }
 
 /** Shows `{{ $labels.queue }}` as `{queue}`. Of a `with`, it shows the branch for a label that is set. */

@@ -7,6 +7,7 @@ import { jobLifePage } from './job-life.ts'
 import { limitsPage } from './limits.ts'
 import { metricsPage } from './metrics.ts'
 import { optionsPage } from './options.ts'
+import { problemsPage } from './problems.ts'
 import { settingsPage } from './settings.ts'
 
 export async function renderPages(types: DocumentedTypes): Promise<Readonly<Record<string, string>>> {
@@ -14,6 +15,7 @@ export async function renderPages(types: DocumentedTypes): Promise<Readonly<Reco
     options: optionsPage(types),
     settings: settingsPage(),
     errors: errorsPage(types.OwnCodes),
+    problems: problemsPage(),
     commands: commandsPage(),
     metrics: await metricsPage(),
     limits: limitsPage(),

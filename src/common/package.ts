@@ -9,8 +9,9 @@ const manifestFile = load.resolve('raft-sidecar/package.json')
 const manifest = load(manifestFile) as { readonly version: string; readonly engines: { readonly node: string } }
 
 export const version = manifest.version
-export const programFile = join(dirname(manifestFile), 'dist/main.js')
-export const dashboardFile = join(dirname(manifestFile), 'dist/dashboard.html')
+export const packageDirectory = dirname(manifestFile)
+export const programFile = join(packageDirectory, 'dist/main.js')
+export const dashboardFile = join(packageDirectory, 'dist/dashboard.html')
 
 /** The oldest release that works, such as 20.18.1. */
 export const neededNode = manifest.engines.node.replace('>=', '')

@@ -2,7 +2,9 @@
 // node.
 
 import { since } from '../../common/cluster-version.ts'
+import { packageDirectory } from '../../common/package.ts'
 import type { Member, Status } from '../../js/client/client.ts'
+import { manualEntry } from '../../common/problem-names.ts'
 import { joinEqualProblems } from '../../server/status/equal-problems.ts'
 import {
   applicationState,
@@ -35,7 +37,7 @@ export function statusScreen(status: Status, nowMs: number): string {
   const rest = [...instances, ...storeFacts(status), ...backupFacts(status).slice(0, 1), ...restoreFacts(status)]
   const members = memberReports(status, maxMembers.status, nowMs)
   const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...nodeFacts(status), ...indexes, ...rest])]
-  // Two lines above the problems, one that counts the rest, and the prompt of the shell.
+  // Two lines above the problems, one that points to `why`, and the prompt of the shell.
   const roomAbove = (lines: readonly string[]) => screen.lines - lines.length - 4
   // Queues, many members and a long problem take the room of the indexes, which `why` still shows.
   const whole = belowWith(logFacts(status))
@@ -57,6 +59,8 @@ export function statusScreen(status: Status, nowMs: number): string {
     else hidden++
   }
   if (hidden > 0) shown.push(`${' '.repeat(margin)}and ${hidden} more: run \`raft-sidecar why\``)
+  else if (shown.length > 0 && room >= 0)
+    shown.push(`${' '.repeat(margin)}For details and the manual, run \`raft-sidecar why\`.`)
   return text([
     headline(status),
     '',
@@ -68,7 +72,11 @@ export function statusScreen(status: Status, nowMs: number): string {
 
 /** Every problem in full, and what this node knows about itself. `evidence` follows the problems. */
 export function whyScreen(status: Status, nowMs: number, evidence: readonly string[] = []): string {
-  const problems = status.problems.flatMap((problem) => ['', ...problemLines(problem, nowMs)])
+  const problems = status.problems.flatMap((problem) => [
+    '',
+    ...problemLines(problem, nowMs),
+    `${' '.repeat(margin)}See ${packageDirectory}/${manualEntry(problem.name)}`,
+  ])
   const facts = [
     ...nodeFacts(status),
     ...logFacts(status),

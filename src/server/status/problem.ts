@@ -1,7 +1,7 @@
 // A problem as the status and the diagnosis of a queue show it.
 
 import { Type } from 'typebox'
-import { problemNames } from '../node/shared/problem.ts'
+import { problemNames } from '../../common/problem-names.ts'
 import { arrayOf, nullable } from './fields.ts'
 import { Remedy } from './remedy.ts'
 

@@ -83,6 +83,6 @@ function whyForeign(position: number, place: SavedPlace, { beginning }: Listener
     return `${state}, and the recovery has given that command another index. Set its position to ${moved}`
   }
   const history = 'belongs to another cluster, or to this one before it was restored or a disk went back'
-  const manual = 'If no instance works, see "After a restore or a recovery" in docs/webhooks/listeners.md'
+  const manual = 'If no instance works, see "After a restore or a recovery" in docs/reference/problems.md'
   return `${state}, which ${history}. ${copy}. ${manual}`
 }

@@ -1,95 +1,15 @@
-// What a problem is. To add one: name it here, and find it in the file of what it is about. The status, the metrics and
-// the alerts then show it.
+// What a problem is, and the helpers for its message. common/problem-names.ts declares each problem.
 
 import type { NodeId } from '../../raft/entry.ts'
 import type { Remedy } from '../../status/remedy.ts'
+import type { ProblemName } from '../../../common/problem-names.ts'
 
-export type { Remedy }
+export type { ProblemName, Remedy }
 
 /** The checks of /readyz. A problem may fail some of them. */
 export const readyChecks = ['leader', 'storage', 'caught-up', 'application', 'shutdown'] as const
 export type ReadyCheck = (typeof readyChecks)[number]
 
-/** The worst ones first. */
-export const problemNames = [
-  'history-forked',
-  'not-a-member',
-  'other-cluster',
-  'certificate-expired',
-  'no-leader',
-  'no-quorum',
-  'disk-full',
-  'disk-stalled',
-  'instance-set-aside',
-  'replay-differs',
-  'application-outdated',
-  'command-rejected',
-  'application-blocked',
-  'application-hung',
-  'store-loading',
-  'catching-up',
-  'stores-differ',
-  'instances-differ',
-  'store-full',
-  'calls-failing',
-  'member-unreachable',
-  'member-refused',
-  'member-restarting',
-  'name-shared',
-  'certificate-expiring',
-  'disk-nearly-full',
-  'memory-low',
-  'store-nearly-full',
-  'repair-pending',
-  'results-differ',
-  'machine-invalid',
-  'machine-rehearsal-failed',
-  'outbox-stuck',
-  'comparison-failed',
-  'listener-failing',
-  'listener-missed',
-  'listener-departed',
-  'listener-behind',
-  'application-behind',
-  'machine-rehearsing',
-  'member-behind',
-  'token-file-unusable',
-  'paused-by-restore',
-  'queue-without-workers',
-  'queue-paused',
-  'queue-full',
-  'group-blocked',
-  'jobs-held',
-  'queue-behind',
-  'time-ahead',
-  'schedule-overdue',
-  'schedule-skipped',
-  'schedule-unreadable',
-  'schedule-ambiguous',
-  'limit-reached',
-  'limit-near',
-  'heap-small',
-  'key-window-short',
-  'disk-slow',
-  'clock-wrong',
-  'log-grows',
-  'application-incomplete',
-  'backup-overdue',
-  'backup-failed',
-  'machine-timer-failed',
-  'command-not-atomic',
-  'failed-jobs-dropped',
-  'jobs-failed',
-  'jobs-failing',
-  'versions-differ',
-  'upgrade-pending',
-  'application-upgrade-pending',
-  'settings-differ',
-  'insecure-peers',
-  'member-lost',
-  'stopping',
-] as const
-export type ProblemName = (typeof problemNames)[number]
 
 /**
  * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
@@ -170,6 +90,7 @@ export function warning(
 ): FoundProblem {
   return { name, severity: 'warning', member: null, what, next, fails, ageMs: 0 }
 }
+
 
 export function plural(count: number, one: string, many: string): string {
   return `${count} ${count === 1 ? one : many}`

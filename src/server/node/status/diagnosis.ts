@@ -2,7 +2,8 @@
 // the dashboard all show these problems, so they never contradict each other.
 
 import type { NodeStatus } from '../contract.ts'
-import { type FoundProblem, type Problem, problemNames, sentence, warning } from '../shared/problem.ts'
+import { type FoundProblem, type Problem, sentence, warning } from '../shared/problem.ts'
+import { problemNames } from '../../../common/problem-names.ts'
 import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
 import { certificateProblems } from './problems/certificates.ts'
@@ -21,7 +22,6 @@ import { storeProblems } from './problems/store.ts'
 export {
   type Problem,
   type ProblemName,
-  problemNames,
   type ReadyCheck,
   type Remedy,
   readyChecks,

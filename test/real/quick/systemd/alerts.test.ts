@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { problemNames } from '../../../../src/server/node/status/diagnosis.ts'
+import { problemNames } from '../../../../src/common/problem-names.ts'
 import { createMetrics } from '../../../../src/server/telemetry/metrics.ts'
 import { fullDisk } from '../../../tools/api/problems.ts'
 import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
@@ -68,7 +68,10 @@ describe('Prometheus', { skip }, () => {
             )
             .map((name) => ({
               exp_labels: { ...labels(name), severity },
-              exp_annotations: { summary: `${summary(name)} Run \`raft-sidecar why\` there.` },
+              exp_annotations: {
+                summary: `${summary(name)} Run \`raft-sidecar why\` there.`,
+                runbook: `docs/reference/problems.md#${name}`,
+              },
             })),
         },
       ],

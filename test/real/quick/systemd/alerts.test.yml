@@ -19,6 +19,7 @@ tests:
           - exp_labels: { job: raft-sidecar, instance: n1, name: no-leader, severity: critical }
             exp_annotations:
               summary: "Writes through n1 fail: no-leader. Run `raft-sidecar why` there."
+              runbook: "docs/reference/problems.md#no-leader"
       - { eval_time: 4m, alertname: RaftSidecarMemberProblem, exp_alerts: [] }
       - eval_time: 5m
         alertname: RaftSidecarMemberProblem
@@ -26,6 +27,7 @@ tests:
           - exp_labels: { job: raft-sidecar, name: member-unreachable, severity: warning, member: n2 }
             exp_annotations:
               summary: "Nodes report member-unreachable for n2. Run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#member-unreachable"
   - name: a node that cannot be scraped alerts after five minutes
     interval: 15s
     input_series:
@@ -39,6 +41,7 @@ tests:
           - exp_labels: { job: raft-sidecar, instance: n3, severity: warning }
             exp_annotations:
               summary: "n3 does not answer. Run `systemctl status raft-sidecar@NAME` there."
+              runbook: "docs/reference/problems.md#member-unreachable"
   - name: machines that an autoscaler removes raise no alert, even if two of them voted
     interval: 1m
     input_series:
@@ -88,6 +91,7 @@ tests:
           - exp_labels: { job: raft-sidecar, cluster: orders, severity: warning }
             exp_annotations:
               summary: "Voters of orders are missing, and one more failure stops all writes. Run `raft-sidecar voters`."
+              runbook: "docs/reference/problems.md#member-unreachable"
   - name: a total outage is critical, and a single node that is down is not
     interval: 15s
     input_series:
@@ -107,6 +111,7 @@ tests:
           - exp_labels: { job: raft-sidecar, cluster: orders, severity: critical }
             exp_annotations:
               summary: "No node of orders answers, so writes and reads fail. Run `systemctl status raft-sidecar@NAME` on each machine."
+              runbook: "docs/reference/problems.md#no-leader"
   - name: a cluster without any target is critical
     interval: 15s
     input_series: []
@@ -117,6 +122,7 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: critical }
             exp_annotations:
               summary: "No node answers, so writes and reads fail. Run `systemctl status raft-sidecar@NAME` on each machine."
+              runbook: "docs/reference/problems.md#no-leader"
   - name: a rolling restart does not alert, although each new process finds a leader
     interval: 1m
     input_series:
@@ -145,6 +151,7 @@ tests:
           - exp_labels: { job: raft-sidecar, instance: n1, severity: warning }
             exp_annotations:
               summary: "The cluster often loses its leader, as n1 sees it. The label `reason` of raft_sidecar_leader_changes_total says why."
+              runbook: "docs/reference/problems.md#no-leader"
   - name: a disk that fills up alerts hours before it is full, and a disk that stays half full does not
     interval: 1m
     input_series:
@@ -159,6 +166,7 @@ tests:
           - exp_labels: { job: raft-sidecar, instance: n1, severity: warning }
             exp_annotations:
               summary: "The disk of n1 will be full within four hours. Run `df -h` there."
+              runbook: "docs/reference/problems.md#disk-nearly-full"
   - name: a full store, a stuck queue and failed jobs alert once for a cluster, also when the reason changes
     interval: 1m
     input_series:
@@ -185,6 +193,7 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: critical }
             exp_annotations:
               summary: "The store is full, so new keys and jobs are refused. Run `raft-sidecar why` to see what takes the room."
+              runbook: "docs/reference/problems.md#store-full"
       - { eval_time: 4m, alertname: RaftSidecarQueueStuck, exp_alerts: [] }
       - eval_time: 5m
         alertname: RaftSidecarQueueStuck
@@ -192,12 +201,14 @@ tests:
           - exp_labels: { job: raft-sidecar, queue: mails, severity: warning }
             exp_annotations:
               summary: "Jobs wait too long in the queue mails. Run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#queue-behind"
       - eval_time: 5m
         alertname: RaftSidecarJobsFailed
         exp_alerts:
           - exp_labels: { job: raft-sidecar, queue: bills, severity: warning }
             exp_annotations:
               summary: "The queue bills has failed jobs. Run `raft-sidecar jobs bills --state failed`."
+              runbook: "docs/reference/problems.md#jobs-failed"
 
   - name: a queue that is full in most scrapes alerts once, although each finished job makes room for a moment
     interval: 1m
@@ -214,6 +225,7 @@ tests:
           - exp_labels: { job: raft-sidecar, queue: mails, severity: warning }
             exp_annotations:
               summary: "The queue mails is at its limit, and refuses new jobs. Run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#queue-full"
 
   - name: a store beyond its reserve, and a short window of keys, each alert once for a cluster
     interval: 1m
@@ -231,12 +243,14 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: critical }
             exp_annotations:
               summary: "The store has used up its reserve, so workers keep their outcomes. Keep them running, and run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#store-full"
       - eval_time: 5m
         alertname: RaftSidecarKeyWindowShort
         exp_alerts:
           - exp_labels: { job: raft-sidecar, severity: warning }
             exp_annotations:
               summary: "Idempotency keys are kept for less than an hour. Run `raft-sidecar why` to see for how long."
+              runbook: "docs/reference/problems.md#key-window-short"
 
   - name: an expired certificate is critical
     interval: 1m
@@ -250,6 +264,7 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: critical }
             exp_annotations:
               summary: "A certificate is not valid, so nodes cannot connect again. Run `raft-sidecar why` before you restart one."
+              runbook: "docs/reference/problems.md#certificate-expired"
 
   - name: a limit of the cluster alerts once, and a limit of a node names the node
     interval: 1m
@@ -277,9 +292,11 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: warning, limit: queues }
             exp_annotations:
               summary: "At most a tenth of the limit on queues is left. Run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#limit-near"
           - exp_labels: { job: raft-sidecar, severity: warning, limit: node-streams, instance: n2 }
             exp_annotations:
               summary: "At most a tenth of the limit on node-streams is left. Run `raft-sidecar why` on n2."
+              runbook: "docs/reference/problems.md#limit-near"
 
   - name: a problem of the state machine alerts once for the cluster
     interval: 1m
@@ -298,6 +315,7 @@ tests:
           - exp_labels: { job: raft-sidecar, name: outbox-stuck, severity: warning }
             exp_annotations:
               summary: "The state machine of the application reports outbox-stuck. Run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#outbox-stuck"
 
   - name: failing calls alert although some scrapes miss them, but not after a short outage
     interval: 1m
@@ -313,6 +331,7 @@ tests:
           - exp_labels: { instance: n1, name: calls-failing, severity: warning }
             exp_annotations:
               summary: "Calls keep failing on n1. Run `raft-sidecar why` to see the last error."
+              runbook: "docs/reference/problems.md#calls-failing"
 
   - name: a fork alerts at once, once for a cluster, and not as failing writes
     interval: 1m
@@ -329,6 +348,7 @@ tests:
           - exp_labels: { job: raft-sidecar, cluster: a, severity: critical }
             exp_annotations:
               summary: "The nodes have different histories, and acknowledged writes may be missing. Keep every data directory, and run `raft-sidecar why`."
+              runbook: "docs/reference/problems.md#history-forked"
 
   - name: stores that differ alert at once, once for a cluster, and not as failing writes
     interval: 1m
@@ -347,9 +367,11 @@ tests:
           - exp_labels: { job: raft-sidecar, cluster: a, member: n3, severity: critical }
             exp_annotations:
               summary: "The store of n3 differs from that of the majority. Run `raft-sidecar why` before you replace anything."
+              runbook: "docs/reference/problems.md#stores-differ"
           - exp_labels: { job: raft-sidecar, cluster: b, severity: critical }
             exp_annotations:
               summary: "The stores differ, and none has a majority. Run `raft-sidecar why` before you replace anything."
+              runbook: "docs/reference/problems.md#stores-differ"
 
   - name: backups that have stopped or failed each alert once for a cluster
     interval: 1m
@@ -367,12 +389,14 @@ tests:
           - exp_labels: { job: raft-sidecar, severity: warning }
             exp_annotations:
               summary: "Backups have stopped. Run `raft-sidecar why` to see the age of the newest one."
+              runbook: "docs/reference/problems.md#backup-overdue"
       - eval_time: 5m
         alertname: RaftSidecarBackupFailed
         exp_alerts:
           - exp_labels: { job: raft-sidecar, severity: warning }
             exp_annotations:
               summary: "A backup has failed. Run `raft-sidecar why` to see where and why."
+              runbook: "docs/reference/problems.md#backup-failed"
   - name: an instance that is set aside, stopped or outdated is critical
     interval: 15s
     input_series:

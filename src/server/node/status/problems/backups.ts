@@ -1,6 +1,7 @@
 // Backups that have stopped or fail, the pause after a restore, and failed jobs that were lost. These problems are
 // warnings and fail no check of /readyz.
 
+import { manualEntry } from '../../../../common/problem-names.ts'
 import type { StoreStatus } from '../../contract.ts'
 import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
 
@@ -30,8 +31,7 @@ export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[
 }
 
 /** A plain resume could run jobs twice, and time out waits whose messages were lost. */
-export const beforeResuming =
-  'Before you resume a restored queue, follow "Decide what runs again" in docs/operate/backups.md.'
+export const beforeResuming = `Before you resume a restored queue, follow ${manualEntry('paused-by-restore')}.`
 
 export const beforeRetrying =
   'A job that is failed in the backup may have succeeded since. Before you retry or delete one, check your own records.'

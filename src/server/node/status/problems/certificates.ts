@@ -32,11 +32,11 @@ function problemOf(id: string, { kind, state, time }: DueCertificate): FoundProb
   const effect = 'New connections that need it fail.'
   switch (state) {
     case 'expiring': {
-      const next = 'Follow "Renew certificates" in docs/operate/secrets.md.'
+      const next = 'Follow "Renew certificates" in docs/operate/security.md.'
       return warning('certificate-expiring', `${subject} expires on ${date}.`, next)
     }
     case 'expired': {
-      const next = 'Before you restart any node, follow "Renew expired certificates" in docs/operate/secrets.md.'
+      const next = 'Before you restart any node, follow "Renew expired certificates" in docs/operate/security.md.'
       return warning('certificate-expired', `${subject} expired on ${date}. ${effect}`, next)
     }
     case 'not-yet-valid': {

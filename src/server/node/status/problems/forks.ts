@@ -1,11 +1,11 @@
 // Nodes whose log has forked from this node's. Each side may hold the last copy of some writes, so only an operator
 // can choose between them.
 
+import { manualEntry } from '../../../../common/problem-names.ts'
 import type { NodeStatus } from '../../contract.ts'
 import { critical, type FoundProblem, type ProblemName, some } from '../../shared/problem.ts'
 
-const next =
-  'Keep every data directory, and choose the side that continues: see "When histories fork" in docs/operate/backups.md.'
+const next = `Keep every data directory, and choose the side that continues: see ${manualEntry('history-forked')}.`
 
 /** The usual advice for these problems gives up a member or its directory. */
 const overruled: readonly ProblemName[] = [

@@ -94,7 +94,7 @@ test('the status does not advise a plain resume while a restore keeps a queue pa
     queues: queuesAfter(0, { paused: true }),
     pausedByRestore: { queues: 1, schedules: 0 },
   })
-  assert.match(problems, /queue-paused: [^`]*"Decide what runs again"/)
+  assert.match(problems, /queue-paused: [^`]*problems\.md#paused-by-restore/)
   assert.doesNotMatch(problems, /--resume/)
 })
 

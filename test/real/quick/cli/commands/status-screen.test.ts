@@ -1,6 +1,7 @@
 // The output of `status` and `why` without --json.
 
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { statusScreen, whyScreen } from '../../../../../src/cli/commands/status-screen.ts'
 import {
@@ -43,6 +44,7 @@ WARNING   The disk of n2 is full. Writes succeed, because another node leads. On
 WARNING   n1 does not reach n3. The cluster continues, but one more failure
           stops all writes. On its machine, run
           \`systemctl status 'raft-sidecar@*'\`. (For 4m 12s.)
+          For details and the manual, run \`raft-sidecar why\`.
 
 MEMBER  ROLE         FOR     LOG LACKS   FREE DISK  APP   RELEASE  NODE.JS
 n1      leader       1h 0m   nothing     12 GiB     ok    0.4.0    24.11.1
@@ -195,4 +197,11 @@ it('`why` shows every problem in full', () => {
   assert.match(screen, /^CRITICAL {2}The disk of n1 is full/m)
   for (const { id } of members.slice(1)) assert.match(screen, new RegExp(`WARNING {3}n1 does not reach ${id}\\.`))
   assert.match(screen, /^Durable {6}through entry 42 of 42$/m)
+})
+
+it('`why` names the entry of each problem in the installed manual', () => {
+  const screen = whyScreen(statusOf({ leader: null, disk: { ...disk, isFull: true } }), nowMs)
+  const pointers = [...screen.matchAll(/^ +See (\/.+)#(.+)$/gm)]
+  assert.deepEqual(pointers.map(([, , name]) => name), ['no-leader', 'disk-full'])
+  for (const [, file = '', name] of pointers) assert.ok(readFileSync(file, 'utf8').includes(`\n## ${name}\n`))
 })

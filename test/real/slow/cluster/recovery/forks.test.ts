@@ -1,5 +1,5 @@
 // An old copy of a data directory forks a cluster of real processes. The tests take the two ways out that
-// docs/operate/backups.md describes.
+// docs/reference/problems.md describes.
 
 import assert from 'node:assert/strict'
 import { cp, lstat, rename } from 'node:fs/promises'
