@@ -57,6 +57,17 @@ const quickStart: Plugin = {
   },
 }
 
+/** esbuild keeps the comments within an array. Those of the problems are 40 KB of the manual. */
+const withoutManual: Plugin = {
+  name: 'without manual',
+  setup({ onLoad }) {
+    onLoad({ filter: /\/common\/problem-names\.ts$/ }, async ({ path }) => ({
+      contents: (await readFile(path, 'utf8')).replace(/\/\*\*.*?\*\//gs, ''),
+      loader: 'ts',
+    }))
+  },
+}
+
 /**
  * V8 keeps the source in memory, with two bytes per character if a single one needs that. esbuild escapes such
  * characters in strings, but not in regular expressions and comments.
@@ -76,7 +87,7 @@ export async function buildPackage(): Promise<void> {
       format: 'esm',
       banner: { js: require },
       external: neverLoaded,
-      plugins: [quickStart],
+      plugins: [quickStart, withoutManual],
       write: false,
     }),
     buildDashboard(),

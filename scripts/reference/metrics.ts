@@ -27,7 +27,11 @@ const prefix = 'raft_sidecar_'
 
 /** The first group that matches has the metric. */
 const groups = [
-  ['Queues', /^queue_/, 'Every node reports the same values, so aggregate them with `max`, not `sum`.'],
+  [
+    'Queues',
+    /^queue_/,
+    'Every node reports the same values, so aggregate them with `max`, not `sum`. The event `message-unread` counts the messages that a job has accepted and never read.',
+  ],
   [
     'Store and backups',
     /^(stores?_(?!index)|idempotency_|sessions|locks_|schedules|backup_)/,
@@ -41,7 +45,7 @@ const groups = [
   [
     'Node and cluster',
     /^/,
-    'An index is a position in the [log](../concepts.md#log). A term is a number that grows with each election. A proposal is a write. A member counts as lost when the leader has not heard from it for a minute.',
+    'An index is a position in the [log](../concepts.md#log). A term is a number that grows with each election. A proposal is a write. A member counts as lost when the leader has not heard from it for a minute. With more than seven members, only the leader reports on healthy members that do not vote.',
   ],
 ] as const
 

@@ -3,8 +3,8 @@
 
 import { since } from '../../common/cluster-version.ts'
 import { packageDirectory } from '../../common/package.ts'
-import type { Member, Status } from '../../js/client/client.ts'
 import { manualEntry } from '../../common/problem-names.ts'
+import type { Member, Status } from '../../js/client/client.ts'
 import { joinEqualProblems } from '../../server/status/equal-problems.ts'
 import {
   applicationState,

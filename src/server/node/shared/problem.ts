@@ -1,15 +1,14 @@
 // What a problem is, and the helpers for its message. common/problem-names.ts declares each problem.
 
+import type { ProblemName } from '../../../common/problem-names.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Remedy } from '../../status/remedy.ts'
-import type { ProblemName } from '../../../common/problem-names.ts'
 
 export type { ProblemName, Remedy }
 
 /** The checks of /readyz. A problem may fail some of them. */
 export const readyChecks = ['leader', 'storage', 'caught-up', 'application', 'shutdown'] as const
 export type ReadyCheck = (typeof readyChecks)[number]
-
 
 /**
  * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
@@ -90,7 +89,6 @@ export function warning(
 ): FoundProblem {
   return { name, severity: 'warning', member: null, what, next, fails, ageMs: 0 }
 }
-
 
 export function plural(count: number, one: string, many: string): string {
   return `${count} ${count === 1 ? one : many}`

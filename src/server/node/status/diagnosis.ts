@@ -1,9 +1,9 @@
 // Everything that is wrong, as this node sees it. The status, the readiness check, the metrics, the command line and
 // the dashboard all show these problems, so they never contradict each other.
 
+import { problemNames } from '../../../common/problem-names.ts'
 import type { NodeStatus } from '../contract.ts'
 import { type FoundProblem, type Problem, sentence, warning } from '../shared/problem.ts'
-import { problemNames } from '../../../common/problem-names.ts'
 import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
 import { certificateProblems } from './problems/certificates.ts'

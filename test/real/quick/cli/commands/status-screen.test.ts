@@ -202,6 +202,9 @@ it('`why` shows every problem in full', () => {
 it('`why` names the entry of each problem in the installed manual', () => {
   const screen = whyScreen(statusOf({ leader: null, disk: { ...disk, isFull: true } }), nowMs)
   const pointers = [...screen.matchAll(/^ +See (\/.+)#(.+)$/gm)]
-  assert.deepEqual(pointers.map(([, , name]) => name), ['no-leader', 'disk-full'])
+  assert.deepEqual(
+    pointers.map(([, , name]) => name),
+    ['no-leader', 'disk-full'],
+  )
   for (const [, file = '', name] of pointers) assert.ok(readFileSync(file, 'utf8').includes(`\n## ${name}\n`))
 })
