@@ -1,4 +1,4 @@
-// Comments on pages, with a PostgreSQL database on each machine. docs/webhooks/postgresql.md explains this program.
+// Comments on pages, with a PostgreSQL database on each machine. docs/webhooks/databases.md explains this program.
 // Only the listener changes the database, so all databases get the same changes in the same order.
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -42,10 +42,12 @@ app.post('/raft/commands', express.raw({ type: () => true, limit: '2mb' }), asyn
 
 async function apply(db, { index, command }) {
   if (!isComment(command)) return
+  // PostgreSQL cannot store \u0000 or half an emoji, in `text` or in `jsonb`.
   const text = command.text.toWellFormed().replaceAll('\0', '\ufffd')
   await db.query('INSERT INTO comments VALUES ($1, $2, $3)', [command.page, index, text])
 }
 
+// After any 5xx, the user retries with the same key, at any machine.
 app.post('/comments/:page', express.json(), async (request, response) => {
   const command = { page: request.params.page, text: request.body?.text }
   const key = request.get('idempotency-key')
@@ -65,6 +67,7 @@ app.get('/comments/:page', async (request, response) => {
   response.json(rows.map(({ id, text }) => ({ id: Number(id), text })))
 })
 
+/** The comparison catches a database that has lost commands, as after its restore. The next proposal refills it. */
 async function read(query) {
   const { position } = await callNode('/v1/barrier?wait=delivered')
   return await transaction('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY', async (db) => {

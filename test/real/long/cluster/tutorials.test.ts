@@ -44,6 +44,20 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
       await terminal.printed(`{"cluster":"dev","node":"${node}","after":0,"commands":[{${index},`)
   })
 
+  it('for commands drops a cached page on three machines', async (t) => {
+    const [service, start, call] = examplesOf('docs/webhooks/commands.md')
+    assert.ok(service && start && call)
+    const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
+    await installInto(directory)
+    await writeFile(join(directory, 'cache.mjs'), service.code)
+    const terminal = startDev(start.code.replace('npx ', ''), directory)
+    t.after(() => terminal.stop().then(() => rm(directory, { recursive: true })))
+    const places = await terminal.places('and n3 at')
+    // The proposal can time out during an election.
+    await until('the proposal to commit', async () => (await type(call.code, directory, places)) === 'OK')
+    for (const node of ['n1', 'n2', 'n3']) await terminal.printed(`${node} dropped home`)
+  })
+
   it('for a state machine sells each ticket once, and adds one job in spite of the replay', async (t) => {
     const { raft } = await follow(t, 'docs/machines/tutorial.md')
     await until('the mail', async () => (await raft.queue('mails').count({ state: 'done' })) > 0)

@@ -11,7 +11,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { startPostgresql } from './postgresql-server.ts'
 import { printedBlocks, secret } from './recipe-cluster.ts'
 
-export const page = 'docs/webhooks/postgresql.md'
+export const page = 'docs/webhooks/databases.md'
 export const recipe = readFileSync(join(project, 'docs/examples/comments.mjs'), 'utf8')
 
 export interface Comment {

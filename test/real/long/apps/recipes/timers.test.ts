@@ -1,9 +1,9 @@
-// Runs the recipe of docs/webhooks/python-go.md beside real sidecars. Each timer that fires adds a mail, so the
+// Runs the seat bookings of docs/webhooks/hooks.md beside real sidecars. Each timer that fires adds a mail, so the
 // queue shows both promises: every timer fires once, and every job is added once.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
@@ -15,25 +15,14 @@ import { printedBlocks, RecipeCluster } from '../../../../tools/apps/recipes/rec
 import { whyNoGo, whyNoPython } from '../../../../tools/apps/service-process.ts'
 import { HoldingProxy } from './holding-proxy.ts'
 
-const page = 'docs/webhooks/python-go.md'
-
-/** The page has a short example in each language first, and then the recipe. */
-function recipeIn(language: string): string {
-  return printedBlocks(page, language)[1] ?? assert.fail(`${page} has no recipe in ${language}`)
+async function preparePython(): Promise<Command> {
+  return ['python3', join(project, 'docs/examples/seats.py')]
 }
 
-async function preparePython(directory: string): Promise<Command> {
-  await writeFile(join(directory, 'seats.py'), recipeIn('python'))
-  return ['python3', join(directory, 'seats.py')]
-}
-
-async function prepareGo(cwd: string): Promise<Command> {
-  const name = 'raft-sidecar.invalid/raftsidecar'
-  const module = `module seats\ngo 1.19\nrequire ${name} v0.0.0\nreplace ${name} => "${join(project, 'src/go')}"\n`
-  await writeFile(join(cwd, 'go.mod'), module)
-  await writeFile(join(cwd, 'main.go'), recipeIn('go'))
-  await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', 'seats'], { cwd })
-  return [join(cwd, 'seats')]
+async function prepareGo(directory: string): Promise<Command> {
+  const [cwd, program] = [join(project, 'docs/examples/seats-go'), join(directory, 'seats')]
+  await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program], { cwd })
+  return [program]
 }
 
 const hold = (seat: string, seconds: number) => ({ type: 'hold', seat, user: 'ada', seconds })
@@ -93,7 +82,7 @@ for (const [language, skip, prepare] of [
     it('adds two jobs for the commands of the manual', async (t) => {
       const { cluster } = await startOne(t)
       assert.equal(await cluster.resultOf(null), 'invalid')
-      await cluster.runShell(printedBlocks(page, 'sh')[0])
+      await cluster.runShell(printedBlocks('docs/webhooks/hooks.md', 'sh')[0])
       await untilMail(cluster, 'A2 is released')
       await untilMail(cluster, 'A1 is paid')
       assert.equal((await mailsOf(cluster)).length, 2)

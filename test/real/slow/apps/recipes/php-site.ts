@@ -1,20 +1,20 @@
-// Debian's nginx and PHP-FPM with the files of docs/webhooks/php.md. Only directories, addresses and secrets are
-// replaced.
+// Debian's nginx and PHP-FPM with the files of docs/examples/php. Only directories, addresses and secrets are replaced.
 
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import Database from 'libsql'
+import { project } from '../../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import type { SidecarProcess } from '../../../../../scripts/harness/processes.ts'
 import type { Command } from '../../../../../scripts/harness/subprocess.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { printedBlocks, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
+import { secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 
 const nginx = '/usr/sbin/nginx'
 const fpm = `/usr/sbin/${readdirSync('/usr/sbin').find((name) => name.startsWith('php-fpm'))}`
@@ -102,16 +102,17 @@ export class PhpSite {
       await mkdir(join(this.root, folder), { recursive: true })
       await chmod(join(this.root, folder), 0o777)
     }
-    const printed = ['nginx', 'ini', 'php'].flatMap((language) => printedBlocks('docs/webhooks/php.md', language))
-    for (const block of [nginxMain, fpmMain, ...printed]) {
-      const text = block
+    const example = join(project, 'docs/examples/php')
+    const files = readdirSync(example).map((name) => readFileSync(join(example, name), 'utf8'))
+    for (const original of [nginxMain, fpmMain, ...files]) {
+      const text = original
         .replace(/\/(etc|run|srv|var)\//g, `${this.root}$&`)
         .replace('listen 80;', `listen ${new URL(this.url).host};`)
         .replace('127.0.0.1:8081', new URL(this.hooksUrl).host)
         .replace('http://127.0.0.1:4001', apiUrl)
         .replace('YOUR-SECRET', appSecret)
         .replace('YOUR-TOKEN', token)
-      // The first line of each block names its file.
+      // The first line of each file names its path.
       const file = text.slice(text.indexOf(this.root), text.indexOf('\n'))
       await mkdir(dirname(file), { recursive: true })
       await writeFile(file, isRoot ? text : text.replace(/^.* = www-data\n/gm, ''))

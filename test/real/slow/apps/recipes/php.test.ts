@@ -1,4 +1,4 @@
-// Runs the files and the commands of docs/webhooks/php.md under real nginx and PHP-FPM, beside real sidecars.
+// Runs the example for PHP of docs/webhooks/databases.md under real nginx and PHP-FPM, beside real sidecars.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -61,7 +61,8 @@ describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
     cluster.processes.start('n1')
     await until('the site to serve', async () => (await fetch(site.url, { method: 'HEAD' })).ok)
 
-    const code = printedBlocks('docs/webhooks/php.md', 'sh')[0].replaceAll('http://localhost', site.url)
+    const commands = printedBlocks('docs/webhooks/databases.md', 'sh')[2] ?? assert.fail('No commands for PHP')
+    const code = commands.replaceAll('http://localhost', site.url)
     for (const _ of [1, 2]) assert.equal(await cluster.runShell(code), promisedBy({ code }).join(''))
     for (const path of ['/raft/position', '//raft/position', '/hooks.php', '/hooks.php/raft/position'])
       assert.deepEqual(await (await fetch(site.url + path)).json(), [{ id: 1, text: 'hello' }], path)

@@ -1,4 +1,4 @@
-// The recipe of docs/webhooks/postgresql.md, beside one real node.
+// The example for PostgreSQL of docs/webhooks/databases.md, beside one real node.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -6,15 +6,10 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { Webhook } from 'standardwebhooks'
 import { until } from '../../../../../scripts/harness/until.ts'
-import { page, recipe, startService } from '../../../../tools/apps/recipes/comments-service.ts'
+import { page, startService } from '../../../../tools/apps/recipes/comments-service.ts'
 import { whyNoPostgresql } from '../../../../tools/apps/recipes/postgresql-server.ts'
 import { printedBlocks, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
 import { command } from '../../../../tools/cluster/command.ts'
-
-test('the page about PostgreSQL quotes its program exactly', () => {
-  const unindented = (code: string) => code.replace(/^ +/gm, '')
-  for (const block of printedBlocks(page, 'js')) assert.ok(unindented(recipe).includes(unindented(block)), block)
-})
 
 test('the recipe for PostgreSQL works', { skip: whyNoPostgresql }, async (t) => {
   const { cluster, instances } = await startService(t, 1)

@@ -1,8 +1,8 @@
-// Runs the program and the commands of docs/webhooks/sqlite.md beside real sidecars,
+// Runs the example for SQLite of docs/webhooks/databases.md beside real sidecars,
 // and repairs it as docs/machines/differences.md says.
 
 import assert from 'node:assert/strict'
-import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'libsql'
@@ -13,7 +13,7 @@ import { printedBlocks, RecipeCluster } from '../../../../tools/apps/recipes/rec
 async function start(t: TestContext, size: number, adapt = (code: string) => code): Promise<RecipeCluster> {
   const cluster = await RecipeCluster.start(t, size, [process.execPath, 'stock.mjs'])
   const { directory } = cluster.processes
-  await writeFile(join(directory, 'stock.mjs'), adapt(printedBlocks('docs/webhooks/sqlite.md', 'js')[0]))
+  await writeFile(join(directory, 'stock.mjs'), adapt(await readFile(join(project, 'docs/examples/stock.mjs'), 'utf8')))
   await mkdir(join(directory, 'node_modules'))
   await symlink(project, join(directory, 'node_modules/raft-sidecar'))
   await symlink(join(project, 'node_modules/libsql'), join(directory, 'node_modules/libsql'))
@@ -121,7 +121,7 @@ test('the commands of the manual fill three instances, and repair the one that d
   const cluster = await start(t, 3)
   await cluster.resultOf({ article: 'nut', by: 1 })
   await cluster.assertEqualInstances()
-  await cluster.runShell(printedBlocks('docs/webhooks/sqlite.md', 'sh')[0])
+  await cluster.runShell(printedBlocks('docs/webhooks/databases.md', 'sh')[1] ?? assert.fail('No commands for SQLite'))
   assert.equal(await cluster.resultOf({ article: 'bolt', by: 0 }), 7)
 
   await cluster.processes.caughtUp('n3')

@@ -14,6 +14,7 @@ import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.t
 const run = promisify(execFile)
 const modules = [
   'src/go',
+  'docs/examples/seats-go',
   'test/real/slow/languages/go',
   'test/tools/languages/drivers/go',
   'test/apps/go/limiter',

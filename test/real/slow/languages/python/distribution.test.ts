@@ -92,6 +92,7 @@ describe('the package for Python', { skip: whyNoPython() }, () => {
       '--config',
       'pyproject.toml',
       '.',
+      join(project, 'docs/examples'),
       join(project, 'test/tools/languages'),
       import.meta.dirname,
     ]
