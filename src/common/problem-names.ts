@@ -115,7 +115,7 @@ export const problemNames = [
    * The disk of a node does not complete its writes. This is critical unless another node leads.
    *
    * Run `journalctl -k -n 20` on that machine to see the disk's errors. If the disk is broken and the cluster accepts
-   * writes, [replace the machine](../operate/members.md).
+   * writes, [replace the machine](../operate/members.md#replace-a-machine).
    */
   'disk-stalled',
   /**
@@ -243,8 +243,8 @@ export const problemNames = [
    * Keep the workers running. They may hold results that they cannot save yet, and those jobs would run again.
    *
    * Run `raft-sidecar why` to see what takes the room. Start more workers only if it asks for them. The fastest remedy
-   * is to [raise `MAX_STORE_BYTES`](../operate/production.md) on every node. You can restart one node after the other
-   * while the store is full.
+   * is to [raise `MAX_STORE_BYTES`](../operate/production.md#memory) on every node. You can restart one node after the
+   * other while the store is full.
    *
    * `why` may also name data that you could delete. Deleting is permanent, so read what you would lose, and [take a
    * backup](../operate/backups.md) first.
@@ -289,7 +289,7 @@ export const problemNames = [
    * - **The node runs.** Check that the firewall allows connections in both directions.
    * - **Machines have new addresses.** Correct `MEMBERS` on every node, and restart one node after the other. Host
    *   names in `MEMBERS` save you this work.
-   * - **The machine is gone.** [Replace it](../operate/members.md).
+   * - **The machine is gone.** [Replace it](../operate/members.md#replace-a-machine).
    *
    * If `RaftSidecarDown` fires after an autoscaler has removed a machine, make your service discovery drop such
    * machines within five minutes.
@@ -335,7 +335,8 @@ export const problemNames = [
    * The store takes more than half of this node's heap. A node that catches up from a snapshot holds two stores for a
    * moment, and could run out of memory.
    *
-   * Give the node [a larger heap](../operate/production.md). Or make room in the store, and lower `MAX_STORE_BYTES`.
+   * Give the node [a larger heap](../operate/production.md#memory). Or make room in the store, and lower
+   * `MAX_STORE_BYTES`.
    */
   'memory-low',
   /**
@@ -469,8 +470,8 @@ export const problemNames = [
    */
   'member-behind',
   /**
-   * This node cannot use its [token file](../operate/security.md), for example because the file is invalid or empty.
-   * The node keeps its previous tokens, but would not start again.
+   * This node cannot use its [token file](../operate/security.md#tokens), for example because the file is invalid or
+   * empty. The node keeps its previous tokens, but would not start again.
    *
    * Correct the file before the node restarts. The message names the fault, and `raft-sidecar tokens FILE` checks the
    * file.
@@ -649,7 +650,7 @@ export const problemNames = [
   /**
    * This node's heap is too small for `MAX_STORE_BYTES`. The node runs, but may crash before the store is full.
    *
-   * Raise the [heap](../operate/production.md) or lower the limit, to the values that the message gives.
+   * Raise the [heap](../operate/production.md#memory) or lower the limit, to the values that the message gives.
    */
   'heap-small',
   /**
