@@ -1,13 +1,13 @@
-// Follows docs/clients/django.md in a new project of Django. Its files and its commands run as printed.
+// Runs docs/examples/django in a new project of Django, with the command that docs/clients/python.md prints.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFile, mkdir, readdir, readFile, readlink, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { appendFile, cp, mkdir, readdir, readFile, readlink, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
-import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
+import { project, sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
@@ -16,14 +16,15 @@ import { pythonEnv } from '../../../../tools/apps/service-process.ts'
 import { examplesOf } from '../../../../tools/cluster/manual-examples.ts'
 import { pythonWith } from './python-with.ts'
 
-const examples = examplesOf('docs/clients/django.md')
-const codeIn = (wanted: string) => examples.filter(({ language }) => language === wanted).map(({ code }) => code)
-const [workerCommand = '', serverCommand = '', testCommand = '', ...otherCommands] = codeIn('sh')
+const [workerCommand = '', ...otherCommands] = examplesOf('docs/clients/python.md')
+  .filter(({ testedBy }) => testedBy?.endsWith('django.test.ts'))
+  .map(({ code }) => code)
+const serverCommand = 'gunicorn mysite.wsgi --workers 2 --threads 4 --preload'
 
 const pythonWithGunicorn = pythonWith('django, gunicorn')
 const python = pythonWithGunicorn ?? pythonWith('django')
 
-/** What the page takes for granted. The requests of this test have no CSRF token. */
+/** What the example takes for granted. The requests of this test have no CSRF token. */
 const settings = `
 INSTALLED_APPS.append("shop")
 MIDDLEWARE.remove("django.middleware.csrf.CsrfViewMiddleware")
@@ -54,11 +55,7 @@ describe('the recipe for Django', { skip: python === undefined && 'needs python3
     await run('python -m django startproject mysite .; python manage.py startapp shop')
     await appendFile(join(cwd, 'mysite/settings.py'), settings)
     await appendFile(join(cwd, 'mysite/urls.py'), routes)
-    for (const code of codeIn('python')) {
-      const file = join(cwd, /^# (\S+\.py)\n/.exec(code)?.[1] ?? assert.fail(`This block names no file:\n${code}`))
-      await mkdir(dirname(file), { recursive: true })
-      await writeFile(file, code)
-    }
+    await cp(join(project, 'docs/examples/django'), cwd, { recursive: true })
     await run('python manage.py migrate')
   })
   after(async () => {
@@ -127,6 +124,6 @@ for name in ("undone", "ada"):
   })
 
   it('passes its own test', async () => {
-    assert.match((await run(testCommand)).stderr, /Ran 1 test .*\n\nOK\n/)
+    assert.match((await run('python manage.py test')).stderr, /Ran 1 test .*\n\nOK\n/)
   })
 })
