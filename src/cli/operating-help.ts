@@ -27,8 +27,8 @@ another address and JOIN. Then add it with --force. The old node stops permanent
 
   audit: `
 The log records every action that needs the role operator, changed settings and
-schedules, deleted queues, revoked locks and \`resume\`. The role read can see all
-entries, including the filters of bulk changes.
+schedules, bulk changes, deleted queues, revoked locks and \`resume\`. The role read
+can see all entries, including the filters of bulk changes.
 
 The log leaves out changes of single jobs or keys, requests that changed nothing,
 the leader's automatic actions, \`restore\` and \`recover\`. A restored cluster has
@@ -47,15 +47,17 @@ hooks do not work, or while its instance is set aside.
 While no commands arrive, backups reuse the application's state from the last
 snapshot. Without a file, this command asks the application again.
 
+--erase needs release 0.8 on every member, and you can repeat it at any time.
+
 On the file system of the node's data, --keep first deletes the oldest backups
 until a tenth of the disk is free, plus the size of two backups. It keeps the
 newest two. If that cannot make room, it deletes none and fails. Another Btrfs
 subvolume or ZFS dataset counts as another file system, so give it a quota.`,
 
   verify: `
-This command and \`restore\` load the whole store. If your nodes need a larger heap,
-give these commands the same heap in NODE_OPTIONS. For the application's state,
-only the checksums are verified.`,
+This command and \`restore\` load the whole store. If your nodes have MAX_STORE_BYTES
+or a heap size in NODE_OPTIONS, give these commands the same variables. For the
+application's state, only the checksums are verified.`,
 
   resume: `
 An application that sets \`paused: false\` at startup resumes that queue. Setting a
