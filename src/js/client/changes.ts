@@ -56,7 +56,9 @@ export interface JobSettings {
    * Retention: how long the job and its `id` are kept after the job is done or cancelled. It does not apply to a failed
    * job. Default: `keepResults` of the queue for the job, and 24 hours for an `id` that you chose.
    *
-   * An outage can prolong the time. A kept id takes 56 bytes plus its length. `removeAll('done')` frees the kept ids.
+   * An outage can prolong the time. A kept id takes 56 bytes plus its length. `removeAll('done')` deletes all done
+   * jobs and frees the kept ids, so those jobs can be added again. When the store is three quarters full, a result may
+   * be deleted early, but it stays for at least a second.
    */
   readonly keep?: Duration
   /**
@@ -72,8 +74,8 @@ export interface JobSettings {
    * setting of the queue.
    *
    * Each new failure of a retried job adds another job. A cancelled or expired job adds none, and neither does the
-   * added job. A missing queue is created. On a full store, the first queue may start no job while this one has waiting
-   * jobs.
+   * added job. A missing queue is created. On a full store, a queue with `onFailure` or `onUnread` may start no job
+   * while its target queue has waiting jobs.
    */
   readonly onFailure?: { readonly queue: string; readonly name?: string }
 }
@@ -87,7 +89,7 @@ export interface JobFailure<Data = unknown> {
   readonly error: string
   /** The step that has failed, if there is one. */
   readonly step?: string
-  /** Missing if the store was full, or the data nests 500 levels deep. */
+  /** Missing if the store was full, or the data nests 500 levels deep. Read it with `queue.get(id)` then. */
   readonly data?: Data
 }
 

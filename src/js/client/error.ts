@@ -71,7 +71,8 @@ export interface OwnCodes {
    */
   'job-timed-out': true
   /**
-   * The attempt no longer counts, because the job was cancelled or given to another worker.
+   * The attempt no longer counts, because the job was cancelled or given to another worker. On a full store, a job may
+   * also have to give up its slot. It then runs again later, without using up an attempt.
    *
    * Stop the work and return.
    */

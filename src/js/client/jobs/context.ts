@@ -82,7 +82,11 @@ export interface JobContext {
    * cannot be saved goes to `onError`, and does not fail the job.
    */
   readonly progress: (value: unknown) => Promise<void>
-  /** Ends the attempt without spending it, and rejects. The job keeps its place in its group, and runs again later. */
+  /**
+   * Ends the attempt without spending it, and rejects. The job keeps its place in its group, and runs again later.
+   *
+   * A job can snooze indefinitely. If it should give up eventually, throw a JobError with `retryIn` instead.
+   */
   readonly snooze: (duration: Duration) => Promise<never>
   /**
    * Runs the work and saves its result. Later runs of the handler get the saved result instead.

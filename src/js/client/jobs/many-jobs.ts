@@ -28,8 +28,8 @@ export interface JobFilter {
   readonly to?: Date | string
   /**
    * A text in its data, result or last error, or in the error of a step that is in a backoff. A whole id, name, group
-   * or unique key also matches. Case, accents and the escapes of JSON do not matter. A search reads every job, so
-   * narrow a slow one with `state` or `from`.
+   * or unique key also matches. Case, accents and the escapes of JSON do not matter, so `müller` also finds Muller and
+   * Mueller. A search reads every job, so narrow a slow one with `state` or `from`.
    */
   readonly search?: string
   /** Whether it has an open wait for a message. With `false`, `runAllNow` times out no such wait. */

@@ -32,7 +32,7 @@ export const requestHeaders = {
   'Idempotency-Key':
     'The command takes effect exactly once, and a repeated request with the same key gets the first answer. 1 to 255 visible ASCII characters, with or without double quotes.',
   traceparent:
-    'W3C trace context. The application gets it with its command. Added jobs get it in their meta, unless the Idempotency-Key is numbered. Other writes only store it in the log. An invalid header is ignored.',
+    'W3C trace context. The application gets it with its command. Added jobs get it in their meta, unless the Idempotency-Key is numbered. In that case, put `traceparent` into the meta of each job yourself. Other writes only store the header in the log. An invalid header is ignored.',
   'raft-min-index': 'Wait until this node has applied this index, which is the raft-index of an earlier answer.',
   'If-Match': 'The ETag of the version that the key must have.',
   'If-None-Match': 'In a write, *: the key must not exist. In a read: the ETag of the version that the client has.',

@@ -94,7 +94,7 @@ export const JobResponse = Type.Object(
       }),
       {
         description:
-          'The last 10 attempts that have ended, oldest first. A full store records no attempt that another follows, including snoozes and sleeps. A child may then also lack its last attempt and its error',
+          'The last 10 attempts that have ended, oldest first. While the store is full, an attempt is not recorded if another attempt follows. That includes snoozes and sleeps. A child job may then also lack its last attempt and its error',
       },
     ),
     progress: Type.Optional(Type.Unknown({ description: 'The entry `progress` of its meta' })),
