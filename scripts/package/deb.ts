@@ -66,9 +66,9 @@ Depends: libc6 (>= ${runtime.glibc}), libstdc++6
 Section: net
 Priority: optional
 Description: Raft node beside each instance of your application
- raft-sidecar is a Raft node in a small process beside each instance of your
- application. It makes a service consistent and highly available, without etcd,
- Redis or a database cluster.
+ Your service keeps running when a machine dies, without Redis, etcd or a
+ database cluster. raft-sidecar is a Raft node in a small process beside each
+ instance of your application.
  .
  raft-sidecar-install makes it a service of systemd.
  The package contains a private copy of Node.js ${runtime.version}.

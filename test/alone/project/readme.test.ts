@@ -90,7 +90,7 @@ test('the README, the npm package and the deb describe the product in the same w
   const { description } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly description: string }
   for (const file of ['README.md', 'scripts/package/deb.ts']) {
     const text = readFileSync(file, 'utf8').replaceAll('**', '').replace(/\s+/g, ' ')
-    assert.ok(text.includes(`raft-sidecar is ${description.replace(/^A/, 'a')}`), file)
+    assert.ok(text.includes(description), file)
   }
 })
 

@@ -28,20 +28,22 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
     await printed('Sent a mail to carol@example.com')
   })
 
-  it('at the top of README.md bring a webhook to three listeners, and find the leader', async (t) => {
+  it('in README.md writes on one node, and reads from the listener of another', async (t) => {
     const [listener, start, calls] = examplesOf('README.md').filter(({ testedBy }) => testedBy?.includes('tutorials'))
     assert.ok(listener && start && calls)
     const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
     await installInto(directory)
-    await writeFile(join(directory, 'listener.mjs'), listener.code)
+    await writeFile(join(directory, 'app.mjs'), listener.code)
     const terminal = startDev(start.code.split('npx ')[1] ?? '', directory)
     t.after(() => terminal.stop().then(() => rm(directory, { recursive: true })))
     const places = await terminal.places('and n3 at')
-    const output = await type(calls.code.replaceAll('http://127.0.0.1:4001', '$RAFT_SIDECAR_URL'), directory, places)
-    for (const text of promisedBy(calls)) assert.ok(output.includes(text), output)
-    const index = /"index":\d+/.exec(output)?.[0]
-    for (const node of ['n1', 'n2', 'n3'])
-      await terminal.printed(`{"cluster":"dev","node":"${node}","after":0,"commands":[{${index},`)
+    const script = calls.code.replace(/http:\/\/127\.0\.0\.1:400(\d)/g, (_, node) => String(places[node - 1]?.url))
+    // The proposal and the barrier can time out during an election.
+    const output = await until('both calls to succeed', async () => {
+      const answers = await type(script, directory, places)
+      return !answers.includes('"error"') && answers
+    })
+    assert.ok(output.endsWith(`${promisedBy(calls)[0]}\n`), output)
   })
 
   it('for commands drops a cached page on three machines', async (t) => {
