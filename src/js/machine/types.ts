@@ -118,6 +118,8 @@ export interface Definition<State, All> {
    * copy. After a failed rehearsal, it tries again automatically, so a command can correct the data.
    *
    * A release stops if it lacks an upgrade that it must replay. Deploy one that has it, and do not skip the command.
+   * Each node takes a snapshot after an upgrade, and `status` then says when old rules may be deleted. A young cluster
+   * also waits for a snapshot after its first `MAX_LOG_ENTRIES` entries.
    */
   readonly upgrades?: Readonly<Record<number, (state: State, context: CommandContext) => void>> & ThisType<All>
 }
