@@ -1,8 +1,8 @@
-// Asks the compiler for the properties of the option types, with their doc comments. An editor shows the same texts.
+// Asks the compiler for the properties of the public types, with their doc comments. An editor shows the same texts.
 // The tsconfig.json beside this file follows no imports, because loading all packages would take a second.
 
 import { resolve } from 'node:path'
-import { API, type Project } from 'typescript/unstable/async'
+import { API, type Symbol as Member, type Project, SignatureKind } from 'typescript/unstable/async'
 
 export interface Property {
   readonly name: string
@@ -10,9 +10,24 @@ export interface Property {
   readonly type: string
   /** Paragraphs of the doc comment, each on one line. */
   readonly paragraphs: readonly string[]
+  /** Only for a function. */
+  readonly call?: Call | undefined
+}
+
+interface Call {
+  readonly parameters: readonly string[]
+  /** The properties of the parameter `options`, except `timeoutMs` and `signal`, which most calls have. */
+  readonly options: readonly Property[]
+  readonly isIterable: boolean
 }
 
 const files = {
+  Client: 'src/js/client/client.ts',
+  Queue: 'src/js/client/jobs/queue.ts',
+  KeyValue: 'src/js/client/key-value.ts',
+  JobContext: 'src/js/client/jobs/context.ts',
+  JobFilter: 'src/js/client/jobs/many-jobs.ts',
+  JobUpdate: 'src/js/client/changes.ts',
   JobOptions: 'src/js/client/changes.ts',
   AddManyOptions: 'src/js/client/jobs/queue.ts',
   WorkOptions: 'src/js/client/jobs/workers.ts',
@@ -49,19 +64,42 @@ async function propertiesOf({ program, checker }: Project, file: string, name: s
   const properties = await checker.getPropertiesOfType(await checker.getDeclaredTypeOfSymbol(symbol))
   if (properties.length === 0) throw new Error(`Cannot read ${name}. Add its files to scripts/reference/tsconfig.json.`)
   return await Promise.all(
-    properties.map(async (property) => {
-      const comment = await checker.getDocumentationCommentOfSymbol(property)
-      if (comment === '') throw new Error(`${name}.${property.name} has no description. Add a doc comment in ${file}.`)
-      const declarations = await Promise.all(property.declarations.map((declaration) => declaration.resolve()))
-      // A member of a union declares the options of the other members as `undefined`.
-      const types = declarations.map((declaration) => typeIn(declaration?.getText() ?? ''))
-      return {
-        name: property.name,
-        type: types.find((type) => type !== 'undefined') ?? 'undefined',
-        paragraphs: comment.split(/\n\s*\n/).map((paragraph) => paragraph.replace(/\s+/g, ' ').trim()),
-      }
-    }),
+    properties.map(async (property) => ({
+      ...(await describe(checker, property, name)),
+      call: await callOf(checker, property),
+    })),
   )
+}
+
+async function describe(checker: Project['checker'], property: Member, owner: string): Promise<Property> {
+  const comment = await checker.getDocumentationCommentOfSymbol(property)
+  if (comment === '') throw new Error(`${owner}.${property.name} has no description. Add a doc comment to it.`)
+  const declarations = await Promise.all(property.declarations.map((declaration) => declaration.resolve()))
+  // A member of a union declares the options of the other members as `undefined`.
+  const types = declarations.map((declaration) => typeIn(declaration?.getText() ?? ''))
+  return {
+    name: property.name,
+    type: types.find((type) => type !== 'undefined') ?? 'undefined',
+    paragraphs: comment.split(/\n\s*\n/).map((paragraph) => paragraph.replace(/\s+/g, ' ').trim()),
+  }
+}
+
+async function callOf(checker: Project['checker'], property: Member): Promise<Call | undefined> {
+  const type = await checker.getTypeOfSymbol(property)
+  const [signature] = type ? await checker.getSignaturesOfType(type, SignatureKind.Call) : []
+  if (signature === undefined) return undefined
+  const parameters = await signature.getParameters()
+  const parameter = parameters.find(({ name }) => name === 'options')
+  const declared = parameter && (await checker.getTypeOfSymbol(parameter))
+  const given = declared && (await checker.getNonNullableType(declared))
+  const all = given ? await checker.getPropertiesOfType(given) : []
+  const options = all.filter(({ name }) => name !== 'timeoutMs' && name !== 'signal')
+  const source = (await signature.declaration?.resolve())?.getText() ?? ''
+  return {
+    parameters: parameters.map(({ name }) => (source.includes(`...${name}`) ? `...${name}` : name)),
+    options: await Promise.all(options.map((option) => describe(checker, option, `${property.name}: options`))),
+    isIterable: source.includes('): Async'),
+  }
 }
 
 /** `readonly id?: string` gives `string`. A method gives `function`. */

@@ -15,6 +15,12 @@ export function code(text: string): string {
   return `\`${text}\``
 }
 
+/** A link to a heading, by default on the same page. */
+export function link(heading: string, file = ''): string {
+  const anchor = heading.toLowerCase().replace(/[^\w -]/g, '')
+  return `[${heading}](${file}#${anchor.replaceAll(' ', '-')})`
+}
+
 export function textBlock(text: string): string {
   return `\`\`\`text\n${text}\n\`\`\``
 }

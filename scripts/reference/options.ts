@@ -56,7 +56,7 @@ export function optionsPage(types: DocumentedTypes): string {
     list(ClientOptions),
 
     '## Options of a call',
-    'Most [calls of the client](../clients/javascript.md) take these, including `queue.add`.',
+    'Most [calls of the client](client.md) take these, including `queue.add`.',
     list(CallOptions),
 
     '## Options of a schedule',
@@ -79,7 +79,7 @@ export function optionsPage(types: DocumentedTypes): string {
   )
 }
 
-function list(properties: readonly Property[]): string {
+export function list(properties: readonly Property[]): string {
   const item = ({ name, type, paragraphs }: Property) =>
     `- **${code(name)}** (${code(shownType(type))}): ${paragraphs.join('\n\n  ')}`
   return properties.map(item).join('\n')

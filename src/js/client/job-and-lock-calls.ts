@@ -44,7 +44,12 @@ export interface JobAndLockCalls {
    */
   lock<Result>(name: string, work: (held: HeldLock) => Result | Promise<Result>, options?: LockOptions): Promise<Result>
   /** The locks that are held, by name. */
-  locks(options?: PageOptions & { readonly prefix?: string }): AsyncIterable<LockInfo>
+  locks(
+    options?: PageOptions & {
+      /** Only locks whose names begin with this. */
+      readonly prefix?: string
+    },
+  ): AsyncIterable<LockInfo>
   /** Takes the lock from its holder, whose signal aborts. */
   revokeLock(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
   /**

@@ -1,4 +1,4 @@
-// The manual and the READMEs agree with the code: what they name exists, and they name every call.
+// The manual and the READMEs agree with the code: what they name exists.
 // test/real/slow/cluster/manual.test.ts runs their examples.
 
 import assert from 'node:assert/strict'
@@ -6,7 +6,6 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { test } from 'node:test'
 import { newestVersion } from '../../../src/common/cluster-version.ts'
-import { createClient } from '../../../src/js/client/client.ts'
 import { readRunbooks } from '../../real/systemd/machines/runbooks.ts'
 import { excerptsOf, pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
@@ -91,22 +90,6 @@ test('the README, the npm package and the deb describe the product in the same w
   for (const file of ['README.md', 'scripts/package/deb.ts']) {
     const text = readFileSync(file, 'utf8').replaceAll('**', '').replace(/\s+/g, ' ')
     assert.ok(text.includes(description), file)
-  }
-})
-
-test('the page of the client names every call', () => {
-  const client = createClient()
-  const callsOf = (object: object, prefix = '') =>
-    Object.entries(object).flatMap(([name, value]) => (typeof value === 'function' ? [prefix + name] : []))
-  const [general = '', ofQueues = ''] = readFileSync('docs/clients/javascript.md', 'utf8').split('\n## Queues\n')
-  for (const [text, calls] of [
-    [general, [...callsOf(client), ...callsOf(client.kv, 'kv.')]],
-    [ofQueues, callsOf(client.queue('any'))],
-  ] as const) {
-    const named = [...text.matchAll(/^\| (.*?) \|/gm)].flatMap(
-      ([, cell = '']) => cell.match(/(?<=`)[\w.]+(?=\()/g) ?? [],
-    )
-    assert.deepEqual(named.sort(), [...calls].sort())
   }
 })
 

@@ -16,12 +16,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { patched, project } from '../../../scripts/build/compile.ts'
+import { createClient } from '../../../src/js/client/client.ts'
 import { codes } from '../../../src/server/api/http/problem.ts'
+import { JobEvents } from '../../../src/server/api/jobs/job-events.ts'
+import { KvEvents } from '../../../src/server/api/keys/kv-stream.ts'
 import { knownNames } from '../../../src/server/config/settings.ts'
 import { useNode } from '../../tools/cli/real-node.ts'
 import { parseExposition } from '../telemetry/exposition.ts'
 
-const pages = ['commands', 'errors', 'limits', 'metrics', 'options', 'settings']
+const pages = ['client', 'commands', 'errors', 'http', 'installer', 'limits', 'metrics', 'options', 'settings']
 
 function read(path: string, root = project): string {
   return readFileSync(join(root, path), 'utf8')
@@ -79,6 +82,9 @@ describe('the generator of the reference', () => {
   })
 
   it('reports each page whose source has changed', () => {
+    change('src/js/client/key-value.ts', 'get<Value = unknown>(key: string,', 'get<Value = unknown>(name: string,')
+    change('src/server/api/cluster/events.ts', "role: 'read'", "role: 'operator'")
+    change('scripts/install.sh', 'Print this help.', 'Show this help.')
     change('src/cli/program.ts', "command('leader',", "command('chief',")
     change('src/server/api/http/problem.ts', "'queue-full': [507", "'queue-full': [429")
     change('src/server/store/commands/limits.ts', '  queues: 1000,', '  queues: 1001,')
@@ -139,6 +145,59 @@ describe('the reference lists', () => {
         assert.match(section + common, new RegExp(`\\| \`${flag}[ \`]`), `${path.join(' ')} lacks ${flag}`)
     }
     await check()
+  })
+
+  it('every route that a node serves, with its role and its parameters', async () => {
+    type Route = { readonly 'x-role': string; readonly parameters: readonly { readonly name: string }[] }
+    const response = await fetch(`${node.cluster().get('n1').apiUrl}/openapi.json`)
+    const { paths } = (await response.json()) as { readonly paths: Record<string, Record<string, Route>> }
+    const routes = Object.entries(paths).flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, route]) => ({ ...route, title: `${method.toUpperCase()} ${path}` })),
+    )
+    const sections = pageOf('http')
+      .split(/^#+ /m)
+      .filter((section) => section.startsWith('`'))
+    assert.equal(sections.length, routes.length)
+    for (const { title, parameters, 'x-role': role } of routes) {
+      const section = sections.find((one) => one.startsWith(`\`${title}\`\n`))
+      assert.ok(section, `${title} is not listed`)
+      assert.ok(section.includes(role === 'none' ? 'needs no token' : `Role: \`${role}\``), `${title} lacks its role`)
+      const [request = ''] = section.split(/\*\*(?:Body|Response)/)
+      for (const { name } of parameters) assert.match(request, new RegExp(`\`${name}\\??\``), `${title} lacks ${name}`)
+    }
+  })
+
+  it('every option and every file setting that the installer accepts', () => {
+    // These are the patterns of its `case` statements.
+    const patterns = /(?<=(?:^ +|\bin |\| ))(--[a-z-]+(?=\)| \|)|(?:\w+_FILE|TLS_\w+|\w+_CERTS)=(?=\??\*))/gm
+    const accepted = new Set(read('scripts/install.sh').match(patterns))
+    for (const known of ['--keep-secret', '--undo', 'TLS_KEY=']) assert.ok(accepted.has(known), known)
+    const listed =
+      pageOf('installer')
+        .match(/^- \*\*.*?\*\*/gm)
+        ?.join() ?? ''
+    assert.deepEqual(
+      [...accepted].filter((option) => !listed.includes(option)),
+      [],
+    )
+  })
+
+  it('every call of the client, and no other', () => {
+    const raft = createClient()
+    const members = Object.entries({ raft, 'raft.kv': raft.kv, queue: raft.queue('any') }).flatMap(([owner, object]) =>
+      Object.keys(object).map((name) => `${owner}.${name}`),
+    )
+    assert.deepEqual(
+      pageOf('client')
+        .match(/(?<=^- \*\*`)(raft|queue)\.[\w.]+/gm)
+        ?.sort(),
+      members.sort(),
+    )
+  })
+
+  it('every event of jobs and keys', () => {
+    const events = [JobEvents, KvEvents].flatMap(({ properties }) => Object.keys(properties))
+    assert.deepEqual(pageOf('client').match(/(?<=^\| `)[\w-]+/gm), events)
   })
 
   it('every setting', () => {

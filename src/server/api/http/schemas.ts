@@ -10,7 +10,9 @@ export { nullable, SentenceOrNull }
 /** A query accepts no property that it does not name, so that nothing is ignored silently. */
 export const closed = { additionalProperties: false } as const
 
-export const Timeout = Type.Optional(Type.String({ description: '100ms to 60s, 5s by default' }))
+export const Timeout = Type.Optional(
+  Type.String({ description: 'How long the request may wait: 100ms to 60s, 5s by default' }),
+)
 
 export const LastEventId = Type.Optional(
   Type.String({ description: 'The same as the header Last-Event-ID, for a client that cannot set it' }),
