@@ -16,7 +16,7 @@ const queueNotes: Readonly<Partial<Record<QueueSetting, string>>> = {
     'The oldest are deleted first, but each stays for at least a second. The `keep` of a job overrides this limit.',
   maxFailed: 'The oldest are deleted first.',
   rate: 'Write the rate limit like `100/1m`.',
-  groupRate: 'Write the rate limit like `100/1m`.',
+  groupRate: 'Write the rate limit like `100/1m`. You can also set `rate`, which limits all groups together.',
   maxBytes: 'Write the size like `200MiB`.',
   wholeJobs: 'The BullMQ backend sets it. Setting it frees the kept ids.',
 }
