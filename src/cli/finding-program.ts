@@ -46,7 +46,11 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
     'make delayed jobs due now; this ends the earliest wait of a workflow, and a wait for a message times out',
   )
     .option('--all', 'all delayed jobs of the queue')
-    .addHelpText('after', '\nIn a terminal, a change of many jobs asks first if some of them wait for a message.')
+    .addHelpText(
+      'after',
+      '\nIn a terminal, a change of many jobs asks first if some of them wait for a message.\n' +
+        'In a script, it continues, and prints their number.',
+    )
     .addHelpText(
       'after',
       examples(

@@ -129,8 +129,8 @@ ${examples(
       'after',
       `
 The first message of a name counts. The command prints accepted, duplicate or late.
-A message is late when its wait has timed out or the job has ended. The exit code
-is then 1.
+A message is late when its wait has timed out, or the job is done or cancelled.
+The exit code is then 1.
 ${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid - < payment.json')}`,
     )
     .action(

@@ -175,7 +175,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
     .addOption(
       new Option(
         '--delivered',
-        "with --wait: also wait until this node's listener has taken every committed command",
+        "with --wait: also wait until this node's listener, if any, has taken every committed command",
       ).implies({ wait: true }),
     )
     .addOption(

@@ -246,6 +246,7 @@ export interface Client extends JobAndLockCalls, Operations {
 const clusterEvents = ['leader', 'membership', 'snapshot', 'health'] as const
 const membership = { ...retried, dryRun: '?dryRun' } as const
 
+/** Create one client for each process. It keeps real time when your tests use fake timers. */
 export function createClient(options: ClientOptions = {}): Client {
   const known = {
     url: true,

@@ -63,7 +63,7 @@ class _BaseHooks:
         `snapshot()` returns bytes, a binary file, an iterator of bytes, or JSON. Parts must not show later commands, so
         commands wait until a file or an iterator is read to its end. A value that JSON would lose fails the snapshot,
         such as a set. With one of the options below, so does a key that is not a text. A tuple returns as a list, and
-        an object in two places as two.
+        an object in two places as two. To keep these, encode the snapshot yourself, and return bytes.
 
         `version` is the newest version of the rules that `apply` knows. Decide by `entry.version`.
         `deterministic` promises equal results on every instance, so the sidecar stops or sets aside one that differs.

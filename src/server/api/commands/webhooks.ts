@@ -53,7 +53,8 @@ const positionHeader = { description: 'Index of the last command in the state', 
 
 const inOrder = {
   minItems: 1,
-  description: 'In the order of the log. Indexes rise, and some may be missing: the log also holds other entries.',
+  description:
+    'In the order of the log. Indexes rise, and some may be missing: the log also holds other entries. An index can have 16 digits, and fits into a 64-bit integer or a JavaScript number.',
 }
 const ApplyRequest = Type.Object({
   cluster: Type.String({ description: 'Name of the cluster' }),
@@ -122,7 +123,7 @@ export const webhooks = {
     post: hook('onCommands', 'Receive committed commands as a listener', {
       target: 'exactly {APP_WEBHOOK_URL}, which is set instead of APP_URL',
       description:
-        'Each node sends all commands to its listener, in order and at least once. A repeated command has the same `index`, but may be in another batch. After a timeout, two requests can overlap.',
+        'Each node sends all commands to its listener, in order and at least once. A repeated command has the same `index`, but may be in another batch, with another `webhook-id`. After a timeout, two requests can overlap.',
       body: json(ListenerRequest),
       headers: traceHeader,
       answers: {
