@@ -32,6 +32,7 @@ export const problemNames = [
    *    joins after about a minute. Until then, `status` says "Cannot add".
    *
    * **Also do step 3 on the machine whose disk went back**, unless the application's state went back with the disk.
+   * Stop the application there before you move its state.
    * That state may hold commands of both sides. `status` does not name that machine, and cannot see this fault in a
    * listener. If you do not know the machine, compare the databases.
    *
@@ -180,8 +181,8 @@ export const problemNames = [
    * The node cannot deliver commands to your application's hooks, for example because the application is down. The node
    * keeps the commands, and delivers them when the application answers again.
    *
-   * Read the application's log, and start or fix the application. If it has no hooks, remove `APP_URL`, which jobs,
-   * locks and keys do not need.
+   * Read the application's log, and start or fix the application. If it has never had hooks, remove `APP_URL`, which
+   * jobs, locks and keys do not need. Otherwise keep `APP_URL`, or new snapshots and backups would lack your state.
    *
    * "Delivery stops at command INDEX" names the command that failed. The node cannot know whether that command is the
    * cause. If the application's log shows that it is, continue as for [`command-rejected`](#command-rejected).
@@ -335,7 +336,7 @@ export const problemNames = [
    * The store takes more than half of this node's heap. A node that catches up from a snapshot holds two stores for a
    * moment, and could run out of memory.
    *
-   * Give the node [a larger heap](../operate/production.md#memory). Or make room in the store, and lower
+   * Give the node [a larger heap](#heap-small). Or make room as for [`store-full`](#store-full), and lower
    * `MAX_STORE_BYTES`.
    */
   'memory-low',
@@ -421,7 +422,8 @@ export const problemNames = [
    * - Otherwise, decide which database you want to keep. Set its position to `listener.position` of `raft-sidecar
    *   status --json`, and its timestamp to null.
    *
-   * Then copy that database to the other machines, which could otherwise apply commands twice.
+   * Then copy that database to the other machines, which could otherwise apply commands twice. Stop their listeners
+   * while you replace their databases.
    */
   'listener-failing',
   /**
@@ -650,7 +652,11 @@ export const problemNames = [
   /**
    * This node's heap is too small for `MAX_STORE_BYTES`. The node runs, but may crash before the store is full.
    *
-   * Raise the [heap](../operate/production.md#memory) or lower the limit, to the values that the message gives.
+   * Raise the heap or lower the limit, to the values that the message gives.
+   *
+   * To raise the heap under systemd, first check that the machine has the memory. Run `systemctl edit
+   * raft-sidecar@NAME`, and add a line such as `Environment=NODE_OPTIONS=--max-old-space-size=8300` below `[Service]`.
+   * That size is in MiB, and fits a limit of 4 GiB. Then restart one node after the other.
    */
   'heap-small',
   /**
