@@ -134,7 +134,7 @@ export interface JobOptions extends JobSettings {
 }
 
 interface MetaPatch {
-  /** Sets these entries of the job's meta. The others stay. */
+  /** Replaces these whole entries of the job's meta. The others stay. `null` is an ordinary value. */
   readonly meta?: Readonly<Record<string, unknown>>
   /** Deletes these entries of the job's meta. */
   readonly deleteMeta?: readonly string[]
@@ -191,7 +191,8 @@ export type TransactionChange =
   | ({ readonly addJob: string; readonly data: unknown; readonly numbered?: true } & JobOptions & Place)
   /**
    * Ends the attempt that has this token, with a `result`, an `error`, `release` or `snooze`. A worker does this for
-   * you.
+   * you. If that attempt is already over, the whole transaction is refused with status 409. To finish jobs of different
+   * queues that share an id, give each its `queue`.
    */
   | ({
       readonly finishJob: string

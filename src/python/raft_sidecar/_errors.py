@@ -45,8 +45,6 @@ class JobError(Exception):
 
     A step that has failed finally raises it in every run, with the message of the error that its work has raised.
 
-    `name` and `code` then have the class name and the code of that error.
-
     In an exception group, the longest pause counts. The pause is ignored if it is negative, or if the JobError is only
     the cause of another error.
     """

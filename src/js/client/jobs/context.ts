@@ -78,8 +78,8 @@ export interface JobContext {
   /**
    * Sets `progress` of the job. Call it as often as you like: the newest value is written twice a second.
    *
-   * It is also written at the end. Beside an open step or wait, the call does not wait for the write. A value that
-   * cannot be saved goes to `onError`, and does not fail the job.
+   * It is also written at the end. While a step or wait is in progress, the call does not wait for the write. A value
+   * that cannot be saved goes to `onError`, and does not fail the job.
    */
   readonly progress: (value: unknown) => Promise<void>
   /**
@@ -112,7 +112,7 @@ export interface JobContext {
    * group at the end. `update(id, { delay: 0 })` ends the earliest wait, but keeps the outcome of one that is over.
    *
    * A wait that you have not awaited can end the run while the handler awaits something outside a step, such as a
-   * query. `drain()` hides that in a test. Put the query into a step.
+   * query. The job then sleeps until that wait is over, which `drain()` hides in a test. Put the query into a step.
    *
    * Promises that you derive from a wait reject too. The client keeps these errors from `unhandledRejection` until the
    * handler has returned, and for one more second after parallel calls. That does not work with
@@ -152,7 +152,8 @@ export interface JobContext {
    * Adds the jobs, and waits for them like `sleep`. Resolves with their results in this order, or rejects with
    * ChildrenError. Every run must give the same list, and gets the same outcome.
    *
-   * Other queues, names or data in the list hold the job. The outcome is fixed when the parent starts again, even if
+   * The parent is held if a later run lists other queues, names or data, or changes their order.
+   * The outcome is fixed when the parent starts again, even if
    * you retry or delete a child later. With a `version`, a retry of the parent does not run failed children again if
    * later steps, such as a refund, rely on their failure.
    *

@@ -99,6 +99,8 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   /**
    * Sends a message to the waits of the job. The job keeps the message, even if it has not begun to wait or has
    * failed. Only the first message with a name counts. Rejects with `job-not-found`.
+   *
+   * On a full store, messages may use the reserve. When that is used up too, the call rejects with `store-full`.
    */
   send(id: string, name: string, value?: unknown, options?: CallOptions): Promise<SentMessage>
   /**

@@ -44,9 +44,11 @@ class AsyncSidecar:
     or http://127.0.0.1:4001. `token` is by default the credential API_TOKEN of a systemd service.
     `on_error(error, job)` replaces the logger `raft_sidecar`. Give `pings` for a proxy between two unix sockets.
     An `https:` address is verified by the authorities of the system, or by the context `ssl`.
+    Pass that `ssl.SSLContext` for a private authority or a client certificate.
 
     Values may hold dataclasses, pydantic models, enums, UUID, Decimal, dates and times. For other classes,
     `to_json(value)` returns a simpler value, and `from_json(type, value)` makes the object again.
+    Every reader of a job sees its data, so let the handler look up secrets.
 
     These two hooks get only what the client does not know, such as a set or a timedelta. A hook declines by returning
     the value unchanged, and the client then raises an error. `to_json` runs on the client's event loop, so it must not

@@ -53,7 +53,10 @@ class BaseJob(Generic[Data]):
         """These changes take effect in one step with the result. Within the work of a step, they belong to that.
 
         A step may use thread and process pools. A call from a task or thread of a step also belongs to that step. If
-        you change an object after this call, its later value is saved.
+        you change an object after this call, its later value is saved. Another process cannot make this call, so let it
+        return its changes.
+
+        For example, `job.on_finish({"add_job": "receipts", "data": 990})` adds a follow-up job.
         """
         self._check_adds(changes, "add_job", "addJob")
         self._attempt.add_changes(changes)

@@ -57,7 +57,11 @@ class Job(BaseJob[Data]):
                 self._bridge.post(lambda: steps.end(own))
 
     def sleep(self, name: str, duration: Duration) -> None:
-        """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
+        """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns.
+
+        Wait before or after a step. A wait begins only when all steps have ended, so the job hangs if a thread that a
+        step has started calls one.
+        """
         with self._calling() as steps:
             self._bridge.run(steps.sleep(name, duration))
 

@@ -115,6 +115,7 @@ class Queue(Generic[Data, Result]):
         with which it began, and is held if the handler leaves its path.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         For that, start the worker in the main thread. `stop_on_signals=False` leaves the signal alone.
+        Running jobs also get their grace period when Python exits.
 
         A failed attempt stores the class, message and stack of its exception. `around` sees a wait as JobSuspended.
         """
