@@ -64,6 +64,7 @@ Settings:
   NODE_EXTRA_CA_CERTS=FILE
       A PEM file with the private certificate authority of an https:// URL. It
       is copied, unless services can read it at that full path.
+      Without the installer, it works only in the environment, not in `.env`.
   SETTING=VALUE
       Any other setting of a node. A setting that you leave out keeps its value.
 
