@@ -258,6 +258,8 @@ export interface NodeSessions {
 
 export interface Node {
   readonly id: string
+  /** The log of this cluster begins after this index. */
+  readonly beginningIndex: number
   readonly sessions: NodeSessions
   /**
    * Returns null when there is room for a proposal of this size now. Otherwise counts and returns the refusal. Call

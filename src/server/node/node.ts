@@ -97,6 +97,7 @@ export function createNode(options: NodeOptions): RaftNode {
     skip: (index, mode, timeoutMs) => parts.skipping.skip(index, mode, timeoutMs),
 
     // Reads
+    beginningIndex: core.beginning.index,
     get store() {
       return core.store
     },

@@ -76,6 +76,9 @@ export const QueueStatus = Type.Object({
   failedChildrenOf: Type.Optional(
     Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),
   ),
+  hasRestoredFailure: Type.Optional(
+    Type.Boolean({ description: 'A job has failed before a restore or a recovery, and may have succeeded since' }),
+  ),
   totals: Type.Object(
     {
       added: Type.Integer(),

@@ -61,6 +61,7 @@ interface Waiter {
 }
 
 export class FakeNode implements Node {
+  readonly beginningIndex = 0
   readonly id = 'n1'
   readonly proposals: { readonly command: NewCommand; readonly timeoutMs: number }[] = []
   readonly batches: { readonly commands: readonly NewCommand[]; readonly wait: string; readonly timeoutMs: number }[] =

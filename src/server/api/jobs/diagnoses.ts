@@ -61,7 +61,8 @@ export function addDiagnoses(route: AddRoute, context: ApiContext): void {
       const store = await readStore(context, request)
       const queue = store.queues.get(name)
       if (queue === undefined) return { status: null, problems: [], workers: [] }
-      const { status, problems } = diagnoseQueue(store, queue, Date.now())
+      const { beginningIndex } = context.node
+      const { status, problems } = diagnoseQueue(store, queue, { unixMs: Date.now(), beginningIndex })
       const workers = queue.workers.some(maxWorkers).flatMap((worker) => {
         const { session: id, slots, takes, jobIds, failures, isSilent } = worker
         const session = store.sessions.get(id)

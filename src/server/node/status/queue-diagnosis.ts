@@ -12,7 +12,7 @@ import { awaitedNamesOf, wakeMsOf } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 import type { QueueStatus } from '../contract.ts'
 import { waitCauseOf, waitForWorkers } from '../services/jobs/job-waits.ts'
-import { describeQueues } from '../services/jobs/queue-status.ts'
+import { describeQueues, type QueueCircumstances } from '../services/jobs/queue-status.ts'
 import { roomSentence } from '../services/jobs/room-status.ts'
 import { stepTriesOf } from '../services/jobs/step-tries.ts'
 import { type Problem, plural, type WaitReason, waitReasons } from '../shared/problem.ts'
@@ -70,9 +70,9 @@ const maxErrorLength = 200
 export function diagnoseQueue(
   { sessions }: StoreView,
   queue: Queue,
-  unixMs: number,
+  circumstances: QueueCircumstances,
 ): { readonly status: QueueStatus; readonly problems: readonly Problem[] } {
-  const described = describeQueues([queue], sessions, unixMs)
+  const described = describeQueues([queue], sessions, circumstances)
   return { status: described[0] as QueueStatus, problems: queueProblems(described, queue.isPausedByRestore) }
 }
 

@@ -216,7 +216,7 @@ export class Status implements Duty {
         queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
         schedules: schedules.pausedCount,
       },
-      queues: describeQueues(queues.all(), sessions, unixMs),
+      queues: describeQueues(queues.all(), sessions, { unixMs, beginningIndex: this.#core.beginning.index }),
     }
   }
 

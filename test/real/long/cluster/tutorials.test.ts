@@ -41,7 +41,7 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
     // The proposal and the barrier can time out during an election.
     const output = await until('both calls to succeed', async () => {
       const answers = await type(script, directory, places)
-      return !answers.includes('"error"') && answers
+      return !answers.includes('"code"') && answers
     })
     assert.ok(output.endsWith(`${promisedBy(calls)[0]}\n`), output)
   })

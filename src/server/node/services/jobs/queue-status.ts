@@ -1,7 +1,7 @@
 // The numbers of each queue, and what needs attention. The cost does not grow with the jobs, because only the first
 // ones are read. The status needs no token, so it holds no id, group, key, data or error of a job.
 
-import { jobOverheadBytes } from '../../../store/jobs/job.ts'
+import { jobOverheadBytes, lastEndOf } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
 import type { StoreView } from '../../../store/store.ts'
 import type { QueueStatus } from '../../contract.ts'
@@ -11,13 +11,19 @@ import { mostTries } from './step-tries.ts'
 /** Fewer failed attempts are the ordinary work of retries. */
 export const failingAfterAttempts = 3
 
+export interface QueueCircumstances {
+  readonly unixMs: number
+  /** The log of this cluster begins after this index. Earlier attempts have run before a restore or a recovery. */
+  readonly beginningIndex: number
+}
+
 /** The queues that need attention come first, and then those that have work. Equal ones keep their order. */
 export function describeQueues(
   queues: readonly Queue[],
   sessions: StoreView['sessions'],
-  unixMs: number,
+  circumstances: QueueCircumstances,
 ): readonly QueueStatus[] {
-  const described = queues.map((queue) => describeQueue(queue, sessions, unixMs))
+  const described = queues.map((queue) => describeQueue(queue, sessions, circumstances))
   const holdingBack = new Map<string, string>()
   const hasParents = described.some(({ blocked }) => blocked > 0)
   for (const [at, queue] of hasParents ? queues.entries() : []) {
@@ -40,7 +46,8 @@ function rankOf(queue: QueueStatus): number {
   return waiting + running + blocked > 0 ? 2 : 3
 }
 
-function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: number): QueueStatus {
+function describeQueue(queue: Queue, sessions: StoreView['sessions'], circumstances: QueueCircumstances): QueueStatus {
+  const { unixMs, beginningIndex } = circumstances
   const { name, jobs, keptIds, workers, settings, totals, isBeingDeleted } = queue
   const { waiting, delayed, running, blocked, failed } = jobs.byState
   const oldest = waiting.first
@@ -51,6 +58,9 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     ...[...firstJobs(jobs.backingOff), running.first].map(mostTries),
   )
   const parent = firstJobs(failed).find(({ details }) => details.parent?.isPinned)?.details.parent
+  const hasRestoredFailure = firstJobs(failed).some(
+    ({ runs }) => (lastEndOf(runs)?.token ?? Infinity) <= beginningIndex,
+  )
   const refusedAttempts = queue.room.refused.countIn(name)
   return {
     name,
@@ -79,6 +89,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], unixMs: nu
     ...describeHeld(queue, unixMs),
     childrenStuckIn: null,
     ...(parent && { failedChildrenOf: parent.queue }),
+    ...(hasRestoredFailure && { hasRestoredFailure }),
     totals: { ...totals },
     ...(queue.droppedFailed && {
       droppedFailed: {

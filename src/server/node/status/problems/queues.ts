@@ -134,7 +134,7 @@ export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: bo
     return { ...problem, what: `${problem.what} Blocked jobs of ${some(parents)} wait for children among them.` }
   }
   const paused: Describe = (queue) => ({ ...whenStuck.paused(queue), ...(isAfterRestore && { next: beforeResuming }) })
-  const failed: Describe = (queue) => failedJobs(queue, isAfterRestore)
+  const failed: Describe = (queue) => failedJobs(queue, isAfterRestore || queue.hasRestoredFailure === true)
   const stuck = Object.entries({ ...whenStuck, paused }).flatMap(([reason, describe]) =>
     oneProblem(queues, ({ isStuck, waitReason }) => isStuck && waitReason === reason, withParents(describe)),
   )

@@ -97,7 +97,8 @@ function largestParts({ sizeBytes, bytes, queues, pausedByRestore }: StoreStatus
     const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
     const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
     const what = keptParts[kind] ?? `${kind} jobs`
-    const remedy = kind === 'failed' && pausedByRestore.queues > 0 ? beforeRetrying : remedyFor(kind, first, parents)
+    const isAfterRestore = pausedByRestore.queues > 0 || first.hasRestoredFailure
+    const remedy = kind === 'failed' && isAfterRestore ? beforeRetrying : remedyFor(kind, first, parents)
     return [{ name: `${what} of ${where}`, bytes: sum, remedy }]
   })
   const parts = [

@@ -23,7 +23,7 @@ function working(slots: number, changed: SomeQueueSettings = {}): DrivenStore {
 function storeOf({ store: { queues, sessions, schedules }, timestampMs }: DrivenStore) {
   return {
     ...store,
-    queues: describeQueues(queues.all(), sessions, timestampMs),
+    queues: describeQueues(queues.all(), sessions, { unixMs: timestampMs, beginningIndex: 0 }),
     schedules: new ScheduleWatch(new DueTimes()).describe(schedules, 0, timestampMs),
   }
 }

@@ -53,7 +53,7 @@ function queuesAfter(ms: number, { slots = 9, group, failures = 0, ...changed }:
     const retryInMs = left === 1 ? 10 * minuteMs : 0
     driven.transact([{ op: 'finish', id, token: runs.token, outcome: 'failed', error: 'secret', retryInMs }])
   }
-  return describeQueues(queues.all(), sessions, driven.timestampMs + ms)
+  return describeQueues(queues.all(), sessions, { unixMs: driven.timestampMs + ms, beginningIndex: 0 })
 }
 
 const troubles: Readonly<Record<string, readonly [Setup, afterMs: number, RegExp]>> = {
@@ -109,7 +109,12 @@ test('a queue whose workers ask for their jobs has workers, until they are silen
   const kit = newest('s')
   const take = (count: number) => kit.transact([{ op: 'take', queue: 'q', session: 's', count }])
   const after = (ms: number) =>
-    problemsOf({ queues: describeQueues(kit.store.queues.all(), kit.store.sessions, kit.timestampMs + ms) })
+    problemsOf({
+      queues: describeQueues(kit.store.queues.all(), kit.store.sessions, {
+        unixMs: kit.timestampMs + ms,
+        beginningIndex: 0,
+      }),
+    })
   take(1)
   for (const id of ['a', 'b']) kit.add(id)
   assert.equal(after(0), '')
@@ -212,6 +217,13 @@ test('a full store names its largest parts, and advice that deletes something sa
   assert.doesNotMatch(problemsOf(full, { clusterVersion: since.reserve - 1 }), /no record/)
 })
 
+test('a full store advises no retry and no deletion of jobs that have failed before a restore', () => {
+  const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 }, hasRestoredFailure: true })]
+  const problems = problemsOf({ sizeBytes: 100_000, maxBytes: 100_000, queues })
+  assert.match(problems, /store-full: .*check your own records/)
+  assert.doesNotMatch(problems, /raft-sidecar (retry|cancel)/)
+})
+
 test('a full store advises no retry and no deletion of failed jobs while a restore keeps a queue paused', () => {
   const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 } })]
   const pausedByRestore = { queues: 1, schedules: 0 }
@@ -241,7 +253,7 @@ function working(slots: number): DrivenStore {
 
 /** The wait reason of the queue, and the problems after this time. */
 function waitIn({ store: { queues, sessions }, timestampMs }: DrivenStore, afterMs: number): string {
-  const described = describeQueues(queues.all(), sessions, timestampMs + afterMs)
+  const described = describeQueues(queues.all(), sessions, { unixMs: timestampMs + afterMs, beginningIndex: 0 })
   return `${described[0]?.waitReason} ${problemsOf({ queues: described })}`
 }
 

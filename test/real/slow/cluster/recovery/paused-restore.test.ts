@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../../scripts/harness/previous-release.ts'
-import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
+import { ClusterProcesses, type Status } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { createClient } from '../../../../../src/js/client/client.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
@@ -22,6 +22,46 @@ for (const name of ['0.6.0', '0.7.0'] as const) {
     await restorePaused(t, release.program)
   })
 }
+
+test('the status advises a retry only of jobs that have failed since the restore', async (t) => {
+  const cluster = await ClusterProcesses.start({ size: 1 })
+  const sidecar = cluster.get('n1')
+  const client = createClient({ url: sidecar.apiUrl })
+  t.after(() => client.close().finally(() => cluster.close()))
+  const orders = client.queue('orders')
+  async function fail(id: string): Promise<void> {
+    const worker = orders.work(() => assert.fail('out of stock'), { onError() {} })
+    await orders.add(1, { id, attempts: 1 })
+    await assert.rejects(orders.result(id), { code: 'job-failed' })
+    await worker.stop()
+  }
+  async function advises(advice: RegExp, actions: readonly string[]): Promise<void> {
+    for (const path of ['status', 'queues/orders/diagnosis']) {
+      const { problems } = (await (await fetch(`${sidecar.apiUrl}/v1/${path}`)).json()) as Status
+      const { next, remedies } = problems.find(({ name }) => name === 'jobs-failed') ?? assert.fail(path)
+      assert.match(String(next), advice)
+      assert.deepEqual(
+        remedies?.map(({ action }) => action),
+        actions,
+      )
+    }
+  }
+
+  await cluster.serve()
+  await fail('before')
+  await advises(/retry orders --all/, ['show-jobs', 'retry-failed'])
+  const backup = join(cluster.directory, 'backup')
+  assert.equal((await runAt(sidecar.apiUrl, ['snapshot', backup])).exitCode, 0)
+  await cluster.kill('n1')
+  assert.equal((await command(sidecar, 'restore', backup, '--replace')).exitCode, 0)
+  cluster.start('n1')
+  await cluster.serve()
+
+  await fail('after')
+  await advises(/check your own records\.$/, ['show-jobs'])
+  await orders.remove('before')
+  await advises(/retry orders --all/, ['show-jobs', 'retry-failed'])
+})
 
 /** `program` writes the backup. */
 async function restorePaused(t: TestContext, program?: string): Promise<void> {
