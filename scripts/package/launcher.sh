@@ -3,12 +3,23 @@
 self=$(command -p readlink -f "$0")
 root=${self%/bin/*}
 
-# These commands load the whole store, so they get a heap that fits MAX_STORE_BYTES. They report wrong settings themselves.
-heap_flag=
-case ${1:-} in run | verify | restore | recover)
-  if [ -n "${MAX_STORE_BYTES:-}" ] || command -p grep -qs MAX_STORE_BYTES .env "${SETTINGS_FILE:-}"; then
-    heap_flag=$("$root/runtime/node" "$root/dist/main.js" --heap-flag 2>/dev/null </dev/null | command -p grep -x -- '--max-old-space-size=[0-9]*')
-  fi
-  ;;
-esac
+# Prints the option for a heap that fits MAX_STORE_BYTES, if one is needed. The command itself reports wrong settings.
+find_heap_flag() { # [ARGUMENT ...]
+  previous=
+  for argument; do
+    case $previous=$argument in
+      --instance=* | *=--instance=*) export SETTINGS_FILE="/etc/raft-sidecar/${argument#--instance=}.env" && break ;;
+    esac
+    previous=$argument
+  done
+  [ -n "${MAX_STORE_BYTES:-}" ] || command -p grep -qs MAX_STORE_BYTES .env "${SETTINGS_FILE:-}" || return 0
+  # A module that NODE_OPTIONS loads may print other lines.
+  "$root/runtime/node" "$root/dist/main.js" --heap-flag 2>/dev/null </dev/null | command -p grep -x -- '--max-old-space-size=[0-9]*'
+}
+
+# The first process of a container gets only the signals that it handles.
+trap 'exit 130' INT
+trap 'exit 143' TERM
+# Only these commands load the whole store.
+case ${1:-} in run | verify | restore | recover) heap_flag=$(find_heap_flag "$@") ;; *) heap_flag= ;; esac
 exec "$root/runtime/node" ${heap_flag:+"$heap_flag"} "$root/dist/main.js" "$@"

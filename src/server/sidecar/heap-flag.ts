@@ -7,6 +7,9 @@ import { givenStoreBytes } from '../config/config.ts'
 import { nodeOptions } from '../config/environment.ts'
 import { derivedHeapMiB } from '../node/shared/heap.ts'
 
+/** The rest is left to the system and the application. */
+const shareOfMachine = 7 / 8
+
 /** Empty when the heap should stay as it is. */
 export function heapFlag(): string {
   const maxStoreBytes = givenStoreBytes()
@@ -15,7 +18,7 @@ export function heapFlag(): string {
   const heapMiB = derivedHeapMiB({
     maxStoreBytes,
     heapLimitBytes: getHeapStatistics().heap_size_limit,
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+    memoryBytes: Math.min(totalmem() * shareOfMachine, process.constrainedMemory() || Number.POSITIVE_INFINITY),
   })
   return heapMiB === null ? '' : `--max-old-space-size=${heapMiB}`
 }

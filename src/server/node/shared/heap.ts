@@ -37,9 +37,9 @@ export function defaultStoreBytes(heapLimitBytes: number): number {
   return roundedDown(Math.min(largestLimitBytes(heapLimitBytes), largestDefaultBytes))
 }
 
-/** The value of --max-old-space-size that holds a store with this limit. */
+/** The value of --max-old-space-size for this limit. A node that receives a snapshot holds two stores for a moment. */
 function neededHeapMiB(maxStoreBytes: number): number {
-  return Math.ceil((maxStoreBytes * heapPerLimitByte + besideStoreBytes) / MiB)
+  return Math.ceil((maxStoreBytes * Math.max(heapPerLimitByte, 2) + besideStoreBytes) / MiB)
 }
 
 /**
@@ -51,7 +51,7 @@ export function derivedHeapMiB(given: {
   readonly heapLimitBytes: number
   readonly memoryBytes: number
 }): number | null {
-  if (given.maxStoreBytes <= largestLimitBytes(given.heapLimitBytes)) return null
+  if (given.maxStoreBytes <= Math.min(largestLimitBytes(given.heapLimitBytes), given.heapLimitBytes / 2)) return null
   const availableMiB = Math.floor((given.memoryBytes - youngBytes - besideHeapBytes) / MiB)
   // The default includes a space for new objects, whose size is unknown on a small machine.
   const defaultMiB = Math.ceil(given.heapLimitBytes / MiB)
@@ -70,7 +70,7 @@ export function heapShortage(
   const neededMiB = neededHeapMiB(maxStoreBytes)
   return {
     what: `The heap of ${id} is too small for MAX_STORE_BYTES, so the process may run out of memory before the store is full.`,
-    next: `Set MAX_STORE_BYTES=${roundedDown(largestBytes) / MiB}MiB on every member, or give ${id} NODE_OPTIONS=--max-old-space-size=${neededMiB} and the memory for it.`,
+    next: `Give ${id} the same limit as the leader and enough memory, or set MAX_STORE_BYTES=${roundedDown(largestBytes) / MiB}MiB on every member. If you use the npm package or set the heap yourself, the present limit needs NODE_OPTIONS=--max-old-space-size=${neededMiB} too.`,
   }
 }
 

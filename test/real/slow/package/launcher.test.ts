@@ -16,8 +16,8 @@ import { temporaryDirectory } from '../../../tools/apps/temporary-directory.ts'
 type Variables = Readonly<Record<string, string>>
 
 const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
-const skip = memoryBytes < 7 * 2 ** 30 && 'needs a machine with 7 GiB of memory'
-const raised = { flags: ['--max-old-space-size=5856'], isTooSmall: false }
+const skip = memoryBytes < 8 * 2 ** 30 && 'needs a machine with 8 GiB of memory'
+const raised = { flags: ['--max-old-space-size=6240'], isTooSmall: false }
 const unchanged = { flags: [], isTooSmall: false }
 
 async function unpack(t: TestContext) {

@@ -55,7 +55,9 @@ export const checkArchive: PackageCheck = async (operator, machines) => {
 
   await n1.sh('raft-sidecar-install orders MAX_STORE_BYTES=3GiB')
   const commandLine = await n1.sh('cat /proc/$(systemctl show --value -p MainPID raft-sidecar@orders)/cmdline')
-  if (totalmem() > 7 * 2 ** 30) assert.match(commandLine, /--max-old-space-size=5856/)
+  const trace = (option: string) => n1.sh(`sh -x /usr/local/bin/raft-sidecar restore ${option} --help 2>&1`)
+  for (const text of [commandLine, await trace('--instance orders'), await trace('--instance=orders')])
+    if (totalmem() > 8 * 2 ** 30) assert.match(text, /node.--max-old-space-size=6240/)
 
   const next = 'raft-sidecar-99.0.0-linux-amd64'
   await n1.sh(`cd && cp -a /opt/raft-sidecar-* ${next} && tar -cf ${next}.tar.gz ${next}`)

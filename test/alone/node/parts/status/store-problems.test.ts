@@ -185,6 +185,7 @@ test('the derived heap holds the limit, never shrinks, and leaves the warning on
     const heapMiB = derive(maxBytes, 64 * GiB)
     assert.ok(heapMiB === null || heapMiB >= 1024, `${heapMiB}`)
     assert.equal(warningOf(maxBytes, heapMiB), '')
+    assert.ok((heapMiB ?? 1024) * MiB >= 2 * maxBytes, 'a full store does not cause memory-low')
   }
   const cappedMiB = derive(4 * GiB, 4 * GiB) ?? assert.fail()
   assert.ok(cappedMiB > 3072 && cappedMiB < 4096, `${cappedMiB}`)
