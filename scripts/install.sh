@@ -62,9 +62,10 @@ Settings:
       APP_URL for a state machine. The installer refuses both together. Quote a
       URL that has & or $.
   NODE_EXTRA_CA_CERTS=FILE
-      A PEM file with the private certificate authority of an https:// URL. It
-      is copied, unless services can read it at that full path.
-      Without the installer, it works only in the environment, not in `.env`.
+      A PEM file with the private certificate authority of an https:// URL. If
+      FILE is an absolute path that the service can read, the node uses it
+      there. Otherwise the installer makes a copy. Without the installer, this
+      setting works only in the environment, not in `.env`.
   SETTING=VALUE
       Any other setting of a node. A setting that you leave out keeps its value.
 
@@ -82,8 +83,8 @@ Secrets, which are copied to where only root can read them:
       The tokens of the API. A running node that already has such a file reads
       the new one without a restart. An empty value removes these tokens. The
       installer refuses a file that replaces the token of a running application.
-      It can check only services that load NAME.application-token as the
-      credential API_TOKEN.
+      This check covers only systemd services that load NAME.application-token
+      as the credential API_TOKEN. Check other applications yourself.
   API_TOKEN_FILE=FILE
       A single token, with the role `operator`.
   APP_SECRET_FILE=FILE

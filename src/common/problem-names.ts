@@ -56,9 +56,9 @@ export const problemNames = [
    */
   'not-a-member',
   /**
-   * Two clusters have the same name, usually because old nodes have returned after a restore or a recovery. The larger
-   * cluster continues, or the one that was founded or recovered later. The other cluster has no leader and accepts no
-   * writes.
+   * Two clusters have the same name, usually because old nodes have returned after a restore or a recovery. If both
+   * have a majority, the cluster with more voters continues. On a tie, the one that was founded or recovered later
+   * continues. The other cluster has no leader and accepts no writes.
    *
    * Follow the advice of `status` on each node of the cluster that has stopped. Keep the `old-*` directories that
    * `reset` leaves, because they hold the only copy of that cluster's last writes. If neither cluster has a majority,
@@ -107,9 +107,9 @@ export const problemNames = [
    * over, writes that need space get HTTP 507. Reads and deletes still work, and workers can finish jobs while
    * `DISK_RESERVE_BYTES` lasts.
    *
-   * Free space **outside the data directory**, or enlarge the disk. For example, move old backups from
-   * `/var/lib/raft-sidecar-backups` to another disk. The node then continues automatically. Keep the workers running,
-   * because they may hold results that they cannot save yet.
+   * Free space, or enlarge the disk. For example, move old backups from `/var/lib/raft-sidecar-backups` to another
+   * disk. The node then continues automatically. **Delete nothing in the data directory**, except `old-*` directories
+   * whose data you no longer need. Keep the workers running, because they may hold results that they cannot save yet.
    */
   'disk-full',
   /**
@@ -138,11 +138,11 @@ export const problemNames = [
    *    hand.
    * 6. Run `raft-sidecar compare`, and take a new backup.
    *
-   * An instance that was restored from a snapshot of the differing one is a **copy**. It inherits the problem, and
-   * counts towards no majority. Repair the source and each copy.
+   * An instance that was restored from a snapshot of the differing one is a **copy**. It inherits the problem, and does
+   * not count towards a majority of the instances until that problem ends. Repair the source and each copy.
    *
-   * `status --wait` times out beside such an instance. `status --safe-to-stop` says no on the node with the last
-   * instance that works. See also [Instances that differ](../machines/differences.md).
+   * `status --wait` times out on a node whose instance is set aside. `status --safe-to-stop` says no on the node with
+   * the last instance that works. See also [Instances that differ](../machines/differences.md).
    */
   'instance-set-aside',
   /**
@@ -402,8 +402,9 @@ export const problemNames = [
    * A listener fails or does not answer, so it gets no further commands. Writes still succeed, and the log keeps the
    * commands until the disk is nearly full.
    *
-   * Run `raft-sidecar deliveries` on that machine to see the requests and the answers, and fix the listener. If
-   * requests time out under load, give the listener's route its own threads and database connections.
+   * First check that the listener's process runs and does not hang. Then run `raft-sidecar deliveries` on that machine
+   * to see the requests and the answers, and fix the listener. If requests time out under load, give the listener's
+   * route its own threads and database connections.
    *
    * If one command fails on every machine, `status` names it. As a last resort, `raft-sidecar skip INDEX --strict`
    * drops that command. **A skip cannot be undone.** Without `--strict`, a listener that has taken the command keeps
@@ -523,7 +524,8 @@ export const problemNames = [
    *
    * A workflow may be `failed` in the backup, although you have retried it since and it has ended. **Leave it failed,
    * also after you resume its queue.** Cancelling would delete it and free its id, and `retry --all` would run it
-   * again. Its unread messages add no jobs, so refund those yourself.
+   * again. Its unread messages add no jobs, so refund those yourself. After that, you may delete it once nothing can
+   * add its id again or send it a message, such as a repeated webhook.
    *
    * An open workflow now finds all its messages at once. So it may see a cancellation at an earlier step than before.
    *

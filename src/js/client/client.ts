@@ -162,8 +162,8 @@ export interface AddMemberOptions extends MembershipOptions {
 export interface Client extends JobAndLockCalls, Operations {
   /**
    * Proposes a Uint8Array as opaque bytes, anything else as JSON. It takes effect exactly once, however often it is
-   * sent. Rejects with SidecarError. The answer may be late: if the result is a lease, it may already have ended. Count
-   * its time from before the call.
+   * sent. Rejects with SidecarError. The answer may arrive long after the command took effect. So if your command
+   * grants something for a limited time, such as a lease, count that time from before the call.
    */
   propose<Result = unknown>(
     command: unknown,

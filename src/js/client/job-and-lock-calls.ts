@@ -78,7 +78,7 @@ export interface JobAndLockCalls {
    * The session of this client. Opens one if necessary.
    *
    * The session keeps your process alive while you have workers or locks, and once you have set a key with `session:
-   * true`. With the option `fetch`, an open session always does.
+   * true`. If you gave the client its own `fetch`, any open session keeps the process alive.
    *
    * If the session ends unexpectedly, workers and locks continue in a new one. Set its keys again yourself. A session
    * cannot move to another node. With several addresses, the signals of its jobs and locks abort at most 7.5 seconds

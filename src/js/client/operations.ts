@@ -45,8 +45,8 @@ export interface Operations {
    */
   repair(id: string, options?: RepairOptions): Promise<Repair>
   /**
-   * Accepts the answers that instances have given so far. This ends their findings, and changes no state. The request
-   * is sent only once.
+   * Accepts the answers that instances have given so far. `status` then no longer reports these answers as differences.
+   * No state changes. The request is sent only once.
    */
   acceptAnswers(options?: AcceptOptions): Promise<Accepted>
   /** Asks all instances for the digests of their states, and waits at most a minute. The request is sent only once. */

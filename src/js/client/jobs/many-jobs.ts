@@ -32,7 +32,10 @@ export interface JobFilter {
    * Mueller. A search reads every job, so narrow a slow one with `state` or `from`.
    */
   readonly search?: string
-  /** Whether it has an open wait for a message. With `false`, `runAllNow` times out no such wait. */
+  /**
+   * Whether it has an open wait for a message. `runAllNow` makes such waits time out, so pass `false` to leave those
+   * jobs alone.
+   */
   readonly waitsForMessage?: boolean
   /**
    * Whether it has failed, and `onFailure` has added a job for it. Those of its children do not count. For a failure
@@ -42,7 +45,10 @@ export interface JobFilter {
 }
 
 export interface ListJobsOptions extends JobFilter, PageOptions {
-  /** By `at`, over all states. Default: one state after the other, each oldest first. */
+  /**
+   * Sorts the jobs by the time in their field `at`, whatever their state. By default, jobs are grouped by state, with
+   * the oldest first in each state.
+   */
   readonly order?: 'oldest' | 'newest'
 }
 

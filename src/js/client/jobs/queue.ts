@@ -73,7 +73,7 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
    * Runs the handler for each job. What it returns is the result, and what it throws fails the attempt.
    *
    * An object has a handler for each name. A job with another name is snoozed for 30 s, because a newer release may
-   * know it. From an hour after its add, it spends attempts.
+   * know it. Once such a job is an hour old, each further try counts as a failed attempt.
    *
    * If the node refuses the worker, `worker.ready` rejects, and `onError` gets the error.
    */

@@ -58,7 +58,7 @@ export function addRepair(route: AddRoute, context: ApiContext): void {
       id: 'acceptAnswers',
       summary: 'Accept the answers that instances have given so far',
       description:
-        'This ends their findings, and an instance that differed on a replay gets commands again. No state changes, so instances whose states differ are found again.',
+        'These answers are no longer reported as differences, and an instance that differed on a replay gets commands again. No state changes, so instances whose states differ are found again.',
       query: Type.Object(
         { timeout: Timeout, member: optionalMember('Only this member; all members by default') },
         closed,

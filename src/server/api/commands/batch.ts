@@ -50,7 +50,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       tag: 'commands',
       summary: 'Propose many commands together',
       description:
-        'The commands travel together and take effect in their order, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters. The order also holds across a failover, or a retry with the same key. Other writes may come between the lines. When a line is refused or times out, the node refuses the later lines that it has not yet sent to the leader. The batch continues after a line whose key belongs to another command.',
+        'The commands travel together and take effect in their order, but they are not a transaction. A batch has at most 10,000 lines and 16 MiB, or MAX_PENDING_BYTES if that is less. When a line is not a command, `detail` names the line and nothing is proposed. With the Idempotency-Key K, line 1 has the key K/1. K can have at most 249 characters. The order also holds across a failover, or a retry with the same key. Other writes may come between the lines. When a line is refused or times out, the node refuses the later lines that it has not yet sent to the leader. One refusal does not stop the later lines: that of a line whose idempotency key was already used for a different command.',
       query: CommandQuery,
       headers: proposalHeaders,
       body: {

@@ -31,7 +31,7 @@ const ListQuery = Type.Object(
     order: Type.Optional(
       Type.Enum(['oldest', 'newest', 'first-to-start', 'last-to-start'], {
         description:
-          'The first two go by `at`, over all states. The others list waiting jobs by priority and their place in the line, and are paged with `offset`. Without it: one state after the other, each oldest first',
+          'The first two sort jobs by the time in their field `at`, whatever their state. The others list waiting jobs by priority and their place in the line, and are paged with `offset`. Without it: one state after the other, each oldest first',
       }),
     ),
     offset: Type.Optional(Type.String({ description: 'Number of jobs to leave out, instead of `after`' })),

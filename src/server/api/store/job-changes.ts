@@ -142,7 +142,9 @@ export const TakeChange = Type.Object(
       maximum: limits.itemsPerEntry,
       description: '0 withdraws all credit that waits. Without `wait`, it also says that the worker stops',
     }),
-    wait: yes('Credit that starts no job now waits for later jobs, and adds to the credit that waits already'),
+    wait: yes(
+      'If fewer than `count` jobs can start now, the rest is added to the credit of the session, which starts later jobs',
+    ),
     lock: Type.Optional(
       Duration('How long its jobs start nowhere else after they were taken from a process that may still run them'),
     ),
@@ -161,7 +163,7 @@ export const UpdateChange = Type.Object(
     at: jobFields.at,
     ...placeFields,
     retry: yes('For a failed job, or a done one whose data is kept or given: it gets all its attempts again'),
-    unblock: yes(forBullMq('Its signals do not block it, although their entries stay')),
+    unblock: yes(forBullMq('The job stops waiting for its signals. Their entries stay in its meta')),
     keepState: yes(forBullMq('New signals do not block it. If it is blocked already, it also waits for them')),
   },
   closed,

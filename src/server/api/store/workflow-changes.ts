@@ -52,7 +52,8 @@ export const waitFields = {
     Type.Integer({
       minimum: 0,
       maximum: limits.outcomeNumber,
-      description: 'With `waits`: the number `n` of the record that the first ended wait leaves in the meta',
+      description:
+        'With `waits`: the next free sequence number. Each wait that ends saves its outcome in the meta of the job, and the first one gets this number as `n`',
     }),
   ),
 }
