@@ -691,10 +691,11 @@ while_stopped() { # COMMAND [ARGUMENT ...]
   action=$1
   shift
   # These commands load the whole store, so they need the heap of the service.
-  heap=$(saved_value NODE_OPTIONS | grep -Eo -- '--max[-_]old[-_]space[-_]size=[0-9]+' | tail -n 1)
+  heap=$({ systemctl show --property Environment --value "raft-sidecar@$name" && saved_value NODE_OPTIONS; } |
+    grep -Eo -- '--max[-_]old[-_]space[-_]size=[0-9]+' | tail -n 1)
   set -- "$action" --instance "$name" "$@"
   if [ -n "$launcher" ]; then set -- "$launcher" "$@"; else set -- "$node" "$program" "$@"; fi
-  MAX_STORE_BYTES=$(saved_value MAX_STORE_BYTES) NODE_OPTIONS=$heap "$@" || code=$?
+  NODE_OPTIONS=$heap "$@" || code=$?
   if [ "$code" != 0 ]; then
     case $before in active | activating) start "$name" ;; esac
     exit "$code"

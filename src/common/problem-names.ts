@@ -654,11 +654,12 @@ export const problemNames = [
   /**
    * This node's heap is too small for `MAX_STORE_BYTES`. The node runs, but may crash before the store is full.
    *
-   * Raise the heap or lower the limit, to the values that the message gives.
+   * With the deb, the archive or the image, the heap follows the node's own `MAX_STORE_BYTES`. So give the node the
+   * leader's value and enough memory, remove any `--max-old-space-size`, and restart it. Or lower the limit on every
+   * node, but not below the size of the store.
    *
-   * To raise the heap under systemd, first check that the machine has the memory. Run `systemctl edit
-   * raft-sidecar@NAME`, and add a line such as `Environment=NODE_OPTIONS=--max-old-space-size=8300` below `[Service]`.
-   * That size is in MiB, and fits a limit of 4 GiB. Then restart one node after the other.
+   * With the npm package, set the heap to the size that the message gives. Under systemd, run `raft-sidecar-install
+   * NAME NODE_OPTIONS=--max-old-space-size=SIZE` on one machine after the other.
    */
   'heap-small',
   /**
