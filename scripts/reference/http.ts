@@ -32,6 +32,21 @@ const subjects: Readonly<Record<Exclude<Operation['tag'], 'hooks'>, string>> = {
 /** A parameter that this many routes share is described only once. */
 const minCommonUses = 7
 
+/** The schema of a query has only strings, which the routes parse. These names say what the strings hold. */
+const integerParameters = new Set([
+  'attempts',
+  'limit',
+  'maxPriority',
+  'minPriority',
+  'number',
+  'offset',
+  'priority',
+  'queueLimit',
+  'slots',
+  'version',
+])
+const durationParameters = new Set(['timeout', 'wait'])
+
 export function httpPage(): string {
   const routes = readRoutes()
   const shapes = new Shapes([routes, ProblemResponse])
@@ -41,11 +56,11 @@ export function httpPage(): string {
   return page(
     'HTTP routes',
     'the routes in `src/server/api/`',
-    'Begin with [the guide to the HTTP API](../clients/http-api.md). `GET /openapi.json` has the exact schemas. For the requests that a node sends to your application, see [the protocol](../webhooks/protocol.md).',
+    'Begin with [the guide to the HTTP API](../clients/http-api.md). `GET /openapi.json` has the exact schemas, and also the fields that only the BullMQ backend needs. For the requests that a node sends to your application, see [the protocol](../webhooks/protocol.md).',
     [...groups.map(({ name }) => name), 'Common parameters and headers', 'Shared objects']
       .map((name) => `- ${link(name)}`)
       .join('\n'),
-    'Bodies are JSON, unless another content type is named. A `?` marks an optional parameter or field. The role is the lowest that a [token](../operate/security.md) needs: `read`, `application` or `operator`.',
+    'The base URL is `http://127.0.0.1:4001`, unless you change `API_LISTEN`. Bodies are JSON, unless another content type is named. A `?` marks an optional parameter or field. The role is the lowest that a [token](../operate/security.md) needs: `read`, `application` or `operator`.',
     'Write a duration as `500ms`, `30s`, `1h30m` or `7d`, and a time in ISO 8601 with its zone. An unknown parameter is an error. `application/jsonl` works wherever `application/x-ndjson` does.',
     `The body of an [error](errors.md) is a ${link('Problem')}, with the type \`application/problem+json\`. Besides its own errors, a route can answer ${codes(commonProblems)}, or refuse the token.`,
     ...groups.flatMap(({ name, own }) => [
@@ -90,8 +105,12 @@ function readRoutes(): readonly Route[] {
   return routes
 }
 
-function parametersOf({ query }: Route): readonly Parameter[] {
-  return Object.entries<Schema>(query?.properties ?? {})
+function parametersOf({ query, tag }: Route): readonly Parameter[] {
+  return Object.entries<Schema>(query?.properties ?? {}).map(([name, schema]) => {
+    const isLogIndex = name === 'after' && tag === 'commands'
+    if (isLogIndex || integerParameters.has(name)) return [name, { ...schema, type: 'integer' }]
+    return [name, durationParameters.has(name) ? { ...schema, type: 'duration' } : schema]
+  })
 }
 
 /** By their JSON, because two routes may give one name different meanings. */

@@ -1,5 +1,7 @@
 // Turns JSON schemas into lists of fields for docs/reference/http.md. No long list appears twice.
 
+import { Duration } from '../../src/server/api/http/fields.ts'
+import { forBullMq } from '../../src/server/api/http/schemas.ts'
 import { code, link, withCode } from './markdown.ts'
 
 export interface Schema {
@@ -20,6 +22,9 @@ export interface Schema {
 
 /** A shorter list is easier to read again than to look up. */
 const minLinkedFields = 6
+
+/** The end of each duration's description. The page explains the format once. */
+const { description: durationFormat = '' }: Schema = Duration('')
 
 export class Shapes {
   /** The named schemas that appear several times. Each gets a heading, and all uses link to it. */
@@ -48,6 +53,7 @@ export class Shapes {
     if (entry) return `map of ${this.typeOf(entry)}`
     const values = 'const' in schema ? [schema.const] : schema.enum
     if (values) return values.map((value) => code(String(value))).join(', ')
+    if (schema.description?.endsWith(durationFormat)) return 'duration'
     return schema.format === 'date-time' ? 'time' : [schema.type ?? 'any JSON'].flat().join(' or ')
   }
 
@@ -55,14 +61,14 @@ export class Shapes {
   fieldsOf(schema: Schema, place: string): readonly string[] {
     const objects = this.#objectsIn(schema)
     if (objects.length < 2) return objects.flatMap((object) => this.#list(object, place))
-    return objects.flatMap((object, index) => [
-      `- ${index === 0 ? 'Either' : 'Or'}: ${prose(object.description)}`.trim(),
+    return objects.flatMap((object) => [
+      `- Variant ${code(Object.keys(object.properties ?? {})[0] ?? '{}')}: ${prose(object.description)}`.trim(),
       ...indented(this.#list(object, place)),
     ])
   }
 
   #objectsIn(schema: Schema): readonly Schema[] {
-    if (this.shared.has(schema.$id ?? '')) return []
+    if (this.shared.has(schema.$id ?? '') || isForBullMq(schema)) return []
     if (schema.properties) return [schema]
     const { anyOf = [], items, contentSchema, patternProperties = {} } = schema
     const parts = [...anyOf, items, contentSchema, ...Object.values(patternProperties)]
@@ -76,6 +82,7 @@ export class Shapes {
     if (Object.keys(properties).length >= minLinkedFields) this.#places.set(key, place)
     const items: { readonly names: string[]; readonly rest: string }[] = []
     for (const [name, field] of Object.entries(properties)) {
+      if (isForBullMq(field)) continue
       const about = prose(field.description ?? field.anyOf?.find((one) => !one.properties)?.description)
       const nested = indented(this.fieldsOf(field, `${code(name)} of ${place}`))
       const rest = [`(${this.typeOf(field)})${about && `: ${about}`}`, ...nested].join('\n')
@@ -89,7 +96,11 @@ export class Shapes {
 
 /** Unlike `sentence`, it keeps the case of each word, because many descriptions begin with a value. */
 export function prose(description = ''): string {
-  return description && withCode(description).replace(/(?<!\.)$/, '.')
+  return description && withCode(description.replace(durationFormat, '')).replace(/(?<!\.)$/, '.')
+}
+
+function isForBullMq({ description = '' }: Schema): boolean {
+  return description.startsWith(forBullMq(''))
 }
 
 function indented(lines: readonly string[]): readonly string[] {
