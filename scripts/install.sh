@@ -6,6 +6,8 @@ set -eu
 usage() {
   cat <<'END'
 Usage: raft-sidecar-install NAME [SETTING=VALUE ...]
+       raft-sidecar-install --restart NAME
+       raft-sidecar-install --upgrade
 
 The installer runs a node as a systemd service. NAME is a name that you choose,
 such as `orders`. The installer needs root, and systemd 247 or later. Running it
