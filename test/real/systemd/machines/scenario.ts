@@ -450,7 +450,7 @@ class Scenario {
       'Containers of Compose': () => this.#onEmptyMachines([n1, n2, n3], checkCompose),
       'Containers of the StatefulSet': () => this.#onEmptyMachines([n1, n2, n3], checkStatefulSet),
       'Move from npm to the deb': (move = '') => this.#moveAndClose(move),
-      'Upgrade from the previous release': () => this.#upgradePrevious(),
+      'The previous release is upgraded': () => this.#upgradePrevious(),
       Deploy: (...blocks) => this.#deploy(blocks),
       Install: async (commands = '', addHooks = '') => {
         this.#operator.adapt(addHooks)
