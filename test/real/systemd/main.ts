@@ -45,8 +45,7 @@ const directory = await mkdtemp(join(tmpdir(), 'raft-sidecar-systemd-'))
 try {
   await cp('dist/packages', directory, { recursive: true })
   if (isChosen('Move from npm to the deb', positionals)) await packOldRelease(join(directory, 'old.tgz'))
-  if (isChosen('The previous release is upgraded', positionals))
-    await buildPreviousDeb(join(directory, 'previous.deb'))
+  if (isChosen('The previous release is upgraded', positionals)) await buildPreviousDeb(join(directory, 'previous.deb'))
   const site = JSON.stringify({ image, imageWithNode, directory })
   const program = [process.execPath, String(process.argv[1]), '--site', site, ...positionals]
   const namespaces = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
