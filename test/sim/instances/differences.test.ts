@@ -18,6 +18,7 @@ import {
   untilApplied,
   untilEvent,
 } from './kit.ts'
+import { evidenceAgainst, whatIsUnnamed } from './naming.ts'
 
 function assertIdle(scene: Scene): void {
   scene.run(15_000)
@@ -379,6 +380,27 @@ test('the vote of a former voter makes no wrong result that of a majority', () =
     restart(scene, late, 'crash')
     scene.until('it has compared its result', () => findingOf(scene, late) !== null)
     assert.deepEqual([findingOf(scene, leader)?.isOutvoted, findingOf(scene, late)?.isOutvoted], [false, false])
+  }))
+
+// Seed 873558263: the checker demanded the first wrong result, although no other voter could dispute it at the time.
+test('an instance that went wrong as the only voter is set aside for its next wrong result among three', () =>
+  play({ members: 4 }, (scene, wrong, late, ...others) => {
+    for (const host of [late, ...others]) change(scene, wrong, 'demote', host)
+    late.crash()
+    wrong.app.goWrong('shown')
+    const first = proposeTelling(scene, wrong)
+    scene.until('the others differ from the only voter', () => others.every((host) => findingOf(scene, host) !== null))
+    for (const { id } of others) scene.result(wrong.node?.accept(id, 5000))
+    for (const host of others) change(scene, wrong, 'promote', host)
+    const next = proposeTelling(scene, wrong)
+    scene.until('another member leads', () => wrong.isSetAside && scene.leader !== undefined && scene.leader !== wrong)
+    late.start()
+    untilApplied(scene, [late])
+    change(scene, late, 'promote', late)
+    scene.run(5000)
+    assert.equal(evidenceAgainst(scene, wrong, scene.members)[0]?.index, first)
+    assert.equal(findingOf(scene, wrong)?.index, next)
+    assert.equal(whatIsUnnamed(scene, scene.members), null)
   }))
 
 const slowSnapshots = { bytesPerSecond: 100, chunkBytes: 16 }
