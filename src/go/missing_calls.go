@@ -267,7 +267,8 @@ func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
 		} else if !m.belongToActiveBranches() && patience.isOver(place, isDue, a.isSequential()) {
 			reason := fmt.Sprintf("the handler has %s without calling %q, which an earlier run has called%s", action, key.name, detail)
 			advice := "If the steps have changed, raise the worker's `Version`, and keep the old steps for older jobs. " +
-				"Otherwise move the code whose result differs between runs into a step, or cancel the job"
+				"If some have taken the new path meanwhile, recognise them with `Saved`. " +
+				"If the steps are the same, move the code whose result differs between runs into a step, or cancel the job"
 			if len(m.active) > 0 {
 				advice += ". Slow calls belong in the work of a step too"
 			}

@@ -120,6 +120,7 @@ export interface OwnCodes {
    * runs again every 30 seconds.
    *
    * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs.
+   * If some have taken the new path meanwhile, recognise them with `saved`.
    */
   'job-held': true
   /**

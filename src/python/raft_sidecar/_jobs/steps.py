@@ -314,7 +314,8 @@ class Steps:
         reason = f"the handler has {stop.action} without calling {skipped}{stop.detail}"
         advice = (
             "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. "
-            "Otherwise move the code whose result differs between runs into a step, or cancel the job"
+            "If some have taken the new path meanwhile, recognise them with `saved`. "
+            "If the steps are the same, move the code whose result differs between runs into a step, or cancel the job"
         )
         self.ending.hold(reason, self._missing.first, advice)
 

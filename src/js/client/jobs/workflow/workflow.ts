@@ -52,7 +52,8 @@ const lingeringMs = 10_000
 const branchCleanupMs = 1000
 const adviceForPath =
   "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
-  'Otherwise move the code whose result differs between runs into a step, or cancel the job'
+  'If some have taken the new path meanwhile, recognise them with `saved`. ' +
+  'If the steps are the same, move the code whose result differs between runs into a step, or cancel the job'
 
 export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */

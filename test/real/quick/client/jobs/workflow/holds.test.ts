@@ -36,6 +36,7 @@ test('a handler that throws before its saved steps spends attempts, but is held 
   })
   assert.deepEqual(attempts, [1, 2])
   assert.match(scene.reported('job-held').join(), /has failed without calling "ship".*a typo/)
+  assert.match(scene.reported('job-held').join(), /raise the worker.s `version`.*`saved`/)
   scene.queue.work(shipAndSleep, { version: 1 })
   await scene.reaches('done')
 })
