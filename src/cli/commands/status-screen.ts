@@ -219,7 +219,7 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
     return [isLost(member) ? 'LOST' : 'UNREACHABLE', since === null ? '-' : durationSince(since, nowMs), ...unknown]
   const name = report?.isLeaving ? 'leaving' : leader ? 'leader' : role === 'voter' ? 'follower' : role
   if (report === null) return [name, '-', ...unknown]
-  const missing = lag === null ? '-' : isNoticeable(lagMs) ? `${lag} entries` : 'nothing'
+  const missing = lag === null ? '-' : isNoticeable(lagMs) ? `${lag} ${lag === 1 ? 'entry' : 'entries'}` : 'nothing'
   const state = report.listener
     ? listenerCell(listenerState(member.id, report.listener, status), report.listener.lagMs)
     : stateText(applicationState(member, status), report.application?.lagMs ?? null)
