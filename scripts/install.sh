@@ -42,8 +42,8 @@ Commands that stop the node, replace its data, and start it:
       --help` explains the options.
   NAME --recover [--accept-loss]
       Begin a new cluster with the data of this node, when the majority is lost
-      for good. Run this on one machine only. Read `raft-sidecar recover --help`
-      first.
+      permanently. Run this on one machine only. First read
+      `raft-sidecar recover --help`.
   NAME --rejoin
       Empty this node, so that it joins again. Run this on each other machine
       after --restore or --recover.
