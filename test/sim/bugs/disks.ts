@@ -33,4 +33,8 @@ export const diskBugs: readonly PlantedBug[] = [
     ...bug('saved commit index proves no fork', forks, 'raft.knownCommitIndex', 'raft.commitIndex'),
     directed: `${loud}: a leader that has compacted its log`,
   },
+  {
+    ...bug('forked node greets no other voter', forks, 'this.#greetOtherVoters(id)', ''),
+    directed: `${loud}: a follower finds its fork from a connected witness`,
+  },
 ]

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { reports } from '../problems.ts'
 import { calmProfile } from '../scene.ts'
 import { play } from './kit.ts'
 
@@ -106,6 +107,32 @@ test('two followers find their fork, although their connection is older', () =>
     network.heal()
     steps.assertLoud('no boot', witness, [copied, lagging])
     assert.equal(witness.node?.currentTerm, term)
+  }))
+
+// Seed 420154922: the witness saw a newer configuration, so it asked for no pre-vote, and the follower saw no fork.
+test('a follower finds its fork from a connected witness that does not stand for election', () =>
+  play(3, (steps, [copied, witness, lagging]) => {
+    const { network } = steps.scene
+    const copy = copied.disk.image()
+    network.block(copied.id, lagging.id, true)
+    steps.write('precious', 500)
+    network.heal()
+    network.block(copied.id, witness.id, true)
+    network.block(witness.id, copied.id, true)
+    network.isLost = ({ from, to }) => from === witness.id || to === witness.id
+    steps.kill(copied)
+    copied.forget(copy)
+    steps.start(copied)
+    steps.write('another')
+    if (steps.elect() !== copied) steps.scene.result(lagging.node?.transferLeadership(copied.id, 5000))
+    steps.limitVoters(3)
+    steps.scene.run(1000)
+    network.heal()
+    network.isLost = ({ type }) => type === 'RequestPreVote'
+    steps.scene.until('the leader refuses the witness', () => reports(witness.node, 'history-forked'))
+    steps.scene.until('the witness stands back', () => witness.node?.status().role === 'follower')
+    network.heal()
+    steps.assertLoud('no boot', witness, [copied, lagging])
   }))
 
 // Seed 55965940: the check took the election for decided, because the id of the candidate is not its name.

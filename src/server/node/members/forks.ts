@@ -7,7 +7,7 @@
 // Each refusal needs its own proof. The forks that this node remembers are only for its status.
 
 import { since } from '../../../common/cluster-version.ts'
-import { nodeName } from '../../raft/configuration.ts'
+import { nodeName, voterIds } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { type Fork, findFork, type Testimony } from '../../raft/fork.ts'
 import { historyFrom } from '../../raft/history.ts'
@@ -39,6 +39,8 @@ export class Forks {
   readonly #core: Uses
   /** The last refusal of each node, oldest first. */
   readonly #refusals = new Map<NodeId, Fork & { readonly atMs: number }>()
+  /** When to greet the other voters again. Null if this node had a leader at the last refusal. */
+  #greetAtMs: number | null = null
 
   constructor(core: Uses) {
     this.#core = core
@@ -81,6 +83,25 @@ export class Forks {
     this.#refusals.set(id, { index, atMs: this.#core.options.clock.monotonicMs() })
     const [oldest = id] = this.#refusals.keys()
     if (this.#refusals.size > maxReported) this.#refusals.delete(oldest)
+    this.#greetOtherVoters(id)
+  }
+
+  /**
+   * A node that must not lead asks for no pre-votes, so a connected voter would never see its testimony. This node
+   * therefore reconnects once. It first waits for a leader, so that a forked node cannot disturb a healthy election.
+   */
+  #greetOtherVoters(forked: NodeId): void {
+    const { raft, options } = this.#core
+    if (raft.leader !== null) {
+      this.#greetAtMs = null
+      return
+    }
+    const nowMs = options.clock.monotonicMs()
+    this.#greetAtMs ??= nowMs + 2 * options.raft.electionTimeoutMaxMs
+    if (nowMs < this.#greetAtMs) return
+    this.#greetAtMs = Number.POSITIVE_INFINITY
+    for (const id of voterIds(raft.log.configuration.configuration))
+      if (id !== raft.id && id !== forked) options.transport.disconnect(id)
   }
 }
 

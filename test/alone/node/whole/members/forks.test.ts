@@ -29,6 +29,23 @@ test('a node takes neither entries nor the term of a forked leader, and reports 
   assert.equal(kit.node.status().forks, undefined)
 })
 
+test('a refused node reconnects to the other voters once, and only after two election timeouts without a leader', async () => {
+  const kit = await follower(holder, 1)
+  const refusedFor = async (seconds: number, hasLeader: boolean) => {
+    for (let count = 0; count < 2 * seconds; count++) {
+      if (hasLeader) await kit.receive(appendEntries({ term: 1, prev: { term: 1, index: 5 } }))
+      kit.transport.events?.refusedForFork('n3', { index: 3 })
+      await kit.advance(500)
+    }
+    return kit.transport.disconnected
+  }
+  for (const _ of [1, 2]) {
+    assert.deepEqual(await refusedFor(10, true), [])
+    assert.deepEqual(await refusedFor(4, false), [])
+  }
+  assert.deepEqual(await refusedFor(20, false), ['n2'])
+})
+
 test('a node refuses the second leader of a term, even in the turn in which it follows the first', async () => {
   const kit = await started(holder)
   const first = (from: string, id: string) => {
