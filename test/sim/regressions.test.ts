@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TransportEvents } from '../../src/server/node/ports.ts'
 import type { Save } from '../../src/server/raft/work.ts'
+import { noApplication, withCommand } from '../../src/server/store/application.ts'
 import { accepted, appendEntries, founding as foundingOf, logOf } from '../tools/raft/kit/entries.ts'
 import { leader } from '../tools/raft/kit/roles.ts'
 import { TestNode } from '../tools/raft/kit/test-node.ts'
@@ -12,6 +13,7 @@ import { newest, set } from '../tools/store/driven-store.ts'
 import { textOf } from '../tools/store/store-kit.ts'
 import { Invariants } from './invariants/invariants.ts'
 import { differenceOf, ReferenceStore } from './invariants/reference-store.ts'
+import { ModelApplication } from './model/application.ts'
 import { calmProfile, Scene } from './scene.ts'
 import { Network } from './world/network.ts'
 import { Owner, World } from './world/world.ts'
@@ -189,3 +191,23 @@ test('a history fails when its events never end, although its time passes', () =
     flood()
     assert.throws(() => scene.run(10), /a history ends/)
   }))
+
+// Seed 911151481, a false alarm: the model began the repair of a member that was the source of another repair.
+test('the model and the store both refuse a repair that would wait for a running one', () => {
+  const model = new ModelApplication()
+  let record = noApplication
+  const repairs = [
+    { member: 'n1', from: 'n2', begins: true },
+    { member: 'n2', from: 'n3', begins: false },
+    { member: 'n3', from: 'n1', begins: false },
+    { member: 'n3', from: 'n2', begins: true },
+    { member: 'n1', from: 'n4', begins: true },
+  ]
+  for (const [index, { member, from, begins }] of repairs.entries()) {
+    const command = { op: 'repair', member, from } as const
+    const changed = withCommand(record, command, { index, clusterTimeMs: 0 })
+    record = changed ?? record
+    assert.deepEqual([model.execute(command, index, 0).ok, changed !== null], [begins, begins])
+    assert.deepEqual(model.instances, record.instances)
+  }
+})

@@ -43,6 +43,12 @@ export class ModelApplication {
         this.#replace(command.instances)
         return done
       case 'repair': {
+        const isSourceRepaired = command.from !== command.member && this.of(command.from).repair?.state === 'running'
+        const isSourceOfOther = this.instances.some(
+          ({ member, repair }) =>
+            member !== command.member && repair?.state === 'running' && repair.from === command.member,
+        )
+        if (isSourceRepaired || isSourceOfOther) return outdated
         const repair = { index, clusterTimeMs, from: command.from, state: 'running', detail: null } as const
         const others = this.instances.filter(({ member }) => member !== command.member)
         this.#replace([...others, { ...this.of(command.member), repair }])
