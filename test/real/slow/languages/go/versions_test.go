@@ -198,7 +198,8 @@ func TestVersions(t *testing.T) {
 					return
 				}
 				if !errors.Is(err, sidecartest.ErrHeld) || job.Held == nil || holds.Load() == 0 {
-					t.Fatalf("After %d runs and %d holds, the drain has returned %v. The job is %s, with %s", runs.Load(), holds.Load(), err, job.State, job.Meta)
+					t.Errorf("After %d runs and %d holds, the drain has returned %v. The job is %s, with %s", runs.Load(), holds.Load(), err, job.State, job.Meta)
+					return
 				}
 				equal(t, []any{job.Held.Step, len(job.Meta["step:added"]), len(job.Meta["step:refund"])}, []any{one.heldAt, 0, 0})
 			})
