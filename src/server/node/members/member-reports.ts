@@ -116,12 +116,21 @@ export class MemberReports {
    * that `Peer.connected` does not show.
    */
   heard(id: NodeId, nowMs: number): boolean {
+    return nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < this.#allowedSilenceMs(id)
+  }
+
+  /** Like `heard`, but a new connection alone does not count. */
+  hasToldRecently(id: NodeId, nowMs: number): boolean {
+    return this.hasToldSince(id, nowMs - this.#allowedSilenceMs(id))
+  }
+
+  #allowedSilenceMs(id: NodeId): number {
     const { heartbeatIntervalMs, electionTimeoutMinMs, electionTimeoutMaxMs } = this.#core.options.raft
     // A member that fetches the log ticks and reports less often (wiring/ticks.ts).
     const fetches = this.of(id)?.source !== undefined
     const tickMs = 1.5 * (fetches ? electionTimeoutMinMs : heartbeatIntervalMs)
     const pauseMs = (fetches ? electionTimeoutMaxMs : 0) + Math.max(tickMs - usualTickMs, 0)
-    return nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < maxSilenceMs + pauseMs
+    return maxSilenceMs + pauseMs
   }
 
   /**

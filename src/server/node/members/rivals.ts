@@ -221,9 +221,16 @@ export class Rivals implements Duty {
     return { ...other, continues, isNewerState }
   }
 
-  /** Directly, or through a connected member. A node that waits for a slow snapshot may hear no leader meanwhile. */
+  /**
+   * Directly, or through a connected member. A node that waits for a slow snapshot may hear no leader meanwhile. If it
+   * has lost its vote, the voters report to it only when they connect, so an old report counts too.
+   */
   get #reachesLeader(): boolean {
-    return this.#core.raft.leader !== null || this.#reports.current.some(({ leader }) => leader !== null)
+    const { raft, members, options } = this.#core
+    if (raft.leader !== null) return true
+    return options.transport
+      .peers()
+      .some(({ id, connected }) => connected && this.#reports.of(id)?.leader && members.some((one) => one.id === id))
   }
 
   /** Why this cluster accepts no writes, as a clause. Null when no other cluster is the reason. */

@@ -305,7 +305,7 @@ export class Status implements Duty {
     const self = id === raft.id
     const isDirect = peer?.connected === true || this.#isMissed(id, nowMs)
     // The connection to a frozen process may stay open. That does not disprove the leader, which has found it lost.
-    const answers = peer?.connected === true && (lostAtMs === null || reports.heard(id, nowMs))
+    const answers = peer?.connected === true && (lostAtMs === null || reports.hasToldRecently(id, nowMs))
     const reachable = self || (isDirect ? answers : this.#reachesLeader(member, nowMs))
     const sinceMs = isDirect ? (contacts.reachability(id)?.sinceUnixMs ?? null) : null
     const isNew = !reachable || sinceMs === null || options.clock.unixMs() - sinceMs < firstReportMs

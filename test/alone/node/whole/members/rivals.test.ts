@@ -195,6 +195,11 @@ test('a member that only lags is not told to give up its data while a connected 
     told.push(kit.node.status().otherCluster?.isNewerState)
   }
   assert.deepEqual(told, [true, undefined])
+  // A member that has lost its vote gets no further reports while it receives a snapshot.
+  await kit.advance(holdMs)
+  assert.equal(kit.node.status().otherCluster?.isNewerState, undefined)
+  kit.transport.connected.clear()
+  assert.equal(kit.node.status().otherCluster?.isNewerState, true)
 })
 
 test('a leader gives way when another member has found a stronger cluster', async () => {

@@ -232,6 +232,9 @@ describe('a member that stands by', () => {
     await pass(kit, 4)
     const problems = findProblems(kit.node.status(), { tokenFile: null, appUrl: null, heapLimitBytes: 2 ** 32 })
     assert.deepEqual([isReachable(), problems.some(({ name }) => name === 'member-lost')], [false, true])
+    // Until its next report, nothing would show that the member is behind.
+    kit.transport.events?.peerUp('n7')
+    assert.equal(isReachable(), false)
     await meet(kit, { n7: {} })
     assert.equal(isReachable(), true)
   })
