@@ -64,7 +64,7 @@ test('appends wait while the disk is full, lose nothing, and continue when there
 
   await disk.fill()
   await until('the storage notices that the disk is full', () => storage.isFull)
-  assert.equal(await hasReserve(), false)
+  await until('the reserve is deleted', async () => !(await hasReserve()))
   let stuckAt = -1
   let quiet = 0
   await until('the room of the reserve is used up', async () => {
