@@ -39,7 +39,7 @@ export class Forks {
   readonly #core: Uses
   /** The last refusal of each node, oldest first. */
   readonly #refusals = new Map<NodeId, Fork & { readonly atMs: number }>()
-  /** When to greet the other voters again. Null if this node had a leader at the last refusal. */
+  /** When to greet the other voters again. Infinity once that is done, and null after a refusal with a leader. */
   #greetAtMs: number | null = null
 
   constructor(core: Uses) {
