@@ -39,7 +39,7 @@ export class Forks {
   readonly #core: Uses
   /** The last refusal of each node, oldest first. */
   readonly #refusals = new Map<NodeId, Fork & { readonly atMs: number }>()
-  /** When to greet the other voters again. Infinity once that is done, and null after a refusal with a leader. */
+  /** When to greet the other voters again. Null while no wait has begun, and Infinity once they are greeted. */
   #greetAtMs: number | null = null
 
   constructor(core: Uses) {
@@ -79,6 +79,8 @@ export class Forks {
 
   /** This node has refused the other one, or the other way round. */
   refused(id: NodeId, { index }: Fork): void {
+    const isNewFork = this.status.length === 0
+    if (isNewFork) this.#greetAtMs = null
     this.#refusals.delete(id)
     this.#refusals.set(id, { index, atMs: this.#core.options.clock.monotonicMs() })
     const [oldest = id] = this.#refusals.keys()

@@ -29,7 +29,7 @@ test('a node takes neither entries nor the term of a forked leader, and reports 
   assert.equal(kit.node.status().forks, undefined)
 })
 
-test('a refused node reconnects to the other voters once, and only after two election timeouts without a leader', async () => {
+test('a refused node reconnects to the other voters once per fork, after two election timeouts without a leader', async () => {
   const kit = await follower(holder, 1)
   const refusedFor = async (seconds: number, hasLeader: boolean) => {
     for (let count = 0; count < 2 * seconds; count++) {
@@ -44,6 +44,9 @@ test('a refused node reconnects to the other voters once, and only after two ele
     assert.deepEqual(await refusedFor(4, false), [])
   }
   assert.deepEqual(await refusedFor(20, false), ['n2'])
+  await kit.advance(10_000)
+  assert.deepEqual(await refusedFor(4, false), ['n2'])
+  assert.deepEqual(await refusedFor(20, false), ['n2', 'n2'])
 })
 
 test('a node refuses the second leader of a term, even in the turn in which it follows the first', async () => {
