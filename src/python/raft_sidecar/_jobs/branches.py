@@ -13,12 +13,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
+import sys
 import threading
 from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import Any
 
+from .._tasks import spawn, within
 from .callers import Callers
+from .delivery import Delivery
 from .pools import Pools
 from .records import Mark
 
@@ -36,6 +40,7 @@ class Branches:
         self._in_call: set[threading.Thread] = set()
         self._pools = Pools()
         self._tasks: set[asyncio.Task[Any]] = set()
+        self._noticing: asyncio.Task[None] | None = None
         self._is_handler_in_call = self._is_unordered = False
 
     @contextlib.contextmanager
@@ -89,8 +94,22 @@ class Branches:
         self._tasks -= {asyncio.current_task()}
         self.has_cancelled_call |= not is_repeatable
 
+    async def notice_cancellations(self, delivery: Delivery) -> None:
+        """After `task.cancel()`, the next call begins before that task learns of it."""
+
+        async def notice() -> None:
+            await delivery.until_resting()
+            # A cancelled work may still clean up. Python 3.10 does not show that.
+            if sys.version_info >= (3, 11) and any(not task.done() and task.cancelling() for task in self._tasks):
+                self.has_cancelled_call = True
+
+        if len(self._tasks) > 1 and not self._only_warns:
+            if self._noticing is None or self._noticing.done():
+                self._noticing = spawn(notice())
+            await within(math.inf, self._noticing)
+
     def confirmed(self, mark: Mark | None) -> Mark | None:
-        """Ask again before the save. After `task.cancel()`, the next call begins before that task learns of it."""
+        """Ask again before the save, because a cancellation may have been noticed since the call."""
         if self._is_unordered and self._only_warns:
             return mark and "threaded"
         return None if self._is_unordered or self.has_cancelled_call else mark

@@ -77,6 +77,13 @@ class Delivery:
         if self.delivered < self._highest:
             await self.deliver(self._highest + 0.5)
 
+    async def until_resting(self) -> None:
+        """Call it in a task without the handler's mark."""
+        for _ in range(_MAX_ITERATIONS):
+            if self._is_resting():
+                return
+            await asyncio.sleep(0)
+
     def _give_next(self) -> None:
         while self._places and self._places[0].given.done():
             heapq.heappop(self._places)

@@ -282,6 +282,8 @@ class Steps:
             finally:
                 del self._blocked[name]
                 self._enter()
+        if self._in_progress > 1 or self._waits or self._blocked:
+            await self.branches.notice_cancellations(self._delivery)
         try:
             await self._pin.save()
         except JobError as refusal:
@@ -326,8 +328,7 @@ class Steps:
         async with self._checking(name):
             adds = children.adds_of(self._attempt, name, jobs)
             own = children.list_of(adds)
-        if (mark := self._made("children", name)) is not None and self._attempt.worker_version is not None:
-            own[mark] = True
+        mark = self._made("children", name)
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
             # A worker of another deployment may still make the right list, so only the attempt fails.
             async with self._checking(name, "unsaved"):
@@ -343,6 +344,8 @@ class Steps:
             else:
                 if len(found := await reading) < len(adds):
                     await self._admit(name)
+                if (mark := self.branches.confirmed(mark)) is not None and self._attempt.worker_version is not None:
+                    own[mark] = True
                 adding = children.complete(self._writes, name, adds, found, own if earlier is None else None)
                 ended = await self._writes.unless_aborted(adding)
         if ended is None:

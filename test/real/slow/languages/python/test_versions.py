@@ -119,6 +119,7 @@ class VersionedThreads(Runs, Case):
             job.snooze(0)
 
         self.assert_held(handle, "a")
+        self.assertRegex(str(until(lambda: self.reports)[0]), "raise the worker's `version`.*`saved`")
 
     def test_a_step_that_is_added_to_a_finished_fan_out_is_held(self):
         def handle(job):
@@ -178,6 +179,66 @@ class VersionedTasks(Runs, Case):
             await job.sleep("replay", 0)
 
         self.assert_done(handle)
+
+    def assert_fallback_is_not_expected(self, branch, fallback=lambda job: job.step("fallback", int), clean_up=False):
+        """`branch` calls the step "slow", which times out in the first run and is in time in the second."""
+
+        async def handle(job):
+            is_late, has_fallen_back = asyncio.Event(), asyncio.Event()
+
+            async def work():
+                if job.saved("fallback"):
+                    return
+                is_late.set()
+                try:
+                    await asyncio.sleep(600)
+                finally:
+                    if clean_up:
+                        await has_fallen_back.wait()
+
+            slow = asyncio.ensure_future(branch(job.step("slow", work)))
+            slow.add_done_callback(lambda _: is_late.set())
+            await is_late.wait()
+            if slow.cancel():
+                await fallback(job)
+                has_fallen_back.set()
+            await job.sleep("replay", 0)
+
+        self.assertIn("step:slow", self.assert_done(handle).meta)
+
+    def test_a_fallback_may_be_done_before_the_cancelled_step_has_had_a_turn(self):
+        self.assert_fallback_is_not_expected(lambda step: step)
+
+    def test_a_timeout_may_cancel_a_step_through_other_tasks(self):
+        async def branch(step):
+            task = asyncio.create_task(step)
+            try:
+                await asyncio.shield(task)
+            finally:
+                task.cancel()
+
+        self.assert_fallback_is_not_expected(lambda step: branch(branch(branch(step))))
+
+    def test_a_cancelled_work_may_clean_up_beside_its_fallback(self):
+        # Python 3.10 does not show that a task is being cancelled.
+        self.assert_fallback_is_not_expected(lambda step: step, clean_up=hasattr(asyncio.Task, "cancelling"))
+
+    def test_children_may_be_the_fallback_after_a_timeout(self):
+        children = [{"queue": "fallback"}]
+        with self.raft.queue("fallback").start(lambda _: None):
+            self.assert_fallback_is_not_expected(lambda step: step, lambda job: job.children("fallback", children))
+
+    def test_the_fallback_for_a_sleep_that_a_timeout_cancels_has_no_mark(self):
+        async def handle(job):
+            is_running, may_end = asyncio.Event(), asyncio.Event()
+            other = asyncio.create_task(job.step("other", lambda: is_running.set() or may_end.wait()))
+            nap = asyncio.create_task(job.sleep("nap", "1d"))
+            await is_running.wait()
+            nap.cancel()
+            await job.step("fallback", may_end.set)
+            await other
+
+        self.assertNotIn("sure", self.assert_done(handle).meta["step:fallback"])
 
     def test_a_replayed_failure_may_cancel_a_branch_before_its_saved_step(self):
         async def handle(job):
