@@ -34,6 +34,8 @@ export interface KitSetup {
   readonly learners?: readonly NodeId[]
   /** The term of every entry after `base` on the disk at the start. */
   readonly log?: readonly number[]
+  /** The commit index that an earlier run has saved. */
+  readonly savedCommitIndex?: number
   /** The last entry of the snapshot that is on the disk at the start. */
   readonly snapshot?: EntryId
   /** The entry before the first one of the log. The default is the last entry of the snapshot. */
@@ -77,6 +79,7 @@ export class NodeKit {
     const { log = [] } = setup
     const recovered = recoveredOf(setup)
     this.storage = new FakeStorage(this.journal, recovered, logOf(log, recovered.base.index + 1), setup.store)
+    this.storage.found.commitIndex = setup.savedCommitIndex ?? 0
     this.transport = new FakeTransport(
       this.journal,
       recovered.configurations[0]?.configuration.members.map(({ id }) => id) ?? [],

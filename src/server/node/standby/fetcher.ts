@@ -219,7 +219,8 @@ export class Fetcher implements Duty {
       from: options.id,
       to,
       term: raft.currentTerm,
-      commitIndex: raft.commitIndex,
+      // With a lower index, the source might send a snapshot, which would take a listener past its commands.
+      commitIndex: raft.knownCommitIndex,
       lastEntry: raft.log.lastEntry,
       ...request,
     })

@@ -58,6 +58,14 @@ describe('a member that stands by', () => {
     assert.deepEqual([...tried].sort(), others.sort())
   })
 
+  // Seed 449577640: no source knew the term of its last entry. It got a snapshot, and its listener missed commands.
+  test('asks for the entries after its saved commit index when it has restarted', async () => {
+    const kit = await standby({ log: [1, 1, 1, 2], savedCommitIndex: 2 })
+    assert.equal(kit.sent('FetchEntries')[0]?.commitIndex, 2)
+    await kit.receive(committedEntries(kit, { term: 3, prev: { term: 1, index: 2 }, entries: logOf([1, 3, 3], 3) }))
+    assert.equal(kit.node.store.appliedIndex, 5)
+  })
+
   test('fetches from the follower in its zone, and keeps connections only to it and to the leader', async () => {
     const kit = await standby()
     await kit.receive(committedEntries(kit, { entries: logOf([1, 1]) }))
