@@ -163,7 +163,7 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
   }
 }
 
-/** A finding may begin, or get a majority, after the state was copied. */
+/** A finding may begin, get a majority, or name an earlier command after the state was copied. */
 function passOnToCopies(records: Records, id: NodeId): void {
   const source = records.of(id)
   if (source.finding === null) return
@@ -172,7 +172,9 @@ function passOnToCopies(records: Records, id: NodeId): void {
     // The source has become a copy itself since then, so this finding is about another state.
     if (hasInheritedFinding(records, id) && (source.copy?.snapshotIndex ?? 0) > copy.snapshotIndex) continue
     if (source.finding.index > copy.snapshotIndex && before?.copiedFrom !== id) continue
-    const finding = findingOfCopy(before, source)
+    let finding = findingOfCopy(before, source)
+    if (finding?.copiedFrom === id && isEarlier(source.finding, finding))
+      finding = { ...finding, by: source.finding.by, index: source.finding.index }
     if (finding === before) continue
     records.change(member, { finding })
     passOnToCopies(records, member)
@@ -233,11 +235,15 @@ function restsOnCopies(
 function merged(before: Finding | null, news: Pick<Finding, 'by' | 'index' | 'others' | 'isOutvoted'>): Finding {
   const { by, index, isOutvoted } = news
   if (before === null) return { by, index, others: news.others, isOutvoted, isDeterministic: false, isSetAside: false }
-  const isEarlier = by === before.by ? index < before.index : by === 'results'
-  const place = isEarlier ? { by, index } : {}
+  const place = isEarlier(news, before) ? { by, index } : {}
   if (before.isOutvoted) return { ...before, ...place }
   const others = isOutvoted ? news.others : [...new Set([...before.others, ...news.others])]
   return { ...before, ...place, others, isOutvoted }
+}
+
+/** A result comes before any digest, because digests do not tell when a difference began. */
+function isEarlier({ by, index }: Pick<Finding, 'by' | 'index'>, other: Finding): boolean {
+  return by === other.by ? index < other.index : by === 'results'
 }
 
 /**

@@ -33,6 +33,20 @@ test('a later finding reaches copies of copies, but no copy from before the diff
   assert.equal(of('n4').finding, null)
 })
 
+// Seed 482967417: the copy still named the entry of the digests.
+test('copies learn the first wrong command when their source does', () => {
+  const disputed = { others: ['n5'], isOutvoted: false, isDeterministic: true, isSetAside: false }
+  const byDigests = { ...disputed, by: 'digests', index: 50 } as const
+  const byResults = { ...disputed, by: 'results', index: 21 } as const
+  const of = judge([
+    { ...copyOf('n2', 'n3', 30), finding: { ...byDigests, copiedFrom: 'n2' } },
+    { ...copyOf('n1', 'n2', 20), finding: { ...byDigests, copiedFrom: 'n1' } },
+    { ...source, finding: byResults },
+  ])
+  assert.deepEqual(of('n2').finding, { ...byResults, copiedFrom: 'n1' })
+  assert.deepEqual(of('n3').finding, { ...byResults, copiedFrom: 'n2' })
+})
+
 test('a copy does not inherit what its source has copied afterwards', () => {
   assert.equal(judge([source, copyOf('n1', 'n2', 30), copyOf('n2', 'n3', 20)])('n3').finding, null)
 })
