@@ -55,6 +55,8 @@ const fixedBoundMs = 45_000
 
 /** The status names a silent member whose listener holds the log back after a minute, here on the slowest clock. */
 const silentListenerMs = 75_000
+/** A node asks a hook that has only given 404 every ten seconds, here on the slowest clock. */
+const absentHookMs = 12_500
 /** Time for all nodes to start and to meet each other. */
 const meetingMs = 1000
 
@@ -164,7 +166,8 @@ class Simulation {
     if (this.#profile.app === null) return
     // No client writes any more, so the nodes themselves have to notice that the applications have lost their state.
     for (const { app } of core) app?.restart()
-    this.#runUntil(isWell, 'applications get their state back', core)
+    const unaskedMs = core.some(({ app }) => app?.seemsToLackPosition) ? absentHookMs / this.#world.pace : 0
+    this.#runUntil(isWell, 'applications get their state back', core, this.#boundMs + unaskedMs)
     this.#checkStates(core)
     this.#deviation?.checkEnd(core)
   }
