@@ -96,6 +96,7 @@ test('an application that drops its position hook still gets commands, and is st
   assert.deepEqual(hooks.calls.filter(isBatch), ['1: 2', '0: 1 2'])
 })
 
+// Seed 482967053, a false alarm: on a slow clock, these ten seconds lasted longer than the simulator waited.
 test('a node that starts amid 404s remembers the position hook, or otherwise finds it soon', async () => {
   const known = new Saved(false)
   await setUpAt(0, { positionHook: known })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -177,6 +178,9 @@ func TestVersions(t *testing.T) {
 				options := rs.WorkOptions{Version: 1, OnError: func(err error, _ *rs.RawJob) {
 					if errors.Is(err, rs.ErrJobHeld) {
 						holds.Add(1)
+						if text := err.Error(); strings.Contains(text, "without calling") && !strings.Contains(text, "`Saved`") {
+							t.Errorf("The advice omits Saved: %s", text)
+						}
 					}
 				}}
 				// Around runs the handler in another goroutine.
