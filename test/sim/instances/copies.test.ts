@@ -169,6 +169,26 @@ test('a copy of the right side decides no dispute either', () =>
     assert.equal(whatIsUnnamed(scene, scene.members), null)
   }))
 
+// Seed 449577844: the member heard only two of the five voters, and one of them had a copy.
+test('a member without a vote is outvoted by a majority that needs no copy', () =>
+  play({ ...shortLog, members: 6, learners: 1 }, (scene, leader, ...others) => {
+    const wrong = others.find(({ isVoter }) => !isVoter) ?? assert.fail()
+    const copy = others.find(({ isVoter }) => isVoter) ?? assert.fail()
+    copy.crash()
+    wrong.app.isDown = true
+    wrong.app.goWrong('shown')
+    proposeTelling(scene, leader)
+    compact(scene, leader)
+    copy.start()
+    untilApplied(scene, [copy])
+    assert.equal(leader.recordOf(copy.id)?.copy?.isSettled, false)
+    // The connections from the founding end meanwhile.
+    scene.run(30_000)
+    wrong.app.isDown = false
+    scene.until('the majority is in doubt', () => findingOf(scene, wrong)?.facesCopies === true, 60_000)
+    scene.until('the member is set aside', () => wrong.isSetAside)
+  }))
+
 // Seed 62300474: the simulated operator had repaired only the source.
 test('a copy of a snapshot from before the flaw keeps its finding until it is repaired, or digests agree', async () => {
   for (const digest of [false, true])

@@ -6,6 +6,7 @@
 import { since } from '../../../common/cluster-version.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { instanceOf } from '../../store/application.ts'
+import type { Contacts } from '../members/contacts.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { HashesRequest, HashesResponse } from '../peer-messages.ts'
 import type { Dissent } from '../shared/application-views.ts'
@@ -34,6 +35,7 @@ export class ResultComparer implements Duty {
   readonly #core: Uses
   readonly #own: OwnResults
   readonly #reports: MemberReports
+  readonly #contacts: Contacts
   /** Until its store has applied this entry again, a restarted node may not know that its instance is a copy. */
   readonly #committedAtStart: number
   /** For each voter, the index through which its results were compared. */
@@ -46,10 +48,11 @@ export class ResultComparer implements Duty {
   #askedMs = Number.NEGATIVE_INFINITY
   #dissent: Dissent | null = null
 
-  constructor(core: Uses, own: OwnResults, reports: MemberReports) {
+  constructor(core: Uses, own: OwnResults, reports: MemberReports, contacts: Contacts) {
     this.#core = core
     this.#own = own
     this.#reports = reports
+    this.#contacts = contacts
     this.#committedAtStart = core.raft.knownCommitIndex
   }
 
@@ -65,6 +68,7 @@ export class ResultComparer implements Duty {
       this.#own.tick()
       this.#followReplay()
       this.#judge(nowMs)
+      this.#reachWitnesses()
       for (const { finding } of store.application.instances.slice(0, maxDisputesInAnswer))
         if (finding?.by === 'results') this.#own.quotes.pin(finding.index)
       if (store.version >= since.instances) for (const id of this.#witnesses) this.#ask(id)
@@ -132,6 +136,14 @@ export class ResultComparer implements Duty {
   get #lastWanted(): number {
     const { finding } = this.#core.gate.instance
     return Math.min(this.#own.hashes.lastIndex, finding?.isOutvoted ? finding.index : Number.POSITIVE_INFINITY)
+  }
+
+  /** A member without a vote usually hears two voters. Only the others can show that a majority needs no copy. */
+  #reachWitnesses(): void {
+    const { store, options } = this.#core
+    const { finding } = instanceOf(store.application, options.id)
+    if (finding?.facesCopies && !finding.isOutvoted)
+      this.#contacts.reach(this.#witnesses, options.raft.electionTimeoutMaxMs)
   }
 
   #ask(to: NodeId): void {

@@ -101,7 +101,7 @@ export function createParts(core: Core) {
   const storeDigests = new StoreDigests(core)
   const storeComparer = new StoreComparer(core, reports, storeDigests)
   const ownResults = new OwnResults(core)
-  const resultComparer = new ResultComparer(core, ownResults, reports)
+  const resultComparer = new ResultComparer(core, ownResults, reports, contacts)
   const instances = new Instances(core, reports, ownResults, resultComparer)
   const repairs = new Repairs(core, { instances, routing, reads, snapshots, snapshotTaker, contacts, readers })
   const inquiries = new Inquiries(core, { instances, ownResults, repairs, contacts })

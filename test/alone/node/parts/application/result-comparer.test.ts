@@ -27,7 +27,7 @@ function start(knownCommitIndex: number, applied: Record<string, number> = {}) {
   } as unknown as Core
   const of = (id: string) => ({ instance: { comparison: 'on' }, application: { appliedIndex: applied[id] } })
   const own = new OwnResults(core)
-  return { sentTo, store, own, comparer: new ResultComparer(core, own, { of } as never) }
+  return { sentTo, store, own, comparer: new ResultComparer(core, own, { of } as never, {} as never) }
 }
 
 test('after a skip, a voter is asked only when it has seen the skip too', () => {
