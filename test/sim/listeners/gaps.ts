@@ -16,6 +16,8 @@ interface Log {
   isKept: boolean
   /** The node that has sent the last part of a snapshot. */
   source: Log | null
+  /** The snapshot that was offered last, and the last committed entry that the node held at its first offer. */
+  offer: { readonly source: Log; readonly index: number; readonly held: number } | null
 }
 
 export class Gaps implements Watcher {
@@ -43,8 +45,14 @@ export class Gaps implements Watcher {
     }
   }
 
-  received({ type, from, to }: PeerMessage): void {
-    if (type === 'SnapshotChunk') this.#log(to).source = this.#log(from)
+  received(message: PeerMessage): void {
+    const { from, to } = message
+    if (message.type === 'SnapshotChunk') this.#log(to).source = this.#log(from)
+    if (message.type !== 'SnapshotOffer' || this.#site.profile.listener === null) return
+    const log = this.#log(to)
+    const source = this.#log(from)
+    const { index } = message.file.lastIncluded
+    if (log.offer?.source !== source || log.offer.index !== index) log.offer = { source, index, held: this.#held(to) }
   }
 
   /** The others may have dropped the entries that the node had before. */
@@ -59,10 +67,10 @@ export class Gaps implements Watcher {
 
   /** Call it before the invariants learn of the snapshot. */
   installs(id: NodeId, index: number): void {
-    const { invariants } = this.#site
     const log = this.#log(id)
-    const { source } = log
-    const held = invariants.record(id).issued.findLastIndex((term, at) => term === invariants.committed(at)?.entry.term)
+    const { source, offer } = log
+    const heldAtOffer = offer?.source === source && offer.index === index ? offer.held : index
+    const held = Math.min(this.#held(id), heldAtOffer)
     if (
       source !== null &&
       index > log.excusedThrough &&
@@ -72,6 +80,11 @@ export class Gaps implements Watcher {
       this.#excuse(id, index, 'its source had reason to drop the next entry')
     }
     this.#dropped(id, index)
+  }
+
+  #held(id: NodeId): number {
+    const { invariants } = this.#site
+    return invariants.record(id).issued.findLastIndex((term, at) => term === invariants.committed(at)?.entry.term)
   }
 
   #dropped(id: NodeId, index: number): void {
@@ -93,6 +106,7 @@ export class Gaps implements Watcher {
       excusedBase: -1,
       isKept: false,
       source: null,
+      offer: null,
     }
     this.#logs.set(id, log)
     return log
