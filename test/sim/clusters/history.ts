@@ -99,14 +99,14 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
 }
 
 /**
- * Number of voters, or 0 when no majority of them is among these machines. The longest log names the voters, also
- * before a commit, because its node votes for no shorter one.
+ * Number of voters, or 0 when no majority of them is among these machines. The newest log names the voters, also
+ * before a commit, because its node votes for no older one.
  */
 export function votersOf(cluster: Cluster, machines: readonly Machine[]): number {
   const own = machines.filter((each) => each.cluster === cluster)
-  const statuses = own.flatMap(({ node }) => node?.status() ?? [])
-  const [newest] = statuses.sort((a, b) => b.commitIndex - a.commitIndex || b.lastIndex - a.lastIndex)
-  const members = newest?.configuration.members ?? []
+  const logs = own.flatMap(({ name, node }) => (node ? [{ node, ...cluster.disks.branches.lastEntry(name) }] : []))
+  const [newest] = logs.sort((a, b) => b.term - a.term || b.index - a.index)
+  const members = newest?.node.status().configuration.members ?? []
   const voters = members.filter(({ role }) => role === 'voter')
   const running = voters.filter(({ id }) => own.some(({ nodeId }) => nodeId === id))
   return running.length > voters.length / 2 ? voters.length : 0

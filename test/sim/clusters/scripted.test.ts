@@ -122,15 +122,20 @@ test('the old image of a sole voter forks the history of its original, within th
   }))
 
 // Seed 591200095, a false alarm of the checker: only one of two machines had the entries that added two more voters.
-test('two machines are no majority when the longer of their logs has five voters', () => {
-  const cluster = {} as Cluster
-  const machine = (nodeId: string, lastIndex: number, voters: number) => {
+// Seed 816468339, another one: the machine with those entries had restarted, so it had the lower commit index.
+test('two machines are no majority when the newer of their logs has five voters', () => {
+  const ends = new Map<string, { term: number; index: number }>()
+  const cluster = { disks: { branches: { lastEntry: (name: string) => ends.get(name) } } } as unknown as Cluster
+  const machine = (nodeId: string, lastIndex: number, voters: number, { commitIndex = 1, term = 1 } = {}) => {
     const members = Array.from({ length: voters }, (_, at) => ({ id: `n${at + 1}`, role: 'voter' }))
-    const status = () => ({ commitIndex: 1, lastIndex, configuration: { members } })
-    return { cluster, nodeId, node: { status } } as unknown as Machine
+    const status = () => ({ commitIndex, lastIndex, configuration: { members } })
+    ends.set(nodeId, { term, index: lastIndex })
+    return { cluster, name: nodeId, nodeId, node: { status } } as unknown as Machine
   }
   assert.equal(votersOf(cluster, [machine('n1', 2, 3), machine('n2', 4, 5)]), 0)
   assert.equal(votersOf(cluster, [machine('n1', 2, 5), machine('n2', 4, 3)]), 3)
+  assert.equal(votersOf(cluster, [machine('n1', 2, 3, { commitIndex: 2 }), machine('n2', 4, 5)]), 0)
+  assert.equal(votersOf(cluster, [machine('n1', 2, 3, { term: 2 }), machine('n2', 4, 5)]), 3)
 })
 
 // Seed 824164079: the four machines asked each other as fast as the network allowed.
