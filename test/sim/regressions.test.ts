@@ -211,3 +211,21 @@ test('the model and the store both refuse a repair that would wait for a running
     assert.deepEqual(model.instances, record.instances)
   }
 })
+
+// Seed 816468265, a false alarm: a snapshot took five seconds, so the next one came later than the checker waited.
+test('the checker knows when the pause after a slow snapshot ends', () => {
+  const calm = calmProfile(3)
+  const short = { raft: { ...calm.raft, maxLogEntries: 0 }, snapshots: { ...calm.snapshots, threshold: 5 } }
+  return Scene.play({ ...calm, ...short }, (scene) => {
+    const leader = scene.untilManaged()
+    const slow = scene.members.find((member) => member !== leader) ?? assert.fail()
+    scene.result(slow.node?.takeSnapshot())
+    scene.result(scene.write(slow))
+    slow.disk.hungUntilMs = scene.world.nowMs + 5000
+    scene.result(slow.node?.takeSnapshot())
+    for (let count = 0; count < 10; count++) scene.result(scene.write(leader))
+    scene.run(slow.snapshotRestMs - 1000)
+    assert.equal(slow.hasCompacted(), false)
+    scene.until('the log is compacted', () => slow.hasCompacted(), 2000)
+  })
+})

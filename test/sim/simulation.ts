@@ -159,9 +159,7 @@ class Simulation {
       return unproved === 0 && this.#clients.isIdle && core.every((member) => member.isAt(this.#invariants.commitIndex))
     }
     this.#runUntil(isWell, 'progress without faults', core)
-    const isCompacted = () => isWell() && core.every((member) => member.hasCompacted())
-    const silentMs = this.#profile.listener === null ? 0 : silentListenerMs / this.#world.pace
-    this.#runUntil(isCompacted, 'logs are compacted', core, this.#boundMs + silentMs)
+    this.#awaitCompaction(core, isWell)
     this.#checkStates(core)
     if (this.#profile.app === null) return
     // No client writes any more, so the nodes themselves have to notice that the applications have lost their state.
@@ -170,6 +168,21 @@ class Simulation {
     this.#runUntil(isWell, 'applications get their state back', core, this.#boundMs + unaskedMs)
     this.#checkStates(core)
     this.#deviation?.checkEnd(core)
+  }
+
+  /** A snapshot from the time of the faults may end late. After its long pause, the node gets the whole bound again. */
+  #awaitCompaction(core: readonly Member[], isWell: () => boolean): void {
+    const silentMs = this.#profile.listener === null ? 0 : silentListenerMs / this.#world.pace
+    const wait = (isDone: (member: Member) => boolean, restMs: number) =>
+      this.#runUntil(
+        () => isWell() && core.every(isDone),
+        'logs are compacted',
+        core,
+        this.#boundMs + silentMs + restMs,
+      )
+    wait((member) => member.hasCompacted() || member.snapshotRestMs > livenessBoundMs / 2, 0)
+    const rests = core.flatMap((member) => (member.hasCompacted() ? [] : [member.snapshotRestMs]))
+    if (rests.length > 0) wait((member) => member.hasCompacted(), Math.max(...rests))
   }
 
   /** The healthy members behind a bridge must read and write too, unless a node beyond the bridge really leads. */
