@@ -19,7 +19,7 @@ import { viewOf } from './snapshots.ts'
 
 type Uses = CoreWith<
   'beginning' | 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'raft' | 'state' | 'store',
-  'clock' | 'delivery' | 'observer' | 'storage' | 'transport'
+  'clock' | 'delivery' | 'listener' | 'observer' | 'storage' | 'transport'
 >
 
 /**
@@ -57,6 +57,7 @@ const retryErasureMs = 3000
  * takes up space.
  */
 const patienceOnFullDiskMs = 1000
+const logPollMs = 10
 
 interface Wait {
   readonly sinceMs: number
@@ -343,11 +344,25 @@ export class SnapshotTaker implements Duty {
     application.catch(() => {})
     const copy = encodeStore(store.copy(), this.#core.nextTurn)
     try {
-      return await storage.takeSnapshot(metadata, this.#untilStopped(copy), this.#applicationPart(application))
+      return await storage.takeSnapshot(metadata, this.#storePart(copy, metadata), this.#applicationPart(application))
     } catch (error) {
       // Close the application's state, because storage may not have begun to read it.
       application.then((parts) => parts?.[Symbol.asyncIterator]().return?.()).catch(() => {})
       throw error
+    }
+  }
+
+  /** A start discards a log that ends before the snapshot. Listeners may need that log, so the snapshot waits. */
+  async *#storePart(
+    copy: AsyncIterable<Uint8Array>,
+    { lastIncluded }: SnapshotMetadata,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    yield* this.#untilStopped(copy)
+    const { raft, store, options } = this.#core
+    if (!options.listener && store.listeners.members.length === 0) return
+    while (raft.log.durableIndex < lastIncluded.index && !options.storage.isFull) {
+      await new Promise<void>((resolve) => options.clock.after(logPollMs, resolve))
+      this.#mustGoOn()
     }
   }
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, SnapshotError } from '../../../../../src/server/base/errors.ts'
 import { encodeSet } from '../../../../../src/server/store/command.ts'
 import {
@@ -16,6 +17,7 @@ import {
 import { appendEntries, logOf } from '../../../../tools/raft/kit/entries.ts'
 import { Outgoing, settle } from '../../parts/disk/transfer-kit.ts'
 import { watch } from '../../watched.ts'
+import { replicate } from '../store-changes.ts'
 
 /** The only voter of a cluster, with this many committed and applied entries. The first one is its no-op. */
 async function applied(entries: number, setup: KitSetup = {}): Promise<NodeKit> {
@@ -228,6 +230,28 @@ test('no snapshot is ahead of a log that is the only copy of the application’s
   await kit.settle()
   assert.equal((await kit.finish(kit.node.takeSnapshot())).index, 3)
 })
+
+for (const [end, cause, outcome] of [
+  ['the log has its entry', (kit: NodeKit) => kit.storage.releaseSaves(), 3],
+  ['the disk is full', (kit: NodeKit) => Object.assign(kit.storage, { isFull: true }), 3],
+  ['the node stops', (kit: NodeKit) => void kit.node.stop(), undefined],
+] as const) {
+  test(`with listeners, a snapshot that is ahead of the log waits until ${end}`, async () => {
+    const kit = await follower({ hasApplication: false, version: since.listeners }, 1)
+    const listeners = { op: 'listeners', members: ['n3'], lastCommand: 0 } as const
+    await replicate(kit, { op: 'version', version: since.listeners }, listeners)
+    kit.storage.holdsSaves = true
+    await replicate(kit, listeners)
+    await kit.advance(tickMs)
+    const taking = watch(kit.node.takeSnapshot())
+    await kit.advance(100)
+    assert.deepEqual([taking.state, kit.storage.newestSnapshot], ['pending', null])
+    cause(kit)
+    await kit.advance(10_000)
+    assert.notEqual(taking.state, 'pending')
+    assert.equal(kit.storage.newestSnapshot?.lastIncluded.index, outcome)
+  })
+}
 
 test('a backup is a snapshot of every applied entry, and its file stays open until the reader closes it', async () => {
   const kit = await applied(10)
