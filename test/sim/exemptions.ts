@@ -219,7 +219,7 @@ export const excusedOutcomes = {
     what: 'A listener may miss what one of these causes has taken from its node. It must be told.',
     guarantees: [
       'A listener can miss commands before its first delivery, while its node is not a member',
-      "The same holds when its node's disk is nearly full or goes back",
+      "The same holds when its node's disk is nearly full, is damaged or goes back",
     ],
   },
   'inherited gap': {

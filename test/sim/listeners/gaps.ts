@@ -60,6 +60,13 @@ export class Gaps implements Watcher {
     this.#excuse(id, this.#site.invariants.commitIndex, 'its disk went back')
   }
 
+  /** The start discards the whole log if the damage has taken the last entry of the snapshot. */
+  startedDamaged(id: NodeId, base: number): void {
+    if (base <= this.#log(id).base) return
+    this.#excuse(id, base, 'its log was damaged')
+    this.#dropped(id, base)
+  }
+
   compacted(id: NodeId, index: number, isNearlyFull: boolean): void {
     if (isNearlyFull) this.#excuse(id, index, 'its disk is nearly full')
     this.#dropped(id, index)
