@@ -41,9 +41,11 @@ export class JobEnds {
   }
 
   /** Resolves with the job when it has ended, the time is over, or the signal aborts. */
-  wait(queue: string, id: string, waitMs: number, signal: AbortSignal): Promise<Job | undefined> {
-    if (waitMs <= 0 || signal.aborted) return Promise.resolve(this.#jobOf(queue, id))
-    return new Promise((resolve) => {
+  async wait(queue: string, id: string, waitMs: number, signal: AbortSignal): Promise<Job | undefined> {
+    // If this lookup throws, no timer exists yet that could throw outside the request.
+    const found = this.#jobOf(queue, id)
+    if (waitMs <= 0 || signal.aborted) return found
+    return await new Promise((resolve) => {
       const end: Ended = (job) => {
         clearTimeout(timer)
         signal.removeEventListener('abort', giveUp)

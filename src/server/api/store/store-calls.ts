@@ -184,7 +184,7 @@ export async function transactOne(
   await requireClusterVersion(context, request, versionFor(context, [transaction]))
   const { key } = proposalHeadersOf(request.headers)
   const applied = await writeStore(context, request, transactionsPayload(context, key, [transaction]))
-  return { applied, result: resultsOf(applied, 1)[0] as TransactionResult }
+  return { applied, result: resultsOf(applied, [transaction])[0] as TransactionResult }
 }
 
 /** Applies independent transactions in order, with as few entries as possible. */
@@ -211,10 +211,10 @@ export async function transactMany(
   const hold = () => bodies.hold(commands.reduce((sum, { payload }) => sum + payload.length, 0))
   const answers = await node.proposeBatch(commands, 'applied', await waitForMinIndex(node, request, hold))
   const all: (Transacted | ProposalError)[] = []
-  for (const [at, { length }] of lists.entries()) {
+  for (const [at, list] of lists.entries()) {
     const applied = answers[at] as AppliedCommand | ProposalError
-    if (applied instanceof ProposalError) all.push(...Array.from({ length }, () => applied))
-    else for (const result of resultsOf(applied, length)) all.push({ applied, result })
+    if (applied instanceof ProposalError) all.push(...list.map(() => applied))
+    else for (const result of resultsOf(applied, list)) all.push({ applied, result })
   }
   return all
 }
@@ -278,10 +278,27 @@ export function subjectsOf({ changes }: Transaction): readonly string[] {
   return subjects
 }
 
-function resultsOf({ result }: AppliedCommand, count: number): readonly TransactionResult[] {
+function resultsOf({ result, duplicate }: AppliedCommand, list: readonly Transaction[]): readonly TransactionResult[] {
   const { transactions } = Object(result) as { readonly transactions?: readonly TransactionResult[] }
-  if (transactions?.length === count) return transactions
-  throw keyReused()
+  if (transactions?.length !== list.length) throw keyReused()
+  if (duplicate && !list.every((one, at) => fits(one, transactions[at] as TransactionResult))) throw keyReused()
+  return transactions
+}
+
+/** A field that the result of such a change always has. */
+const resultFields: Partial<Record<TransactionChange['op'], string>> = {
+  add: 'id',
+  set: 'modifiedIndex',
+  extend: 'modifiedIndex',
+  delete: 'existed',
+}
+
+function fits({ changes }: Transaction, result: TransactionResult): boolean {
+  if ('code' in result) return true
+  return changes.every(({ op }, at) => {
+    const field = resultFields[op]
+    return field === undefined || field in (result[at] ?? {})
+  })
 }
 
 /** For a result that does not fit its request. The store does not compare the commands of numbered keys. */

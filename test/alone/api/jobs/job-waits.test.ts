@@ -1,6 +1,7 @@
 // Waiting for the ends of jobs.
 
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 import { type TestContext, test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
 import { JobEnds } from '../../../../src/server/api/jobs/job-ends.ts'
@@ -87,4 +88,11 @@ test('a request that leaves stops watching the queue', async () => {
   const waited = ends.wait('q', 'a', 60_000, left.signal)
   left.abort()
   assert.deepEqual([await waited, watchers.size], [running, 0])
+})
+
+test('a wait that fails to begin leaves nothing that could throw later', async () => {
+  const node = { store: { queues: { get: () => assert.fail('a defect') } } } as unknown as Node
+  const { signal } = new AbortController()
+  await assert.rejects(new JobEnds(node).wait('q', 'a', 1, signal), /a defect/)
+  assert.deepEqual(getEventListeners(signal, 'abort'), [])
 })

@@ -128,6 +128,18 @@ test('a numbered key that is retired, or belongs to another kind of request, cha
   await refuses(/^404 /, 'GET /v1/kv/a')
 })
 
+// Seed 885878403 of the fuzzer: the wait for a job without an id ended the process.
+test('a numbered key of one kind of change does not acknowledge another kind', async (t) => {
+  const { ok, refuses } = await startStoreApi(t)
+  const reused = /^422 idempotency-key-reused/
+  await ok('PUT /v1/kv/a?ttl=1h', 1, numbered('1.0'))
+  await refuses(reused, 'POST /v1/jobs/q', 1, numbered('1.0'))
+  const { id } = await ok('POST /v1/jobs/q', 1, numbered('2.0'))
+  await refuses(reused, 'POST /v1/jobs/q?wait=finished', 1, numbered('1.0'))
+  await refuses(reused, 'PUT /v1/kv/b?ttl=1h', 1, numbered('2.0'))
+  assert.deepEqual(await ok('POST /v1/jobs/q', 1, numbered('2.0')), { id, existed: false, duplicate: true })
+})
+
 test('a key shows its lifetime but not the secret of its session, and a watcher sees it expire', async (t) => {
   const { ok, refuses, open, pass, port } = await startStoreApi(t)
   const session = await open()
