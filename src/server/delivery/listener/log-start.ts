@@ -37,6 +37,8 @@ export async function startAt(source: ListenerSource, index: number): Promise<St
     let position = 0
     for (let from = Math.max(through - entriesPerStep + 1, source.firstIndex); from <= through; ) {
       const entries = await source.read(from, through, maxReadBytes)
+      // An entry that has just left the log may have been a later command.
+      if (entries.length === 0 && from < source.firstIndex) position = 0
       position = entries.findLast(isCommand)?.index ?? position
       from += Math.max(entries.length, 1)
     }
