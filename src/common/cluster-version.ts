@@ -171,6 +171,8 @@ export const since = {
   patientSources: 12,
   /** A worker can hold a job, and starting over deletes the version to which a job is pinned. */
   workflowVersions: 12,
+  /** A node compares its proposal with the entry that has the same key, once that entry is committed. */
+  comparedRepeats: 12,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -77,6 +77,7 @@ export interface Repeat {
   readonly sequence: number
   /**
    * The first entry with this key in the leader's log, committed or not. Null when that entry is a different command.
+   * From `since.comparedRepeats` on, the leader compares only a committed entry, and the proposer any other one.
    */
   readonly first: EntryId | null
 }

@@ -327,8 +327,8 @@ export class Proposals implements Duty {
       const { store } = this.#core
       if (stage.first.index > store.appliedIndex) return
       const first = firstWithKey(pending.key, stage.first, store)
-      // Other entries have replaced the first entry with this key.
-      if (first === null) this.#queue(pending, nowMs)
+      // The first entry with this key was replaced, or is another command. The leader decides again.
+      if (first === null || !store.isSame(pending, first)) this.#queue(pending, nowMs)
       else this.#commitAsRepeat(pending, first)
     } else if (stage.state === 'committed') this.#answerAsKnown(pending, stage.command)
   }

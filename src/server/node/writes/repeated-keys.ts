@@ -2,6 +2,7 @@
 // entries, and this class knows the keys that the leader has appended since. Together they cover the whole log, because
 // a leader accepts proposals only after its store has applied the first entry of its term.
 
+import { since } from '../../../common/cluster-version.ts'
 import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
 import { unsigned } from '../../store/audit/signature.ts'
 import type { Core } from '../shared/core.ts'
@@ -96,6 +97,8 @@ export class RepeatedKeys {
     if (store.isRetired(key)) return null
     const uncommitted = this.#uncommitted.get(key)
     if (uncommitted === undefined) return undefined
+    // A refusal must wait for the commit, because a newer leader may have committed this very proposal.
+    if (store.version >= since.comparedRepeats) return uncommitted.id
     const { kind, payload } = uncommitted.proposal
     // Like the store, this does not compare numbered commands. After an upgrade, a repeat may have another form.
     const commandOf = (bytes: Uint8Array) => (kind === 'store' ? unsigned(bytes) : bytes)

@@ -29,6 +29,7 @@ import {
 import { appendEntries, logOf } from '../../../../tools/raft/kit/entries.ts'
 import { Outgoing } from '../../parts/disk/transfer-kit.ts'
 import { watch } from '../../watched.ts'
+import { commit } from '../store-changes.ts'
 
 function keyed(key: string, text = '[1]'): NewCommand {
   return { kind: 'json', payload: Buffer.from(text), key }
@@ -139,6 +140,42 @@ test('a different command with a used key is refused, whether or not the first o
   assert.deepEqual(savedKeys(kit), ['a'])
   assert.equal(kit.node.counters().failed['idempotency-key-reused'], 3)
 })
+
+// Seed 664749794: a deposed leader said "not applied" of a command that its successor had committed.
+for (const [winner, outcome] of [
+  ['[1]', 'idempotency-key-reused/not_applied'],
+  ['[2]', 'resolved'],
+] as const) {
+  test(`the second of two commands with one key waits for the commit, and is ${outcome} if ${winner} wins`, async () => {
+    const kit = await leader({ version: newestVersion, hasApplication: false })
+    await commit(kit, { op: 'version', version: newestVersion })
+    await kit.advanceAnswered(1000, 'n2', 'n3')
+    const prev = { term: 1, index: kit.lastIndex }
+    void watch(kit.node.propose(keyed('a'), timeoutMs))
+    const second = watch(kit.node.propose(keyed('a', '[2]'), timeoutMs))
+    await kit.settle()
+    assert.equal(second.state, 'pending')
+    const first = { term: 2, index: prev.index + 1 }
+    if (winner === '[1]') await kit.answer('n2', 'n3')
+    else {
+      const entries = [keyedEntry({ ...first, key: 'a', payload: winner, timestampMs: kit.clock.wallMs })]
+      await kit.receive(appendEntries({ term: 2, prev, entries, leaderCommit: first.index }))
+      await kit.advance(momentMs)
+      const { origin, proposals } = passedOn(kit)
+      const { sequence } = proposals.find(({ payload }) => `${Buffer.from(payload)}` === winner) ?? assert.fail()
+      await kit.receive({
+        type: 'ForwardRepeated',
+        from: 'n2',
+        to: 'n1',
+        term: 2,
+        origin,
+        repeats: [{ sequence, first }],
+      })
+    }
+    await kit.advance(momentMs)
+    assert.equal(second.state, outcome)
+  })
+}
 
 test('a repeat with a numbered key may have another form than its uncommitted first request', async () => {
   const kit = await leader({ version: since.shortTransactions })
