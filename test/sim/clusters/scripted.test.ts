@@ -123,7 +123,7 @@ test('the old image of a sole voter forks the history of its original, within th
 
 // Seed 591200095, a false alarm of the checker: only one of two machines had the entries that added two more voters.
 // Seed 816468339, another one: the machine with those entries had restarted, so it had the lower commit index.
-test('two machines are no majority when the newer of their logs has five voters', () => {
+test('the checker counts a majority among the voters that the newest log lists', () => {
   const ends = new Map<string, { term: number; index: number }>()
   const cluster = { disks: { branches: { lastEntry: (name: string) => ends.get(name) } } } as unknown as Cluster
   const machine = (nodeId: string, lastIndex: number, voters: number, { commitIndex = 1, term = 1 } = {}) => {
