@@ -55,7 +55,7 @@ const fixedBoundMs = 45_000
 
 /** The status names a silent member whose listener holds the log back after a minute, here on the slowest clock. */
 const silentListenerMs = 75_000
-/** A node asks a hook that has only given 404 every ten seconds, here on the slowest clock. */
+/** If GET /position has only answered 404, a node asks again after ten seconds, here on the slowest clock. */
 const absentHookMs = 12_500
 /** Time for all nodes to start and to meet each other. */
 const meetingMs = 1000

@@ -89,7 +89,7 @@ export class RepeatedKeys {
     this.#uncommitted = new Map(this.#uncommitted)
   }
 
-  /** The first entry with this key. Undefined when the key is free, null when the key belongs to another command. */
+  /** The first entry with this key. Undefined when the key is free, null when the proposal must be refused. */
   #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
     const { store } = this.#core
     const committed = store.find(key)

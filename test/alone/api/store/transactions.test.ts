@@ -129,7 +129,7 @@ test('a numbered key that is retired, or belongs to another kind of request, cha
 })
 
 // Seed 885878403 of the fuzzer: the wait for a job without an id ended the process.
-test('a numbered key of one kind of change does not acknowledge another kind', async (t) => {
+test('a numbered key that has set a value cannot add a job, and vice versa', async (t) => {
   const { ok, refuses } = await startStoreApi(t)
   const reused = /^422 idempotency-key-reused/
   await ok('PUT /v1/kv/a?ttl=1h', 1, numbered('1.0'))
