@@ -18,17 +18,11 @@ import { ListenerOperator } from './listeners/operator.ts'
 import type { Member } from './member.ts'
 import type { SituationCounts } from './model/findings.ts'
 import { Nemesis } from './nemesis.ts'
-import { drawProfile, type Profile, tickMs } from './profile.ts'
+import { type Profile, tickMs } from './profile.ts'
 import { Progress, probeStore } from './progress.ts'
 import { Site } from './site.ts'
 import { runTrapped } from './world/run-trapped.ts'
 import { type Violation, World } from './world/world.ts'
-
-export interface HistoryOptions {
-  /** Kinds of fault to leave out. */
-  readonly without?: readonly string[]
-  readonly listener?: (line: string) => void
-}
 
 export interface HistoryResult {
   readonly seed: number
@@ -61,9 +55,8 @@ const absentHookMs = 12_500
 const meetingMs = 1000
 
 /** Runs a whole history synchronously. Must be called from a macrotask. */
-export function runHistory(seed: number, options: HistoryOptions = {}): HistoryResult {
-  const profile = drawProfile(seed, options.without)
-  const world = new World(seed, options.listener ?? null, profile.pace)
+export function runHistory(profile: Profile, listener?: (line: string) => void): HistoryResult {
+  const world = new World(profile.seed, listener ?? null, profile.pace)
   const simulation = new Simulation(world, profile)
   runTrapped(world, () => simulation.run())
   return simulation.result()
