@@ -24,13 +24,16 @@ export function nowMs(): number {
   return performance.now()
 }
 
-/**
- * CLOCK_MONOTONIC, which all processes of a machine share, minus `nowMs`. Null when `hrtime` is another clock: under
- * Bun, Deno and fake timers, it begins with the process. In this order, an error only makes locks end earlier.
- */
-export const hostOffsetMs = ((offsetMs) => (offsetMs > 1000 ? offsetMs : null))(
-  -nowMs() + Number(process.hrtime.bigint()) / 1e6,
-)
+const { bigint: hostNs } = process.hrtime
+/** In this order, an error only makes locks end earlier. */
+const readOffsetMs = () => -nowMs() + Number(hostNs()) / 1e6
+/** Under Bun, Deno and fake timers, `hrtime` begins with the process. */
+const hasHostClock = readOffsetMs() > 1000
+
+/** CLOCK_MONOTONIC, which all processes of a machine share, minus `nowMs`. Null when `hrtime` is another clock. */
+export function hostOffsetMs(): number | null {
+  return hasHostClock ? readOffsetMs() : null
+}
 
 /** Calls the function after this time, or never if it is more than 24 days. Keeps the process alive until then. */
 export function after(delayMs: number, act: () => void): Cancel {

@@ -34,7 +34,7 @@ export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): Stre
 export function isDirect(greeting: Greeting, { namesProxy, port }: StreamConnection, askedMs: number): boolean {
   const { clientPort, host } = greeting
   if (namesProxy || (port !== undefined && clientPort !== undefined && port !== clientPort)) return false
-  return hostOffsetMs === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
+  return hostOffsetMs() === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
 }
 
 /** The own clock minus that of the sidecar, or less. It is needed only without pings, so on one machine. */
@@ -44,8 +44,9 @@ export function offsetMsOf(greeting: Greeting, askedMs: number): number {
 }
 
 function sentByMachineClock(greeting: Greeting, askedMs: number): number | null {
-  if (hostOffsetMs === null) return null
-  const sentMs = greeting.nowMs - hostOffsetMs
+  const offsetMs = hostOffsetMs()
+  if (offsetMs === null) return null
+  const sentMs = greeting.nowMs - offsetMs
   return sentMs >= askedMs - clockToleranceMs && sentMs <= nowMs() ? sentMs : null
 }
 

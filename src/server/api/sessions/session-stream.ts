@@ -111,12 +111,6 @@ export function randomId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/**
- * The node's clock begins with its process, and CLOCK_MONOTONIC with the machine. In this order, an error only makes
- * locks end earlier.
- */
-const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
-
 /** A write ends after this many characters, and the next one waits while the connection holds as many bytes. */
 const writeLength = 4 * portionBytes
 
@@ -128,6 +122,11 @@ export class SessionStream implements SessionListener {
   readonly #response: ServerResponse
   readonly #mustPing: boolean
   readonly #backlog = new SessionBacklog()
+  /**
+   * The node's clock begins with its process, and CLOCK_MONOTONIC with the machine. In this order, an error only makes
+   * locks end earlier.
+   */
+  readonly #clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
   #id = ''
   /** The next write. */
   #text = ''
@@ -199,7 +198,7 @@ export class SessionStream implements SessionListener {
     this.#reply.headers(eventHeaders).hijack()
     this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
     // In this order, an error only makes locks end earlier.
-    const clocks = { unixMs: Date.now(), nowMs: performance.now() + clockOffsetMs }
+    const clocks = { unixMs: Date.now(), nowMs: performance.now() + this.#clockOffsetMs }
     const clientPort = this.#request.socket.remotePort ?? null
     const session = { id: this.#id, pings: this.#mustPing, ...clocks, host: hostname(), clientPort }
     this.#text = opening + eventText('session', JSON.stringify(session)) + this.#text
@@ -208,7 +207,8 @@ export class SessionStream implements SessionListener {
 
   event(event: SessionEvent): void {
     if (this.#isOver || (event.type === 'pong' && !this.#hasBegun)) return
-    if (event.type !== 'synced' && !this.#isBehind && this.#hasRoom) this.#text += eventText(event.type, dataOf(event))
+    if (event.type !== 'synced' && !this.#isBehind && this.#hasRoom)
+      this.#text += eventText(event.type, dataOf(event, this.#clockOffsetMs))
     else this.#backlog.add(event)
     if (event.type === 'ended' || event.type === 'replaced') this.end()
     else if (!this.#isFlushPlanned) {
@@ -255,7 +255,7 @@ export class SessionStream implements SessionListener {
   }
 
   #nextPiece(): string {
-    this.#pieces ??= piecesOf(this.#backlog.take() as SessionEvent)
+    this.#pieces ??= piecesOf(this.#backlog.take() as SessionEvent, this.#clockOffsetMs)
     const { done, value } = this.#pieces.next()
     if (done) this.#pieces = null
     return done ? '' : value
@@ -263,9 +263,9 @@ export class SessionStream implements SessionListener {
 }
 
 /** Only `synced` grows with what the session holds. */
-function* piecesOf(event: SessionEvent): Generator<string, void, undefined> {
+function* piecesOf(event: SessionEvent, clockOffsetMs: number): Generator<string, void, undefined> {
   if (event.type !== 'synced') {
-    yield eventText(event.type, dataOf(event))
+    yield eventText(event.type, dataOf(event, clockOffsetMs))
     return
   }
   yield 'event: synced\ndata: {"locks":'
@@ -275,7 +275,7 @@ function* piecesOf(event: SessionEvent): Generator<string, void, undefined> {
   yield '}\n\n'
 }
 
-function dataOf(event: SessionEvent): string {
+function dataOf(event: SessionEvent, clockOffsetMs: number): string {
   if (event.type === 'alive') return `{"untilMs":${Math.floor(event.untilMs + clockOffsetMs)}}`
   if (event.type !== 'job') return JSON.stringify({ ...event, type: undefined })
   const { queue, id, token, attempt, group, dataJson } = event

@@ -71,7 +71,7 @@ test('without a shared clock, a stream that was slow to open neither shortens no
   const readMs = Math.round(nowMs())
   t.mock.method(performance, 'now', () => readMs)
   t.mock.method(Date, 'now', () => 50_000)
-  const [askedMs, sidecarMs] = [readMs - 9000, (hostOffsetMs ?? 0) + 1e9]
+  const [askedMs, sidecarMs] = [readMs - 9000, (hostOffsetMs() ?? 0) + 1e9]
   const sentMs = (unixMs: number) => Math.round(offsetMsOf({ nowMs: sidecarMs, unixMs }, askedMs) + sidecarMs)
   assert.equal(sentMs(48_000), readMs - 2001)
   // A wall clock that has jumped, or that is faked, does not count.

@@ -12,7 +12,7 @@ import { createJson } from '../../../../../src/js/client/exact-json.ts'
 import { ok, problem, scene } from '../../../../tools/client/client-kit.ts'
 
 const hourMs = 3_600_000
-const monotonicMs = () => nowMs() + (hostOffsetMs ?? 0)
+const monotonicMs = () => nowMs() + (hostOffsetMs() ?? 0)
 const held = { lock: 'a', claim: '1', fencingToken: 7 }
 const jobOf = (id: string) => ({ queue: 'q', id, token: 5, attempt: 1, group: null, data: 1 })
 
