@@ -190,8 +190,8 @@ const exceptions = [
 
 const filesWithFs = ['src/server/storage/disk/node-disk.ts', 'src/server/storage/directory/directory-lock.ts']
 
-/** These files import the modules that they block. */
-const simulatorTrap = ['test/sim/world/trap.ts', 'test/sim/trap.test.ts']
+/** These files and folders import the modules that they block or replace. */
+const simulatorTrap = ['test/sim/world/trap.ts', 'test/sim/trap.test.ts', 'test/sim/whole/runtime/']
 /** The driver starts the processes that simulate, so it is outside of the simulation. */
 const simulatorDriver = 'test/sim/driver/'
 
@@ -225,7 +225,7 @@ export function checkFile(file: string, source: string, routeFiles: readonly str
     if (target !== null) add(imported.line, checkNodeLayers(file, target))
     if (folder !== null)
       add(imported.line, checkSides(file, imported, target) ?? checkFolder(file, folder, imported, target))
-    if (file.startsWith('test/sim/') && !file.startsWith(simulatorDriver) && !simulatorTrap.includes(file))
+    if (file.startsWith('test/sim/') && ![simulatorDriver, ...simulatorTrap].some((path) => file.startsWith(path)))
       add(imported.line, checkSimulator(imported, target))
   }
   for (const { line, rule } of checkNodeCode(file, source)) add(line, rule)

@@ -2,11 +2,23 @@
 // one. The production code must not raise the cluster version too early: a node of the previous release would then
 // exit.
 
-import { clusterVersions, newestVersion } from '../../src/common/cluster-version.ts'
+import { newestVersion } from '../../src/common/cluster-version.ts'
 import type { NodeId } from '../../src/server/raft/entry.ts'
 import type { Random } from './world/random.ts'
 
 const next = newestVersion
+
+export interface RolloutOptions {
+  /** The cluster versions of the releases with which the nodes may begin. None: all nodes have the newest release. */
+  readonly earlier: readonly number[]
+  /**
+   * False while the members change, because the operator would have to know whether the last member of the previous
+   * release is gone.
+   */
+  readonly mayReturn: boolean
+  /** Every restart upgrades its node, so that time is left to use the new version. */
+  readonly isBrisk: boolean
+}
 
 export class Rollout {
   readonly #random: Random
@@ -18,16 +30,12 @@ export class Rollout {
   readonly #versions = new Map<NodeId, number>()
   #isReturning = false
 
-  /**
-   * `mayReturn`: false while the members change, because the operator would have to know whether the last member of the
-   * previous release is gone. `isBrisk`: every restart upgrades its node, so that time is left to use the new version.
-   */
-  constructor(random: Random, isActive: boolean, mayReturn: boolean, isBrisk: boolean) {
+  constructor(random: Random, { earlier, mayReturn, isBrisk }: RolloutOptions) {
     this.#random = random
-    this.#isActive = isActive
+    this.#isActive = earlier.length > 0
     this.#mayReturn = mayReturn
     this.#isBrisk = isBrisk
-    this.#previous = random.pick(clusterVersions.filter((version) => version < next))
+    this.#previous = this.#isActive ? random.pick(earlier) : next
   }
 
   /** The newest cluster version that the node supports in the process that starts now. */

@@ -5,7 +5,7 @@ import { encodeSet } from '../../src/server/store/command.ts'
 import type { Member } from './member.ts'
 import { drawProfile, faultKinds, type Profile } from './profile.ts'
 import { Site } from './site.ts'
-import { assertDrains } from './world/drain.ts'
+import { assertDrains, inMacrotask } from './world/drain.ts'
 import { World } from './world/world.ts'
 
 const mebibyte = 1024 * 1024
@@ -42,17 +42,11 @@ export class Scene extends Site {
 
   /** Runs the script in a macrotask (see world/drain.ts). Rejects when an invariant is violated. */
   static play<T>(profile: Profile, script: (scene: Scene) => T): Promise<T> {
-    return new Promise((resolve, reject) => {
-      setImmediate(() => {
-        try {
-          assertDrains()
-          const scene = new Scene(new World(profile.seed, null), profile)
-          for (const member of scene.members) member.start()
-          resolve(script(scene))
-        } catch (error) {
-          reject(error)
-        }
-      })
+    return inMacrotask(() => {
+      assertDrains()
+      const scene = new Scene(new World(profile.seed, null), profile)
+      for (const member of scene.members) member.start()
+      return script(scene)
     })
   }
 

@@ -1,100 +1,69 @@
-// New seeded histories of the production code, and the guarantees of the simulator: the same seed gives the same
-// history, and a history reaches nothing real. `npm run sim` runs more histories.
+// A short run of the simulator, and the mix of its seeds. long/ runs more histories, and `npm run sim` any number.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { testSeed } from '../../scripts/harness/test-seed.ts'
 import { clusterFaultKinds, drawClusterProfile } from './clusters/profile.ts'
-import { hunt } from './driver/bugs-cli.ts'
-import { runSeeds, seedsFrom } from './driver/pool.ts'
-import { sessionSituations } from './model/findings.ts'
-import { drawProfile, faultKinds, fleetSeedStep, sessionFaultKinds, sessionSeedStep } from './profile.ts'
-import type { Report } from './worker.ts'
+import { chooseSeeds } from './driver/selections.ts'
+import { runKept } from './kit.ts'
+import { drawProfile, drawSmallProfile, faultKinds, sessionFaultKinds } from './profile.ts'
+import { kindOfSeed } from './seed.ts'
+import { drawPlan, receivers, stackFaultKinds, workloadNames } from './whole/plan.ts'
 
-const jobs = 2
+const seeds = Array.from({ length: 300 }, (_, seed) => seed)
 
-/**
- * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other
- * seeds do. The last one has sessions.
- */
-const repeated = [41, 87, 364]
-/** The first one is a fleet without sessions, which would take twice as long. */
-const fresh = seedsFrom(fleetSeedStep * (101 + 2 * Math.floor(Math.random() * 20_000_000)), 8)
-
-// All histories run in one call, because a process needs seconds before it runs them at full speed.
-const histories = run([...repeated, ...fresh, ...repeated.toReversed()])
-
-async function run(seeds: readonly number[], isEnough = (_: readonly Report[]) => false): Promise<readonly Report[]> {
-  const reports: Report[] = []
-  await runSeeds({
-    seeds,
-    jobs,
-    onReport: (report) => {
-      reports.push(report)
-      return report.violation === null && !isEnough(reports)
-    },
-  })
-  return reports
-}
-
-function assertKept(reports: readonly Report[]): void {
-  for (const { seed, violation, profile } of reports) {
-    const replay = `replay: npm run sim -- --seed ${seed} --trace`
-    assert.equal(violation, null, `${violation?.invariant}: ${violation?.message}\n${profile}\n${replay}`)
-  }
-}
-
-test('new histories keep every invariant', async (t) => {
-  t.diagnostic(`${fresh.length} histories from seed ${fresh[0]} on`)
-  const reports = await histories
-  assertKept(reports)
-  assert.equal(reports.length, fresh.length + 2 * repeated.length)
+test('small histories and one of the whole stack keep every invariant', async () => {
+  const small = chooseSeeds({ from: testSeed, count: 11, only: ['small'] })
+  const reports = await runKept([...chooseSeeds({ from: testSeed, count: 1, only: ['whole-stack'] }), ...small])
   const committed = reports.reduce((sum, report) => sum + report.committed, 0)
-  assert.ok(committed > reports.length * 20, `${reports.length} histories committed only ${committed} entries`)
-  const installed = reports.reduce((sum, report) => sum + report.snapshots.installed, 0)
-  assert.ok(installed > reports.length / 10, `${reports.length} histories installed only ${installed} snapshots`)
+  assert.equal(reports.length, 12)
+  assert.ok(committed > 120, `12 histories committed only ${committed} entries`)
 })
 
-test('the same seed gives the same history, in any process and after any other seeds', async () => {
-  const reports = await histories
-  const hashes = repeated.map((seed) => reports.filter((report) => report.seed === seed).map(({ hash }) => hash))
-  for (const [first, second] of hashes) assert.equal(first, second)
-  assert.equal(new Set(hashes.flat()).size, repeated.length)
-})
-
-test('histories with sessions reach every situation that their checks are about', async () => {
-  const earlier = await histories
-  const missing = (reports: readonly Report[]) =>
-    sessionSituations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
-  // The first seeds complete the list. After a change of the code, it may take a few of the others.
-  const small = seedsFrom(400, 300, sessionSeedStep).filter(
-    (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
-  )
-  const seeds = [5120, 532, 5380, 616, 6760, 6580, 1220, 2420, 528, 1020, 736, ...small]
-  const reports = await run(seeds, (sofar) => missing(sofar).length === 0)
-  assertKept(reports)
-  assert.deepEqual(missing(reports), [])
+test('half of the seeds are small, and a tenth run the whole stack', () => {
+  const kinds = Array.from({ length: 10_000 }, (_, seed) => kindOfSeed(seed))
+  const percentOf = (wanted: string) => Math.round(kinds.filter((kind) => kind === wanted).length / 500) * 5
+  assert.deepEqual(['small', 'whole-stack', 'full'].map(percentOf), [50, 10, 40])
+  assert.ok(seeds.every((seed) => kindOfSeed(seed, ['small', 'whole-stack']) === 'full'))
 })
 
 test('a few hundred seeds cover every kind of fault and every size of cluster', () => {
-  const profiles = Array.from({ length: 300 }, (_, seed) => drawProfile(seed))
+  const profiles = seeds.map((seed) => drawProfile(seed))
   for (const kind of faultKinds) assert.ok(profiles.filter(({ faults }) => faults.has(kind)).length > 30, kind)
   for (const kind of sessionFaultKinds) assert.ok(profiles.filter(({ faults }) => faults.has(kind)).length > 20, kind)
   for (const members of [1, 2, 3, 4, 5, 6, 7]) assert.ok(profiles.some((profile) => profile.members === members))
 })
 
-test('production code that reaches a real clock is detected, even if it swallows the error', async () => {
-  const find = 'tickElection(s: RaftState, role: Follower | Precandidate | Candidate): void {'
-  const patches = [{ file: 'src/server/raft/election.ts', find, replace: `${find}\n  try { Date.now() } catch {}` }]
-  const { report } = await hunt({ patches }, 1, 1)
-  assert.equal(report?.violation?.invariant, 'nothing real is reached')
-})
-
-test('the hunt for a bug whose anchor is missing fails', async () => {
-  const patches = [{ file: 'src/server/raft/raft.ts', find: 'this text is not there', replace: '' }]
-  await assert.rejects(hunt({ patches }, 1, 1), /its anchor occurs 0 times, not once/)
-})
-
 test('a few hundred seeds cover every fault of clusters', () => {
-  const profiles = Array.from({ length: 300 }, (_, seed) => drawClusterProfile(seed))
+  const profiles = seeds.map((seed) => drawClusterProfile(seed))
   for (const kind of clusterFaultKinds) assert.ok(profiles.filter(({ faults }) => faults.has(kind)).length > 30, kind)
+})
+
+test('in the whole stack, every workload and every receiver meets every kind of fault', () => {
+  const plans = Array.from({ length: 1000 }, (_, seed) => drawPlan(seed))
+  // The syncs of a slow cluster would take almost a second at the pace of these histories.
+  const kinds = [...faultKinds.filter((kind) => kind !== 'slow-cluster'), ...sessionFaultKinds, ...stackFaultKinds]
+  for (const part of [...workloadNames, ...receivers]) {
+    const using = plans.filter(({ receiver, workloads }) => [receiver, ...workloads].includes(part))
+    const met = new Set(using.flatMap(({ profile, faults }) => [...profile.faults, ...faults]))
+    assert.deepEqual(
+      kinds.filter((kind) => !met.has(kind)),
+      [],
+      part,
+    )
+  }
+})
+
+test('a small seed without one of its faults keeps its other faults, and gets no new one', () => {
+  for (const seed of seeds) {
+    const [first = '', ...others] = drawSmallProfile(seed).faults
+    assert.deepEqual([...drawSmallProfile(seed, [first]).faults], others)
+  }
+})
+
+test('selections that exclude each other are refused', () => {
+  assert.throws(
+    () => chooseSeeds({ from: 1, count: 1, only: ['small', 'fleets'] }),
+    /No seed fits --small and --fleets/,
+  )
 })

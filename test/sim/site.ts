@@ -1,5 +1,6 @@
 // The machines of one cluster, with their network, their operator and the invariants that watch them.
 
+import { clusterVersions, newestVersion } from '../../src/common/cluster-version.ts'
 import type { PeerMessage } from '../../src/server/node/peer-messages.ts'
 import type { NodeId } from '../../src/server/raft/entry.ts'
 import { Aftermath } from './disks/aftermath.ts'
@@ -13,6 +14,7 @@ import { Member } from './member.ts'
 import { Operator } from './operator.ts'
 import type { Profile } from './profile.ts'
 import { Rollout } from './rollout.ts'
+import type { Stack } from './stack.ts'
 import { Network } from './world/network.ts'
 import type { World } from './world/world.ts'
 
@@ -39,7 +41,7 @@ export class Site {
   /** Whether the faults have ended. */
   isHealed = false
 
-  constructor(world: World, profile: Profile) {
+  constructor(world: World, profile: Profile, stack: Stack | null = null) {
     this.world = world
     this.profile = profile
     // The addresses are so long that the hard state, which follows them in the metafile, is in another sector than its
@@ -82,12 +84,13 @@ export class Site {
       accepted: (id, by, standing) => invariants.accepted(id, by, standing),
     })
     const { faults } = profile
-    const rollout = new Rollout(
-      world.random('rollout'),
-      faults.has('mixed-versions'),
-      !faults.has('membership'),
-      profile.hasSessions || profile.fleet !== null,
-    )
+    const oldest = stack?.oldestVersion ?? 0
+    const earlier = clusterVersions.filter((version) => version >= oldest && version < newestVersion)
+    const rollout = new Rollout(world.random('rollout'), {
+      earlier: faults.has('mixed-versions') ? earlier : [],
+      mayReturn: !faults.has('membership'),
+      isBrisk: profile.hasSessions || profile.fleet !== null,
+    })
     const gaps = new Gaps(this)
     if (profile.listener !== null) watchers.push(gaps)
     const around = {
@@ -100,6 +103,7 @@ export class Site {
       gaps,
       founding,
       rollout,
+      stack,
       isHealed: () => this.isHealed,
     }
     this.invariants = invariants

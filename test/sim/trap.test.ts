@@ -11,10 +11,13 @@ const reaching: Readonly<Record<string, () => unknown>> = {
   'new Date()': () => new Date(),
   'Math.random': () => Math.random(),
   'performance.now': () => performance.now(),
+  'process.hrtime.bigint': () => process.hrtime.bigint(),
+  'AbortSignal.timeout': () => AbortSignal.timeout(1),
   setTimeout: () => setTimeout(() => {}, 1),
   setImmediate: () => setImmediate(() => {}),
   'fs.readFileSync': () => getBuiltinModule('node:fs').readFileSync('package.json'),
   'net.connect': () => getBuiltinModule('node:net').connect(1),
+  'net.Server.listen': () => new (getBuiltinModule('node:net').Server)().listen(0, '127.0.0.1'),
   'crypto.randomUUID': () => getBuiltinModule('node:crypto').randomUUID(),
 }
 
@@ -29,3 +32,14 @@ for (const [what, reach] of Object.entries(reaching)) {
     if (!what.startsWith('net')) reach()
   })
 }
+
+test('a stand-in replaces one function while the trap is set, and the trap still reports the others', () => {
+  const reached: string[] = []
+  const run = () => {
+    assert.deepEqual([Date.now(), new Date().getTime()], [7, 7])
+    assert.throws(Math.random, /reached the real/)
+  }
+  withTrap((found) => reached.push(found), run, { 'Date.now': () => 7 })
+  assert.deepEqual(reached, ['Math.random'])
+  assert.notEqual(Date.now(), 7)
+})

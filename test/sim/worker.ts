@@ -10,10 +10,8 @@ export interface Order {
 export type Report = Omit<SeedResult, 'faults'>
 
 if (process.send !== undefined) {
-  process.on('message', (order: Order) => {
-    setImmediate(() => {
-      for (const seed of order.seeds) process.send?.(reportOf(runSeed(seed, { without: order.without })))
-    })
+  process.on('message', async ({ seeds, without }: Order) => {
+    for (const seed of seeds) process.send?.(reportOf(await runSeed(seed, { without })))
   })
 }
 

@@ -16,6 +16,8 @@ export interface PlantedBug {
   readonly needsInstances?: boolean
   /** Only histories with listeners reach the bug. */
   readonly needsListeners?: boolean
+  /** Only whole-stack histories load the code of the bug. */
+  readonly needsWholeStack?: boolean
 }
 
 export function bug(name: string, file: string, find: string, replace: string): PlantedBug {
@@ -40,6 +42,10 @@ export function withWorkflows(planted: readonly PlantedBug[]): readonly PlantedB
 
 export function inFleets(planted: readonly PlantedBug[]): readonly PlantedBug[] {
   return planted.map((each) => ({ ...each, needsFleet: true }))
+}
+
+export function inWholeStack(planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, needsWholeStack: true }))
 }
 
 /** The test with this title in test/alone/store/jobs/ fails with each of these bugs. */

@@ -1,8 +1,8 @@
 // Faults that production code must never have, each as a change of its source text. The run stops when an anchor does
 // not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
 // that fails with the bug, because a seed catches it only until the code changes.
-// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances, disks and
-// hops have their own lists.
+// A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances, disks,
+// hops and the whole stack have their own lists.
 
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
@@ -27,6 +27,7 @@ import { raftBugs } from './raft.ts'
 import { roomBugs } from './room.ts'
 import { storageBugs } from './storage.ts'
 import { storeBugs } from './store.ts'
+import { wholeStackBugs } from './whole-stack.ts'
 import { workflowBugs } from './workflows.ts'
 import { yearBugs } from './year.ts'
 
@@ -55,4 +56,5 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...diskBugs,
   ...erasureBugs,
   ...hopBugs,
+  ...wholeStackBugs,
 ]

@@ -6,8 +6,22 @@ import type { SessionFaultKind } from '../profile.ts'
 import type { Network } from '../world/network.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner } from '../world/world.ts'
-import type { Application, Applications } from './applications.ts'
 import type { Stage } from './stage.ts'
+
+/** A process that has a session. */
+export interface Application {
+  readonly owner: Owner
+  readonly member: Member
+  /** The rate of its clock if it runs on another machine than its node. Otherwise null. */
+  readonly remoteRate: number | null
+  /** Until this true time, a remote process does not reach its node. */
+  cutUntilMs: number
+  readonly session: { close(): Promise<void>; breakConnection(): void } | null
+}
+
+interface Applications {
+  readonly all: readonly Application[]
+}
 
 /** Mean time between two faults of one kind. */
 const everyMs = 20_000

@@ -8,11 +8,11 @@ import { parseArgs } from 'node:util'
 import { project } from '../../../scripts/build/compile.ts'
 import type { PlantedBug } from '../bugs/bug.ts'
 import { plantedBugs } from '../bugs/planted-bugs.ts'
-import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import type { AnyFaultKind } from '../seed.ts'
 import type { Report } from '../worker.ts'
 import { runDirected } from './directed-test.ts'
-import { instanceSeedsFrom, listenerSeedsFrom, runSeeds, seedsFrom } from './pool.ts'
+import { runSeeds } from './pool.ts'
+import { chooseSeeds, type Selection } from './selections.ts'
 
 const usage = `Usage: npm run sim:bugs -- [options]
   --only TEXT    only the bugs whose name contains this text
@@ -20,6 +20,7 @@ const usage = `Usage: npm run sim:bugs -- [options]
   --fleets       only the bugs that need a fleet
   --instances    only the bugs of versions, differences and repairs of the application
   --listeners    only the bugs of wait=delivered, redeliver and the positions of listeners
+  --whole-stack  only the bugs of the API, the client, the hooks and defineMachine
   --seeds N      maximum number of histories per bug (default 3000)
   --fresh        ignore the known seeds: shows how many histories each bug takes
   --from N       with --fresh: the first seed (default: random)
@@ -53,24 +54,28 @@ function writeSeeds(known: Readonly<Record<string, number>>): void {
 
 type Prey = Omit<PlantedBug, 'name' | 'directed'>
 
-function leftOutFor({ needsFleet, needsSessions, needsInstances, needsListeners }: Prey): readonly AnyFaultKind[] {
-  if (needsInstances || needsListeners) return ['sessions', 'fleets', 'clusters']
-  return needsFleet ? ['sessions'] : needsSessions ? ['fleets'] : ['sessions', 'fleets']
-}
-
-function seedStepFor({ needsFleet, needsSessions, needsWorkflows }: Prey): number {
-  if (needsFleet) return fleetSeedStep
-  return needsWorkflows ? workflowSeedStep : needsSessions ? sessionSeedStep : 1
+/** The cheapest full seeds that reach the bug, or those of the whole stack. */
+function groundsOf(bug: Prey): { readonly only: readonly Selection[]; readonly without: readonly AnyFaultKind[] } {
+  if (bug.needsWholeStack) return { only: ['whole-stack'], without: [] }
+  const full = ['small', 'whole-stack', 'status'] as const
+  if (bug.needsInstances || bug.needsListeners)
+    return {
+      only: [bug.needsInstances ? 'instances' : 'listeners'],
+      without: [...full, 'sessions', 'fleets', 'clusters'],
+    }
+  if (bug.needsFleet) return { only: ['fleets'], without: [...full, 'sessions'] }
+  if (bug.needsSessions) return { only: [bug.needsWorkflows ? 'workflows' : 'sessions'], without: [...full, 'fleets'] }
+  return { only: [], without: [...full, 'sessions', 'fleets'] }
 }
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */
 export async function hunt(bug: Prey, from: number, seeds: number): Promise<Catch> {
   let histories = 0
   let caught: Report | null = null
-  const choose = bug.needsInstances ? instanceSeedsFrom : bug.needsListeners ? listenerSeedsFrom : seedsFrom
+  const { only, without } = groundsOf(bug)
   await runSeeds({
-    seeds: choose(from, seeds, seedStepFor(bug)),
-    without: [...leftOutFor(bug), 'status'],
+    seeds: chooseSeeds({ from, count: seeds, only, without }),
+    without,
     jobs: 1,
     patches: bug.patches,
     onReport: (report) => {
@@ -95,6 +100,7 @@ export async function main(args: readonly string[]): Promise<number> {
       fleets: { type: 'boolean', default: false },
       instances: { type: 'boolean', default: false },
       listeners: { type: 'boolean', default: false },
+      'whole-stack': { type: 'boolean', default: false },
       only: { type: 'string', default: '' },
       help: { type: 'boolean', default: false },
     },
@@ -106,10 +112,11 @@ export async function main(args: readonly string[]): Promise<number> {
   const seeds = Number(values.seeds)
   const known = knownSeeds()
   const chosen = plantedBugs.filter(
-    ({ name, needsSessions, needsFleet, needsInstances, needsListeners }) =>
+    ({ name, needsSessions, needsFleet, needsInstances, needsListeners, needsWholeStack }) =>
       name.includes(values.only) &&
       (needsSessions || !values.sessions) &&
       (needsFleet || !values.fleets) &&
+      (needsWholeStack || !values['whole-stack']) &&
       (needsListeners || !values.listeners) &&
       (needsInstances || !values.instances),
   )

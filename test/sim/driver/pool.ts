@@ -3,7 +3,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { compiledPath, compilePrograms, type Patch } from '../../../scripts/build/compile.ts'
-import { drawProfile, type Profile } from '../profile.ts'
 import type { AnyFaultKind } from '../seed.ts'
 import type { Order, Report } from '../worker.ts'
 
@@ -34,32 +33,6 @@ const engineFlags = [
   '--min-semi-space-size=16',
   '--no-flush-bytecode',
 ]
-
-/** The next multiples of `step`. */
-export function seedsFrom(from: number, count: number, step = 1): number[] {
-  return Array.from({ length: count }, (_, at) => (Math.ceil(from / step) + at) * step)
-}
-
-/** The next multiples of `step` whose applications are upgraded, or deviate. */
-export function instanceSeedsFrom(from: number, count: number, step = 1): number[] {
-  return seedsWith(({ app }) => Boolean(app?.deviation || app?.machine?.isUpgraded), { from, count, step })
-}
-
-/** The next multiples of `step` whose members have listeners. */
-export function listenerSeedsFrom(from: number, count: number, step = 1): number[] {
-  return seedsWith(({ listener }) => listener !== null, { from, count, step })
-}
-
-function seedsWith(
-  isWanted: (profile: Profile) => boolean,
-  { from, count, step }: Readonly<Record<'from' | 'count' | 'step', number>>,
-): number[] {
-  const seeds: number[] = []
-  for (let seed = Math.ceil(from / step) * step; seeds.length < count; seed += step) {
-    if (isWanted(drawProfile(seed))) seeds.push(seed)
-  }
-  return seeds
-}
 
 /** Rejects when a worker process ends unexpectedly. */
 export async function runSeeds(options: PoolOptions): Promise<void> {

@@ -181,7 +181,13 @@ export class CommittedLog {
     this.#truth.world.trace.mix(index)
     this.#truth.world.trace.mix(term)
     if (this.#truth.world.trace.isTold && entry.kind === 'store')
-      this.#truth.world.tell('', `COMMITTED ${index} ${Buffer.from(entry.payload).toString().split('\n')[0]}`)
+      this.#truth.world.tell(
+        '',
+        `COMMITTED ${index} ${Buffer.from(entry.payload)
+          .toString()
+          .replaceAll(/[\r\n]/g, ' ')
+          .slice(0, 1000)}`,
+      )
     this.#onCommit()
   }
 

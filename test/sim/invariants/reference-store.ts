@@ -35,7 +35,7 @@ interface Fields {
   readonly op: string
   readonly key: string
   readonly prefix: string
-  readonly ifModifiedIndex?: number
+  readonly ifModifiedIndex?: number | null
   readonly index: number
   readonly heldAt: number
   readonly reason: string
@@ -182,7 +182,7 @@ export class ReferenceStore {
     const { op, key, prefix, ifModifiedIndex, index, heldAt, reason, maxKeys, version } = JSON.parse(head) as Fields
     const { model } = this
     const { values } = model
-    if (ifModifiedIndex !== undefined && ifModifiedIndex !== values.versionOf(key))
+    if (typeof ifModifiedIndex === 'number' && ifModifiedIndex !== values.versionOf(key))
       return { ok: false, code: 'condition-failed', modifiedIndex: values.versionOf(key) }
     switch (op) {
       case 'set':

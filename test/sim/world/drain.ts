@@ -32,3 +32,16 @@ export function assertDrains(): void {
     throw new Error(`This version of Node (${process.version}) cannot drain promise reactions on demand here`)
   isProved = true
 }
+
+/** A history runs the microtask queue itself. V8 allows this only outside of a microtask. */
+export function inMacrotask<T>(run: () => T): Promise<T> {
+  return new Promise((resolve, reject) => {
+    setImmediate(() => {
+      try {
+        resolve(run())
+      } catch (error) {
+        reject(error)
+      }
+    })
+  })
+}

@@ -68,6 +68,8 @@ export class World {
    */
   readonly pace: number
   nowMs = 0
+  /** The owner of the event in progress, and of the promise reactions that follow it. */
+  running = this.nature
   #lastTimedEvent = 0
   /** Total time for which all machines were suspended. No event ran in that time, but the clocks went on. */
   suspendedMs = 0
@@ -165,15 +167,17 @@ export class World {
       if (++this.events > maxEvents) this.violated('a history ends', `${maxEvents} events have run`)
       this.trace.mix((this.nowMs * 1000) | 0)
       this.trace.mix(event.owner.number)
+      this.running = event.owner
       try {
         event.run()
+        drain()
       } catch (error) {
         this.violated(
           'nothing throws',
           `${event.owner.name} threw ${error instanceof Error ? error.stack : String(error)}`,
         )
       }
-      drain()
+      this.running = this.nature
       if (isOver()) return
     }
   }

@@ -24,6 +24,9 @@ const smoke = [
   'deadline of the store named too late',
   'barrier does not wait for the listener',
   'relay passes on uncommitted entries',
+  'barrier does not wait for the application',
+  'replay changes the winner of a race',
+  'failed command keeps its changes',
 ]
 
 describe('a planted bug is caught', { concurrency: 2 }, () => {

@@ -61,7 +61,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, given: Update
     if (queue.around.version < since.unreadMessages)
       job.fates = Object.fromEntries(Object.keys(job.fates ?? {}).map((name) => [name, 'kept']))
     if (job.nextOutcome !== null && job.awaiting !== null) job.awaiting = awaitingOf({})
-    Object.assign(job, { failedStep: undefined, waits: [], nextOutcome: null })
+    Object.assign(job, { failedStep: undefined, waits: [], nextOutcome: null, hold: undefined })
     if (job.state === 'blocked') job.away = 'sleeps'
   }
   if (job.state === 'blocked' && job.awaiting !== null) followUpdate(queue, job, change)

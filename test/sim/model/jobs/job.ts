@@ -1,6 +1,6 @@
 // A job as the model sees it, and the room that it takes.
 
-import type { AskedWait, JobSettings, MetaPatch } from '../../../../src/server/store/commands/job-changes.ts'
+import type { AskedHold, AskedWait, JobSettings, MetaPatch } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Now } from '../../../../src/server/store/entry-context.ts'
 import type { Attempt, Job as StoredJob } from '../../../../src/server/store/jobs/job.ts'
 import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
@@ -109,6 +109,8 @@ export interface Job extends Extras {
   endedMs?: number
   attempts: number
   hasStarted: boolean
+  /** Set from a worker's hold until the next attempt has ended. Only histories with enough room have holds. */
+  hold?: AskedHold | undefined
   /** Its parent may still read it. */
   isPinned: boolean
   /** The step that has failed it, or whose children have. */
@@ -168,6 +170,7 @@ export function bytesOf(job: Job, counting: Counting): number {
   let bytes = 256 + nameBytes(id, counting) + nameBytes(group ?? '', counting) + jsonBytes(json, counting)
   if (counting.isFair && state === 'running') bytes += 128
   if (counting.isFair && job.needsTime && (job.hasStarted || state === 'cancelled' || group !== null)) bytes += 128
+  if (job.hold !== undefined) bytes += 128 + textBytes(job.hold.reason) + textBytes(job.hold.step ?? '')
   if (data !== undefined) bytes += 96 + jsonBytes(data, counting)
   for (const { error, stack, step = '' } of history)
     bytes += 192 + nameBytes(error, counting) + nameBytes(stack, counting) + nameBytes(step, counting)

@@ -110,6 +110,8 @@ export class ModelQueue {
   pausedUntilMs = 0
   /** The last place from before the current entry, and whether the store chooses the order of the later ones. */
   placedBefore = 0
+  /** Whether a worker has ever held one of its jobs. The store then avoids that worker for some jobs. */
+  hasHeld = false
   isOrderOpen = false
   #lastPlace = 0
 
@@ -283,6 +285,7 @@ export class ModelQueue {
   cancel(job: Job): void {
     if (job.run !== null) this.endAttempt(job, 'cancelled', null)
     Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.around.now.clusterTimeMs }, noPlace)
+    job.hold = undefined
     this.around.reportUnread(job)
   }
 
@@ -412,6 +415,7 @@ export class ModelQueue {
     const isHandedBack = outcome === 'released' || (outcome === 'failed' && !isLast)
     const trace = { token, outcome, error, session: isFair ? session : null, stack: isFair ? stack : '', step }
     const { version, isCrowded } = this.around
+    const hold = version >= since.workflowVersions ? finish.held : undefined
     // The store chooses the order of the time-outs, deletions and starts in one entry, and each changes its size. So
     // near the limit, only the store knows whether there was room.
     const isUnknown = run.isEvicted || (version >= since.roomRules && isCrowded && outcome === 'timed-out')
@@ -425,7 +429,10 @@ export class ModelQueue {
         : isFair && isHandedBack && isFull
     job.unrecorded = version >= since.roomRules && lacksRoom ? trace : undefined
     if (lacksRoom) this.findings.reached('failure left no record on a full store')
-    else job.history = [...job.history, trace].slice(-10)
+    else if (hold === undefined) job.history = [...job.history, trace].slice(-10)
+    else job.history = afterHold(job, trace)
+    if (hold !== undefined) this.hasHeld = true
+    job.hold = hold
     job.run = null
     Object.assign(job, { sinceMs: clusterTimeMs, endedMs: timestampMs }, isLast || outcome === 'done' ? noPlace : wish)
     if (!isSpent) job.attempts--
@@ -456,4 +463,10 @@ export class ModelQueue {
       this.findings.reached('data of an older result forgotten')
     }
   }
+}
+
+/** A repeated hold replaces the record of the one before it, and no hold pushes another record out. */
+function afterHold({ hold, history }: Job, trace: Job['history'][number]): Job['history'] {
+  const kept = hold !== undefined && history.at(-1)?.outcome === 'snoozed' ? history.slice(0, -1) : history
+  return kept.length === 10 ? history : [...kept, trace]
 }

@@ -102,6 +102,8 @@ export function checkOrder(queue: ModelQueue, starting: readonly Job[], ready: r
   // The jobs of one group start in the order of their places. After a retry, that is not the order of adding.
   for (const job of starting.toSorted((a, b) => rankOf(a) - rankOf(b))) {
     for (const left of passed) {
+      // Held jobs take turns with the others.
+      if ((job.hold ?? left.hold) !== undefined) continue
       queue.demand(left.priority <= job.priority, 'higher priorities start first', left)
       if (left.priority < job.priority) continue
       if (job.front !== undefined && left.place < job.place)
@@ -142,7 +144,7 @@ export function checkWorker(queue: ModelQueue, job: Job): void {
     if (mayRest || queue.runningOn(other).length >= slots) continue
     if (sessions.get(other)?.isSilent) queue.findings.reached('silent session passed over')
     // A job that was lost twice also avoids the sessions that run such a job of another queue.
-    else if (!isSuspect(job)) {
+    else if (!isSuspect(job) && !queue.hasHeld) {
       if (failuresOn(other) > failures) queue.findings.reached('retry avoided the worker that failed it')
       queue.demand(failuresOn(other) >= failures, 'a retry prefers a worker that has not failed it', job)
     }

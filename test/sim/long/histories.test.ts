@@ -1,0 +1,61 @@
+// Full histories of the production code, and the guarantees of the simulator: the same seed gives the same history, and
+// a history reaches nothing real.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { testSeed } from '../../../scripts/harness/test-seed.ts'
+import { hunt } from '../driver/bugs-cli.ts'
+import { assertRepeated, runKept } from '../kit.ts'
+import { sessionSituations } from '../model/findings.ts'
+import { drawProfile, fleetSeedStep, sessionSeedStep } from '../profile.ts'
+import type { Report } from '../worker.ts'
+
+const without = ['small', 'whole-stack'] as const
+
+/**
+ * Seeds that run twice, in any process and after any other seeds. They install several snapshots each, which few other
+ * seeds do. The last one has sessions.
+ */
+const repeated = [41, 87, 364]
+/** The first one is a fleet without sessions, which would take twice as long. */
+const drawn = Array.from({ length: 8 }, (_, at) => fleetSeedStep * (101 + 2 * testSeed) + at)
+
+// All histories run in one call, because a process needs seconds before it runs them at full speed.
+const histories = runKept([...repeated, ...drawn, ...repeated.toReversed()], { without })
+
+test('full histories keep every invariant', async () => {
+  const reports = await histories
+  assert.equal(reports.length, drawn.length + 2 * repeated.length)
+  const committed = reports.reduce((sum, report) => sum + report.committed, 0)
+  assert.ok(committed > reports.length * 20, `${reports.length} histories committed only ${committed} entries`)
+  const installed = reports.reduce((sum, report) => sum + report.snapshots.installed, 0)
+  assert.ok(installed > reports.length / 10, `${reports.length} histories installed only ${installed} snapshots`)
+})
+
+test('the same seed gives the same history, in any process and after any other seeds', async () => {
+  assertRepeated(await histories, repeated)
+})
+
+test('histories with sessions reach every situation that their checks are about', async () => {
+  const earlier = await histories
+  const missing = (reports: readonly Report[]) =>
+    sessionSituations.filter((situation) => ![...earlier, ...reports].some((report) => situation in report.situations))
+  // The first seeds complete the list. After a change of the code, it may take a few of the others.
+  const others = Array.from({ length: 300 }, (_, at) => 400 + at * sessionSeedStep).filter(
+    (seed) => drawProfile(seed).members === 3 && seed % fleetSeedStep !== 0,
+  )
+  const seeds = [5120, 532, 5380, 616, 6760, 6580, 1220, 2420, 528, 1020, 736, ...others]
+  assert.deepEqual(missing(await runKept(seeds, { without, isEnough: (sofar) => missing(sofar).length === 0 })), [])
+})
+
+test('production code that reaches a real clock is detected, even if it swallows the error', async () => {
+  const find = 'tickElection(s: RaftState, role: Follower | Precandidate | Candidate): void {'
+  const patches = [{ file: 'src/server/raft/election.ts', find, replace: `${find}\n  try { Date.now() } catch {}` }]
+  const { report } = await hunt({ patches }, 1, 1)
+  assert.equal(report?.violation?.invariant, 'nothing real is reached')
+})
+
+test('the hunt for a bug whose anchor is missing fails', async () => {
+  const patches = [{ file: 'src/server/raft/raft.ts', find: 'this text is not there', replace: '' }]
+  await assert.rejects(hunt({ patches }, 1, 1), /its anchor occurs 0 times, not once/)
+})

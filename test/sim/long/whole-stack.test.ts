@@ -1,0 +1,42 @@
+// Histories of the whole stack: they keep every invariant, replay exactly, and reach nothing real.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { testSeed } from '../../../scripts/harness/test-seed.ts'
+import { hunt } from '../driver/bugs-cli.ts'
+import { chooseSeeds } from '../driver/selections.ts'
+import { assertRepeated, runKept } from '../kit.ts'
+import { drawPlan, receivers } from '../whole/plan.ts'
+
+const candidates = chooseSeeds({ from: testSeed, count: 200, only: ['whole-stack'] })
+/** One seed for each receiver. */
+const repeated = receivers.map((wanted) => candidates.find((seed) => drawPlan(seed).receiver === wanted) as number)
+const others = candidates.filter((seed) => !repeated.includes(seed)).slice(0, 12)
+const histories = runKept([...repeated, ...others, ...repeated.toReversed()])
+
+test('whole-stack histories keep every invariant', async () => {
+  const reports = await histories
+  const committed = reports.reduce((sum, report) => sum + report.committed, 0)
+  assert.equal(reports.length, 20)
+  assert.ok(committed > 20 * 50, `20 histories committed only ${committed} entries`)
+})
+
+test('a whole-stack seed gives the same history, in any process and after any other seeds', async () => {
+  assertRepeated(await histories, repeated)
+})
+
+const escapes = {
+  'fs.statSync': "process.getBuiltinModule('node:fs').statSync('.')",
+  'net.Socket.connect': "new (process.getBuiltinModule('node:net').Socket)().connect(1, '127.0.0.1')",
+  'process.uptime': 'process.uptime()',
+}
+
+test('a client that reaches a real file, socket or clock is detected, even if it swallows the error', async () => {
+  for (const [what, code] of Object.entries(escapes)) {
+    const find = 'export function createClient(options: ClientOptions = {}): Client {'
+    const patches = [{ file: 'src/js/client/client.ts', find, replace: `${find}\n  try { ${code} } catch {}` }]
+    const { report } = await hunt({ patches, needsWholeStack: true }, 1, 1)
+    assert.equal(report?.violation?.invariant, 'nothing real is reached')
+    assert.ok(report.violation.message.includes(`reached ${what}\n`), report.violation.message)
+  }
+})

@@ -1,0 +1,51 @@
+// The parameters of a whole-stack history. The cluster and its faults are those of a history with sessions.
+
+import { drawProfile, type Profile, sessionSeedStep } from '../profile.ts'
+import { Random } from '../world/random.ts'
+
+export const workloadNames = ['keys', 'commands', 'locks', 'mails', 'orders'] as const
+export const receivers = ['none', 'listener', 'hooks', 'machine'] as const
+
+/** The faults of applications, beyond those in `Profile.faults`. See faults.ts. */
+export const stackFaultKinds = ['deployment', 'broken-connections'] as const
+export type StackFaultKind = (typeof stackFaultKinds)[number]
+
+export interface Plan {
+  readonly profile: Profile
+  /** What each node delivers its commands to. */
+  readonly receiver: (typeof receivers)[number]
+  readonly workloads: readonly (typeof workloadNames)[number][]
+  readonly faults: ReadonlySet<StackFaultKind>
+  /** APP_SECRET, or none. */
+  readonly secrets: readonly string[]
+}
+
+export function drawPlan(seed: number, without: readonly string[] = []): Plan {
+  const random = new Random(seed, 'whole stack')
+  const drawn = drawProfile(seed * sessionSeedStep, [...without.filter((kind) => kind !== 'sessions'), 'fleets'])
+  const receiver = random.pick([...receivers, 'machine' as const])
+  const profile: Profile = {
+    ...drawn,
+    seed,
+    members: random.pick([1, 3, 3, 3, 3, 3, 3, 3, 4, 5]),
+    learners: 0,
+    safetyMs: 30_000 / drawn.pace,
+    app: null,
+    listener: receiver === 'listener' ? random.pick(['plain', 'strict'] as const) : null,
+    snapshots: { ...drawn.snapshots, threshold: random.pick([30, 100, 300]) },
+    limits: { ...drawn.limits, maxStoreBytes: 2 ** 30 },
+  }
+  return {
+    profile,
+    receiver,
+    // Few workloads at a time leave each of them more of the history.
+    workloads: random.shuffled(workloadNames).slice(0, 1 + random.below(2)),
+    faults: new Set(stackFaultKinds.filter((kind) => random.chance(0.6) && !without.includes(kind))),
+    secrets: random.chance(0.3) ? [`whsec_${Buffer.alloc(32, seed % 256).toString('base64')}`] : [],
+  }
+}
+
+export function describePlan({ profile, receiver, workloads, faults }: Plan): string {
+  const kinds = [...profile.faults, ...faults].join(', ') || 'none'
+  return `the whole stack on ${profile.members} nodes, receiver: ${receiver}, with ${workloads.join(', ')}; faults: ${kinds}`
+}
