@@ -12,7 +12,7 @@ import { project } from '../build/compile.ts'
 const subject = 'release: version 0.4.0'
 
 /** The newest cluster version that each release supports. */
-export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11 } as const
+export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11, '0.8.0': 12 } as const
 
 /** The released commit of each cluster version. */
 const releasedCommits: Readonly<Record<number, string>> = {
@@ -23,6 +23,7 @@ const releasedCommits: Readonly<Record<number, string>> = {
   9: '391637ea',
   10: '297d0811',
   11: '723bb1f6',
+  12: '490a6c65',
 }
 
 const run = promisify(execFile)

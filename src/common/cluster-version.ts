@@ -173,6 +173,10 @@ export const since = {
   workflowVersions: 12,
   /** A node compares its proposal with the entry that has the same key, once that entry is committed. */
   comparedRepeats: 12,
+
+  // Version 13, release 0.9.0.
+  /** The limits of a job hold for the result of a transaction, and not only for each change alone. */
+  resultLimits: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

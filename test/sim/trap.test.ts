@@ -36,7 +36,7 @@ for (const [what, reach] of Object.entries(reaching)) {
 test('a stand-in replaces one function while the trap is set, and the trap still reports the others', () => {
   const reached: string[] = []
   const run = () => {
-    assert.deepEqual([Date.now(), new Date().getTime()], [7, 7])
+    assert.deepEqual([Date.now(), new Date()], [7, new Date(7)])
     assert.throws(Math.random, /reached the real/)
   }
   withTrap((found) => reached.push(found), run, { 'Date.now': () => 7 })
