@@ -1,0 +1,163 @@
+// Turns the events of the test runner into a short report: progress, each failure in full, and a summary.
+// What a process prints is shown only if one of its tests fails.
+
+import type { EventData } from 'node:test'
+import type { TestEvent } from 'node:test/reporters'
+import { inspect } from 'node:util'
+
+/** The test files that each process runs, by the path of its compiled program. */
+export type Programs = ReadonlyMap<string, readonly string[]>
+
+/** The fields that the runner adds to the error of a failed test. */
+interface Failure extends Error {
+  readonly failureType?: string
+  readonly exitCode?: number | null
+  readonly signal?: string | null
+}
+
+const progressLines = 10
+const filesPerReason = 3
+
+/** Relies on the order of the runner, which reports all tests of one process before those of the next. */
+export class Report {
+  readonly #programs: Programs
+  readonly #seed: number
+  readonly #counts = { passed: 0, failed: 0, skipped: 0 }
+  /** The file of each skipped test, by reason. */
+  readonly #skips = new Map<string, string[]>()
+  readonly #replays = new Set<string>()
+  readonly #endedPrograms = new Set<string>()
+  readonly #failedPrograms = new Set<string>()
+  /** Output that has not been shown, by program. */
+  readonly #output = new Map<string, string>()
+  /** The program whose tests are being reported. */
+  #program = ''
+  /** Titles of the current test and its parents. The first is the path of its file. */
+  #titles: readonly string[] = []
+  /** The notes of a test (`t.diagnostic`) follow its result. */
+  #showsNotes = false
+
+  constructor(programs: Programs, seed: number) {
+    this.#programs = programs
+    this.#seed = seed
+  }
+
+  get isEmpty(): boolean {
+    return Object.values(this.#counts).every((count) => count === 0)
+  }
+
+  /** Returns the text to print for the event, which is mostly empty. */
+  add({ type, data }: TestEvent, elapsedMs: number): string {
+    switch (type) {
+      case 'test:start':
+        this.#start(data)
+        return ''
+      case 'test:pass':
+        this.#pass(data)
+        return ''
+      case 'test:fail':
+        return this.#fail(data)
+      case 'test:stdout':
+      case 'test:stderr':
+        return this.#print(data.file, data.message)
+      case 'test:diagnostic':
+        // The runner reports an uncaught error as a note without a test. Its totals, such as `pass 3`, look alike.
+        if (data.nesting === 0) return isTotal(data.message) ? '' : this.#print(this.#program, `${data.message}\n`)
+        return this.#showsNotes ? indented(`Note: ${data.message}`) : ''
+      case 'test:complete':
+        return this.#progress(data.name, elapsedMs)
+      default:
+        return ''
+    }
+  }
+
+  /** The last line has the form `3 passed, 0 failed, 1 skipped`. */
+  summary(): string {
+    const { passed, failed, skipped } = this.#counts
+    const skips = [...this.#skips].map(([reason, files]) => `  ${files.length} × ${reason} (${someOf(files)})`)
+    const replays = [...this.#replays].map((command) => `  ${command}`)
+    return [
+      ...(skips.length > 0 ? ['', 'Skipped:', ...skips] : []),
+      ...(replays.length > 0 ? ['', 'To replay the failures:', ...replays] : []),
+      '',
+      `${passed} passed, ${failed} failed, ${skipped} skipped\n`,
+    ].join('\n')
+  }
+
+  #start({ name, nesting }: EventData.TestStart): void {
+    this.#titles = [...this.#titles.slice(0, nesting), name]
+    if (nesting > 0) return
+    this.#program = [...this.#programs].find(([, files]) => files.includes(name))?.[0] ?? name
+  }
+
+  #pass({ skip, details }: EventData.TestPass): void {
+    this.#showsNotes = false
+    if (skip === undefined) {
+      if (details.type !== 'suite') this.#counts.passed += 1
+      return
+    }
+    this.#counts.skipped += 1
+    const reason = typeof skip === 'string' && skip !== '' ? skip : 'no reason given'
+    this.#skips.set(reason, [...(this.#skips.get(reason) ?? []), this.#titles[0] ?? ''])
+  }
+
+  #fail({ name, nesting, details }: EventData.TestFail): string {
+    const error: Failure = details.error
+    this.#showsNotes = true
+    // The failed subtest has been shown and counted.
+    if (error.failureType === 'subtestsFailed') return ''
+    this.#counts.failed += 1
+    const titles = [...this.#titles.slice(0, nesting), name]
+    const filesOfProcess = this.#programs.get(name)
+    const files = filesOfProcess ?? titles.slice(0, 1)
+    const replay = `TEST_SEED=${this.#seed} npm test -- ${files.join(' ')}`
+    this.#replays.add(replay)
+    const heading = filesOfProcess === undefined ? titles.join(' › ') : `the process of ${someOf(files)}`
+    if (error.failureType === 'cancelledByParent') return `✖ ${heading}: ${error.message}\n`
+    const output = this.#output.get(this.#program)
+    this.#output.delete(this.#program)
+    this.#failedPrograms.add(this.#program)
+    return [
+      `\n✖ ${heading}\n`,
+      indented(describeFailure(error)),
+      indented(`Replay: ${replay}`),
+      output === undefined ? '' : indented('Output of its process:') + indented(output, '  | '),
+    ].join('')
+  }
+
+  /** Output may arrive after the failure that it explains. */
+  #print(program: string, text: string): string {
+    if (this.#failedPrograms.has(program)) return indented(text, '  | ')
+    this.#output.set(program, (this.#output.get(program) ?? '') + text)
+    return ''
+  }
+
+  #progress(program: string, elapsedMs: number): string {
+    if (!this.#programs.has(program) || this.#endedPrograms.has(program)) return ''
+    this.#endedPrograms.add(program)
+    const [ended, all] = [this.#endedPrograms.size, this.#programs.size]
+    const stepOf = (count: number) => Math.floor((count * progressLines) / all)
+    if (stepOf(ended) === stepOf(ended - 1)) return ''
+    return `${ended} of ${all} processes have ended after ${Math.round(elapsedMs / 1000)} s\n`
+  }
+}
+
+function isTotal(note: string): boolean {
+  return /^\w+ [\d.]+$/.test(note)
+}
+
+function describeFailure({ cause, message, exitCode, signal }: Failure): string {
+  if (signal) return `The process was ended by ${signal}.`
+  if (typeof exitCode === 'number') return `The process exited with code ${exitCode}.`
+  return typeof cause === 'string' ? cause : cause === undefined ? message : inspect(cause, { depth: 5 })
+}
+
+function someOf(files: readonly string[]): string {
+  const distinct = [...new Set(files)]
+  const more = distinct.length - filesPerReason
+  return distinct.slice(0, filesPerReason).join(', ') + (more > 0 ? ` and ${more} more` : '')
+}
+
+function indented(text: string, prefix = '  '): string {
+  return `${text.trimEnd().replace(/^/gm, prefix)}\n`
+}
