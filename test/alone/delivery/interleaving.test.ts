@@ -3,7 +3,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type {
   ApplicationHooks,
   ApplicationState,
@@ -15,6 +14,7 @@ import { decodePart } from '../../../src/server/delivery/snapshots/application-p
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import { collect, FakeClock, FakeLog, FakeSnapshot, jsonEntry } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
+import { fc } from '../../tools/fast-check.ts'
 import { down, type Kit, setUpWith } from './kit.ts'
 
 type Action =

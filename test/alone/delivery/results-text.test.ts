@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { textsOfResults } from '../../../src/server/delivery/http/results-text.ts'
 import { maxAnswerDepth } from '../../../src/server/json/json.ts'
+import { fc } from '../../tools/fast-check.ts'
 
 const tables: readonly [json: string, texts: readonly string[]][] = [
   ['{"results":[]}', []],

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { jsonMistake } from '../../../src/server/json/mistake.ts'
+import { fc } from '../../tools/fast-check.ts'
 
 const cases: readonly [what: string, text: string, mistake: string][] = [
   [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { isJson } from '../../../src/server/json/scanner.ts'
+import { fc } from '../../tools/fast-check.ts'
 
 function assertAgrees(bytes: Buffer): void {
   const text = bytes.toString()

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import fc from 'fast-check'
 import { jobTextOf } from '../../../src/js/machine/job-text.ts'
 import { defineMachine } from '../../../src/js/machine/machine.ts'
 import { transactionOf } from '../../../src/server/api/store/transaction-body.ts'
+import { fc } from '../../tools/fast-check.ts'
 import { Log } from './log.ts'
 
 const machine = defineMachine({

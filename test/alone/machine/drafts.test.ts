@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { testSeed } from '../../../scripts/harness/test-seed.ts'
 import { Drafts } from '../../../src/js/machine/drafts/drafts.ts'
 import { StateHash } from '../../../src/js/machine/hash/state-hash.ts'
 import { readStateInPieces } from '../../../src/js/machine/snapshots/piece-reader.ts'
@@ -53,7 +54,7 @@ function compare(seed: number, counts: Record<string, number>): void {
 }
 
 it('random commands act on drafts as on a clone, update the hash, and change no snapshot that has begun', () => {
-  const first = Number(process.env.SEED ?? Math.floor(Math.random() * 10_000_000))
+  const first = Number(process.env.SEED ?? testSeed)
   const runs = Number(process.env.RUNS ?? 80)
   const counts = { committed: 0, thrown: 0, refused: 0 }
   for (let seed = first; seed < first + runs; seed++) {

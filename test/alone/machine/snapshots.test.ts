@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
 import { defineMachine } from '../../../src/js/machine/machine.ts'
 import { readStateInPieces } from '../../../src/js/machine/snapshots/piece-reader.ts'
 import { readState } from '../../../src/js/machine/snapshots/state-reader.ts'
 import { portionLength, writeState } from '../../../src/js/machine/snapshots/state-writer.ts'
+import { fc } from '../../tools/fast-check.ts'
 import { Log } from './log.ts'
 
 const textOf = (state: object) => [...writeState(state, 'Cannot write')].join('')

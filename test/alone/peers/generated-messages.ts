@@ -1,12 +1,12 @@
 // Generates valid messages between nodes.
 
-import fc from 'fast-check'
 import { membershipErrorCodes } from '../../../src/server/base/errors.ts'
 import type { CommandState } from '../../../src/server/node/contract.ts'
 import type { ForwardedProposal, ForwardRefused, PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import { maxUint48 } from '../../../src/server/peers/wire/header.ts'
 import type { AppendEntries } from '../../../src/server/raft/messages.ts'
 import { entry } from '../../tools/entries.ts'
+import { fc } from '../../tools/fast-check.ts'
 
 const uint48 = fc.nat({ max: 2 ** 31 - 1 }).map((n) => (n % 2 === 0 ? n : maxUint48 - n))
 const uint32 = fc.nat({ max: 2 ** 31 - 1 }).map((n) => (n % 2 === 0 ? n : 2 ** 32 - 1 - n))

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
-import fc from 'fast-check'
 import { encodeMessage } from '../../../src/server/peers/wire/codec.ts'
+import { fc } from '../../tools/fast-check.ts'
 import { messages } from './generated-messages.ts'
 import { plain } from './message-fixture.ts'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { KeyOrder } from '../../../src/server/store/key-order.ts'
+import { fc } from '../../tools/fast-check.ts'
 
 const giveWay = async () => {}
 

@@ -5,9 +5,9 @@
 // `LOGS=5000 npm test -- like-released` runs longer. `SEED=123 LOGS=1` replays the log that a failure names.
 
 import assert from 'node:assert/strict'
-import { randomInt } from 'node:crypto'
 import { test } from 'node:test'
 import { versionOfRelease } from '../../../scripts/harness/previous-release.ts'
+import { testSeed } from '../../../scripts/harness/test-seed.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { TableCommand } from '../../../src/server/store/commands/table-command.ts'
 import type { JobChange, Publication } from '../../../src/server/store/jobs/queues.ts'
@@ -19,7 +19,7 @@ import { textOf } from '../../tools/store/store-kit.ts'
 import { Reached } from './reached.ts'
 import { loadReleasedKit, type ReleasedKit, whyNoReleasedStore } from './released-store.ts'
 
-const firstSeed = Number(process.env.SEED ?? randomInt(2 ** 31))
+const firstSeed = Number(process.env.SEED ?? testSeed)
 const leastLogs = Number(process.env.LOGS ?? 12)
 /** A run continues until it has reached everything. Only a generator that has a gap needs this many logs. */
 const mostLogs = 400

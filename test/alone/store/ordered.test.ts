@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Ordered } from '../../../src/common/ordered.ts'
+import { fc } from '../../tools/fast-check.ts'
 import { Random } from '../../tools/random.ts'
 
 const ascending = (a: number, b: number) => a - b

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
 import { InvalidSnapshotError } from '../../../src/server/base/errors.ts'
 import { decodeStore, encodeStore } from '../../../src/server/store/snapshot.ts'
 import type { Store } from '../../../src/server/store/store.ts'
+import { fc } from '../../tools/fast-check.ts'
 import {
   change,
   commandOf,

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { maxDeletedKeys } from '../../../src/server/store/command.ts'
 import { entry } from '../../tools/entries.ts'
+import { fc } from '../../tools/fast-check.ts'
 import { change, commandOf, newStore, nextEntry, setOf, textOf } from '../../tools/store/store-kit.ts'
 
 const invalid = { ok: false, code: 'invalid-command' }

@@ -7,6 +7,7 @@ import { readdir, rm, stat } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import test from 'node:test'
 import { compiledPath } from '../../../scripts/build/compile.ts'
+import { testSeed } from '../../../scripts/harness/test-seed.ts'
 import { until } from '../../../scripts/harness/until.ts'
 import { exitCodes, FatalError } from '../../../src/server/base/errors.ts'
 import { systemClock } from '../../../src/server/node/wiring/system-clock.ts'
@@ -192,8 +193,7 @@ test('a process that writes nothing notices a failed disk when it refreshes its 
 })
 
 test('acknowledged entries survive repeated power failures, and EIO ends the process', { skip }, async (t) => {
-  const seed = Date.now() % 1_000_000
-  t.diagnostic(`seed ${seed}`)
+  const seed = testSeed
   const random = seeded(seed)
   const disk = await LoopDisk.make(t, 64)
   let acknowledged = { index: 0, term: 0 }

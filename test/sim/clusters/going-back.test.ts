@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { testSeed } from '../../../scripts/harness/test-seed.ts'
 import { type Host, Timeline } from './timeline.ts'
 
-const firstSeed = Number(process.env.SEED ?? Math.floor(Math.random() * 1_000_000))
+const firstSeed = Number(process.env.SEED ?? testSeed)
 const drawn = Array.from({ length: Number(process.env.HISTORIES ?? 2) }, (_, at) => firstSeed + at)
 
 const linesOf = ({ database }: Host, through = Number.POSITIVE_INFINITY) =>

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { parseExact } from '../../../../src/server/api/bodies/exact-body.ts'
 import { Refusal } from '../../../../src/server/api/http/problem.ts'
+import { fc } from '../../../tools/fast-check.ts'
 
 const space = fc.constantFrom('', '', ' ', '\r\n\t')
 const name = fc.constantFrom(

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { durationOf, showDuration, timeOf } from '../../../../src/server/api/http/fields.ts'
 import { limits } from '../../../../src/server/store/commands/limits.ts'
+import { fc } from '../../../tools/fast-check.ts'
 
 test('a duration may have several parts, and is never guessed', () => {
   for (const text of ['90s', '1.5m', '0h1m30s', '1m 30s', ' 90 s\r\n', '90000ms'])

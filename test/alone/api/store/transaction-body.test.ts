@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import { isUtf8 } from 'node:buffer'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Refusal } from '../../../../src/server/api/http/problem.ts'
 import { transactionOf } from '../../../../src/server/api/store/transaction-body.ts'
 import { maxJsonDepth } from '../../../../src/server/json/json.ts'
 import type { AddJob } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Transaction } from '../../../../src/server/store/commands/transaction.ts'
+import { fc } from '../../../tools/fast-check.ts'
 
 const nested = (levels: number) => '['.repeat(levels) + ']'.repeat(levels)
 const names = ['a', '1-2', 'finish', '-', 'a b', 'ü', 'a\\u0062', 'x'.repeat(101), 'x'.repeat(1025)]

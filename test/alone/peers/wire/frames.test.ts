@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { WriteBuffer } from '../../../../src/server/peers/links/write-buffer.ts'
 import { type Frame, FrameParser, frame, frameBytes, ProtocolError } from '../../../../src/server/peers/wire/frames.ts'
+import { fc } from '../../../tools/fast-check.ts'
 
 const limitBytes = 1024 * 1024
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
 import type { Entry, EntryFields } from '../../../../src/server/raft/entry.ts'
 import {
   decodeRecordAt,
@@ -10,6 +9,7 @@ import {
   RecordError,
   recordHeaderBytes,
 } from '../../../../src/server/storage/log/record.ts'
+import { fc } from '../../../tools/fast-check.ts'
 
 const sample: EntryFields = {
   index: 7,

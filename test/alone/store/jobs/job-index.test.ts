@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { type Job, noDetails, noRuns } from '../../../../src/server/store/jobs/job.ts'
 import { JobIndex } from '../../../../src/server/store/jobs/job-index.ts'
+import { fc } from '../../../tools/fast-check.ts'
 
 const ids = ['5-1', '6-1', '6-01', '1', '5-2', '5-1025', '5-1048577', '5-1000000001', 'a', 'b', '5-0']
 

@@ -3,13 +3,16 @@
 
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { testSeed } from '../../../../scripts/harness/test-seed.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import type { ApplicationState } from '../../../tools/cluster/application/main.ts'
 import { type ServerEvent, serverEvents } from '../../../tools/cluster/event-stream.ts'
 import { type Machine, type Machines, settled, startMachines } from '../../../tools/cluster/machines.ts'
 import { faultsOf } from '../../../tools/cluster/verdict.ts'
 import { type Attempt, post, Writers } from '../../../tools/cluster/writers.ts'
+import { Random } from '../../../tools/random.ts'
 
+const random = new Random(testSeed)
 let machines: Machines
 /** The writers of all tests, because the applications keep every effect. */
 const writersSoFar: Writers[] = []
@@ -57,7 +60,7 @@ describe('a watcher of a real cluster', () => {
 
   it('reads every command once and in order, and continues at another node with Last-Event-ID after a kill', async () => {
     const writers = startWriters('watched', (write) => {
-      const { sidecar } = machines.nodes[Math.floor(Math.random() * machines.nodes.length)] as Machine
+      const { sidecar } = random.pick(machines.nodes)
       return post(`${sidecar.apiUrl}/v1/commands?timeout=3s`, write)
     })
     const seen: ServerEvent[] = []
@@ -91,7 +94,7 @@ describe('applications that route by GET /v1/leader', () => {
     const takenBy = new Set<string>()
     const writers = startWriters('routed', async (write) => {
       const running = machines.nodes.filter(({ application }) => application.isRunning)
-      const taking = running[Math.floor(Math.random() * running.length)]
+      const taking = running[random.integer(running.length)]
       if (taking === undefined) return 'no application is running'
       const answer = await post(`${taking.application.url}/routed-writes`, write, 15_000)
       if (typeof answer !== 'string') takenBy.add(taking.id)

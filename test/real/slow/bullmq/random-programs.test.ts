@@ -10,6 +10,7 @@ import { createRedisBackend } from 'bullmq'
 import { Redis } from 'ioredis'
 import { startRedis } from '../../../../scripts/bench/redis.ts'
 import { ClusterProcesses } from '../../../../scripts/harness/processes.ts'
+import { testSeed } from '../../../../scripts/harness/test-seed.ts'
 import { until } from '../../../../scripts/harness/until.ts'
 import { useSidecar } from '../../../../src/js/bullmq/bullmq.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
@@ -20,7 +21,7 @@ import { Side } from '../../../tools/bullmq/random/side.ts'
 import { Random } from '../../../tools/random.ts'
 
 const { SEED, SEEDS = SEED === undefined ? 4 : 1 } = process.env
-const seeds = Array.from({ length: Number(SEEDS) }, (_, at) => Number(SEED ?? 1) + at)
+const seeds = Array.from({ length: Number(SEEDS) }, (_, at) => Number(SEED ?? testSeed) + at)
 /** Reading all jobs costs more than a call, so only a replay does it each time. */
 const callsPerView = seeds.length === 1 ? 1 : 4
 /** Programs share the waits for the crowded store. */

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Quotes } from '../../../../../src/server/node/application/quotes.ts'
 import { forEachHash, hashChunkBytes, ResultHashes } from '../../../../../src/server/node/application/result-hashes.ts'
 import { entry } from '../../../../tools/entries.ts'
+import { fc } from '../../../../tools/fast-check.ts'
 
 /** The log of a real cluster begins far beyond 32 bits. */
 const base = 2 ** 45 + 100

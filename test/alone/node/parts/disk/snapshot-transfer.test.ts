@@ -4,10 +4,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { InvalidSnapshotError, StorageFullError } from '../../../../../src/server/base/errors.ts'
 import { chunkBytes, type SnapshotSender, windowBytes } from '../../../../../src/server/node/disk/snapshot-sender.ts'
 import type { SnapshotAck, SnapshotChunk, SnapshotOffer } from '../../../../../src/server/node/peer-messages.ts'
+import { fc } from '../../../../tools/fast-check.ts'
 import { isSame } from '../../../../tools/node/fake-shelf.ts'
 import { ManualClock } from '../../../../tools/node/fakes.ts'
 import { bodyOf, metadataAt, ReceiverBench, repeatAfterMs, SenderBench, settle } from './transfer-kit.ts'

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
 import { StorageFullError } from '../../../../../src/server/base/errors.ts'
 import { KnownPeers, maxKnownPeers } from '../../../../../src/server/node/members/known-peers.ts'
 import type { KnownPeerStore, Run, Standing } from '../../../../../src/server/node/ports.ts'
+import { fc } from '../../../../tools/fast-check.ts'
 import { ManualClock } from '../../../../tools/node/fakes.ts'
 
 /** A run whose ID follows from its number. `others` gives other IDs, as for processes of a copied directory. */

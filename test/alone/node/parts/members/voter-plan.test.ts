@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { type Observed, planChanges } from '../../../../../src/server/node/members/voter-plan.ts'
 import { type Configuration, type Member, voterIds, voterLimits } from '../../../../../src/server/raft/configuration.ts'
 import { changed } from '../../../../../src/server/raft/membership.ts'
+import { fc } from '../../../../tools/fast-check.ts'
 
 const dayMs = 86_400_000
 const healthy = { state: 'ready', zone: null, leads: false, isLeaving: false, isSteady: true, isChosen: false } as const

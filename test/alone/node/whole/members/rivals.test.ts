@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { exitCodes, ProposalError } from '../../../../../src/server/base/errors.ts'
 import { couldBeWeaker, isStronger, type Strength } from '../../../../../src/server/node/members/rivals.ts'
 import type { ClusterState, Visited } from '../../../../../src/server/node/ports.ts'
+import { fc } from '../../../../tools/fast-check.ts'
 import {
   command,
   type KitSetup,

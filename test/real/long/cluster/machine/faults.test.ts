@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { testSeed } from '../../../../../scripts/harness/test-seed.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { patiently, Stage } from '../../../../tools/cluster/machine/stage.ts'
@@ -12,7 +13,7 @@ import { Random } from '../../../../tools/random.ts'
 import type { Order } from './shop.ts'
 import { Customers, Shops } from './shops.ts'
 
-const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 1_000_000))
+const seed = Number(process.env.SEED ?? testSeed)
 const random = new Random(seed)
 const often = { SNAPSHOT_THRESHOLD: '40', MAX_LOG_ENTRIES: '20', SEGMENT_BYTES: '64KiB', MAX_COMMAND_BYTES: '4KiB' }
 

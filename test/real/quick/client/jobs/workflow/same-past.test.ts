@@ -7,6 +7,7 @@
 
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { testSeed } from '../../../../../../scripts/harness/test-seed.ts'
 import { type Client, type Job, type JobContext, JobError } from '../../../../../../src/js/client/client.ts'
 import { nextTurn } from '../../../../../../src/js/client/clock.ts'
 import { type TransactionResponse, Transactions } from '../../../../../../src/js/client/transactions.ts'
@@ -44,7 +45,8 @@ interface Run {
   see(event: string): void
 }
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env.REPLAY_SEEDS ?? '1-8').split('-').map(Number)
+const seedRange = process.env.REPLAY_SEEDS ?? `${testSeed}-${testSeed + 7}`
+const [firstSeed = testSeed, lastSeed = firstSeed] = seedRange.split('-').map(Number)
 
 test('every run of a random handler sees the same past, through crashes and deployments', (t) => runSeeds(t, {}))
 
