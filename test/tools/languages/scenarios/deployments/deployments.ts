@@ -3,6 +3,7 @@
 // timing.
 
 import assert from 'node:assert/strict'
+import { testSeed } from '../../../../../scripts/harness/test-seed.ts'
 import { Random } from '../../../random.ts'
 import type { Scenarios } from '../../scene.ts'
 import { pathOf } from './programs.ts'
@@ -20,7 +21,7 @@ const maxLastRounds = 30
 
 export const deployments: Scenarios = {
   async 'random handlers with a version keep to one path through deployments and crashes'(s) {
-    const first = Number(process.env.SEED ?? 1)
+    const first = Number(process.env.SEED ?? testSeed)
     for (let seed = first; seed < first + Number(process.env.RUNS ?? 1); seed++) {
       s.t.diagnostic(`SEED=${seed}`)
       const site = new Site(s, `${s.name}-${seed}`, new Random(seed))

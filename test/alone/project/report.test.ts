@@ -1,0 +1,54 @@
+// The report of `npm test`, from the events of a real runner.
+
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { promisify } from 'node:util'
+import { compileText } from '../../../scripts/build/compile.ts'
+
+/** The body of each test file. */
+const bodies = {
+  passes: `it('passes', (t) => { console.error('harmless'); t.diagnostic('harmless') })
+    it('needs root', { skip: 'root is needed' }, () => {})`,
+  fails: `describe('a sum', () => it('is right', (t) => {
+    console.error('the cause'); t.diagnostic('a hint'); throw new Error('wrong sum') }))`,
+  exits: `it('exits', () => { console.error('last words'); process.exit(3) })`,
+  throws: `throw new Error('cannot load')`,
+  late: `it('throws later', () => { setTimeout(() => { throw new Error('too late') }, 1) })`,
+}
+
+test('the report shows each failure with its output and its replay, and hides the output of other processes', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'raft-report-'))
+  t.after(() => rm(directory, { recursive: true }))
+  const programs = new Map<string, readonly string[]>()
+  for (const [name, body] of Object.entries(bodies)) {
+    const program = join(directory, `${name}.mjs`)
+    await writeFile(program, `import { describe, it } from 'node:test'\ndescribe('${name}.ts', () => { ${body} })`)
+    programs.set(program, [`${name}.ts`])
+  }
+  const runner = await compileText(
+    'report-runner',
+    `import { run } from 'node:test'
+    import { Report } from './scripts/test/report.ts'
+    const programs = new Map(JSON.parse(process.argv[2]))
+    const report = new Report(programs, 7)
+    for await (const event of run({ files: [...programs.keys()] })) process.stdout.write(report.add(event, 0))
+    process.stdout.write(report.summary())
+    process.exitCode = 0`,
+  )
+  // With the variables of this process, the runner would take itself for a test file.
+  const { stdout } = await promisify(execFile)(process.execPath, [runner, JSON.stringify([...programs])], { env: {} })
+  t.diagnostic(stdout)
+  assert.match(stdout, /✖ fails\.ts › a sum › is right\n {2}Error: wrong sum\n +at .*fails\.mjs/)
+  for (const text of ['| the cause', 'Note: a hint', 'code 3', '| last words', 'cannot load', 'too late'])
+    assert.ok(stdout.includes(text), text)
+  for (const name of ['fails', 'exits', 'throws', 'late'])
+    assert.ok(stdout.includes(`Replay: TEST_SEED=7 npm test -- ${name}.ts\n`), name)
+  assert.doesNotMatch(stdout, /harmless/)
+  assert.match(stdout, /5 of 5 processes have ended/)
+  assert.match(stdout, /1 × root is needed \(passes\.ts\)/)
+  assert.match(stdout, /\n2 passed, 4 failed, 1 skipped\n$/)
+})
