@@ -17,6 +17,9 @@ import { Report } from './test/report.ts'
 /** Most test processes wait for timers and for other processes. With fewer of them, cores would be idle. */
 const concurrency = availableParallelism() + 3
 
+/** A file of simulations takes about as long as this many other files. */
+const filesPerSimulation = 20
+
 const isVerbose = process.argv.includes('--verbose')
 const parts = process.argv.slice(2).filter((part) => part !== '--verbose')
 
@@ -37,7 +40,7 @@ for (const file of files) {
   groups.set(group, [...(groups.get(group) ?? []), file])
 }
 // Simulations and large groups take longest, so they start first. Otherwise the last of them would run alone.
-const weightOf = (name: string) => (name.startsWith('test/sim/') ? files.length : (groups.get(name)?.length ?? 0))
+const weightOf = (name: string) => (name.startsWith('test/sim/') ? filesPerSimulation : (groups.get(name)?.length ?? 0))
 const names = [...groups.keys()].sort((a, b) => weightOf(b) - weightOf(a))
 
 console.log(`Running ${files.length} test files with TEST_SEED=${testSeed}. Add --verbose to list every test.`)

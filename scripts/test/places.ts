@@ -11,14 +11,17 @@ export interface TestPlace {
   readonly group: string
 }
 
+/** The files of such a folder load the same code, so they share a process. Its slow files share another one. */
+const sharedSubjects = /^test\/((alone|real\/quick)\/[^/]+|real\/slow\/(cli|client)(?=\/))/
+
 /** Throws for a file outside of the three kinds of tests. */
 export function placeOf(file: string): TestPlace {
   if (!/^test\/(alone|sim|real\/(quick|slow|long))\//.test(file))
     throw new Error(`Cannot tell how ${file} runs: move it into one of the folders that test/README.md lists`)
-  const option = file.includes('/long/') ? '--long' : file.startsWith('test/real/slow/') ? '--slow' : null
+  const option = file.includes('/long/') ? '--long' : file.includes('/slow/') ? '--slow' : null
   const isQuiet = file.includes('/quiet/')
-  // These files are many and short, so a process for each would take longer than their tests.
-  const subject = /^test\/(alone|real\/quick)\/[^/]+/.exec(file)?.[0]
-  const group = subject === undefined || option !== null || isQuiet ? file : subject
+  const subject = sharedSubjects.exec(file)?.[0]
+  const hasOwnProcess = subject === undefined || option === '--long' || isQuiet
+  const group = hasOwnProcess ? file : option === '--slow' ? `${subject}/slow` : subject
   return { option, isQuiet, isReal: file.startsWith('test/real/'), group }
 }

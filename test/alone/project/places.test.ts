@@ -6,7 +6,10 @@ test('the folders of a test decide which command runs it, and whether it shares 
   for (const [file, option, isQuiet, group = file] of [
     ['test/alone/store/jobs/a.test.ts', null, false, 'test/alone/store'],
     ['test/alone/store/long/a.test.ts', '--long', false],
+    ['test/alone/store/jobs/slow/a.test.ts', '--slow', false, 'test/alone/store/slow'],
     ['test/sim/disks/a.test.ts', null, false],
+    ['test/sim/disks/slow/a.test.ts', '--slow', false],
+    ['test/real/slow/client/jobs/a.test.ts', '--slow', false, 'test/real/slow/client/slow'],
     ['test/real/quick/cli/a.test.ts', null, false, 'test/real/quick/cli'],
     ['test/real/quick/a.test.ts', null, false],
     ['test/real/quick/quiet/a.test.ts', null, true],

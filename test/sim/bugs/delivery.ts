@@ -59,7 +59,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'return hasAbsent || store',
       'return store',
     ),
-    directed: 'test/sim/absent-listeners.test.ts: the log is kept from the first command',
+    directed: 'test/sim/slow/absent-listeners.test.ts: the log is kept from the first command',
   },
   {
     ...bug(
@@ -68,7 +68,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       "isNew ? 'newest' : 'held'",
       "isNew ? 'newest' : 'newest'",
     ),
-    directed: 'test/sim/absent-listeners.test.ts: the log is kept from the first command',
+    directed: 'test/sim/slow/absent-listeners.test.ts: the log is kept from the first command',
   },
   {
     ...bug(
@@ -77,15 +77,15 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'return base <= lull.through || index >= this.#commandsEnd',
       'return false',
     ),
-    directed: 'test/sim/absent-listeners.test.ts: a listener that returns before the first command',
+    directed: 'test/sim/slow/absent-listeners.test.ts: a listener that returns before the first command',
   },
   {
     ...bug('permanent member departs', 'server/node/members/voter-plan.ts', ' && !member.isPermanent', ''),
-    directed: 'test/sim/absent-listeners.test.ts: a permanent member stays listed',
+    directed: 'test/sim/slow/absent-listeners.test.ts: a permanent member stays listed',
   },
   {
     ...bug('listener departs in silence', 'server/node/members/departures.ts', '[...departed, ...lost]', 'lost'),
-    directed: 'test/sim/absent-listeners.test.ts: every node warns of a departed listener',
+    directed: 'test/sim/slow/absent-listeners.test.ts: every node warns of a departed listener',
   },
   {
     ...bug(
@@ -94,7 +94,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'reported ?? this.#recordedIndexOf(id)',
       'reported ?? Infinity',
     ),
-    directed: 'test/sim/listeners.test.ts: the log stays for an absent member across restarts',
+    directed: 'test/sim/slow/listeners.test.ts: the log stays for an absent member across restarts',
   },
   {
     ...bug(
@@ -103,7 +103,7 @@ export const deliveryBugs: readonly PlantedBug[] = [
       'isMissed: missed === 1',
       'isMissed: false',
     ),
-    directed: 'test/sim/listeners.test.ts: a nearly full disk frees the log',
+    directed: 'test/sim/slow/listeners.test.ts: a nearly full disk frees the log',
   },
   {
     ...bug('cut snapshot accepted', 'server/delivery/http/end-mark.ts', 'if (tail.equals(wanted))', 'if (true)'),

@@ -9,7 +9,7 @@ const [until, replay, restoration] = [
 ]
 
 function goingBack(title: string, ...planted: readonly PlantedBug[]): readonly PlantedBug[] {
-  return planted.map((each) => ({ ...each, directed: `test/sim/clusters/going-back.test.ts: ${title}` }))
+  return planted.map((each) => ({ ...each, directed: `test/sim/clusters/slow/going-back.test.ts: ${title}` }))
 }
 
 export const foundingBugs: readonly PlantedBug[] = [

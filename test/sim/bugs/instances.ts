@@ -10,7 +10,7 @@ const ownResults = 'server/node/application/own-results.ts'
 const loop = 'server/delivery/loop/loop.ts'
 
 function shownBy(
-  file: 'versions' | 'differences' | 'repairs' | 'copies' | 'replayed-digests',
+  file: 'versions' | 'slow/differences' | 'slow/repairs' | 'slow/copies' | 'replayed-digests',
   title: string,
   planted: PlantedBug,
 ): PlantedBug {
@@ -154,22 +154,22 @@ const comparisonBugs: readonly PlantedBug[] = [
     bug('digests of all versions compared', duties, 'version === wanted && digest !== null', 'digest !== null'),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'two voters that differ are both named',
     bug('one voter outvotes another', comparer, '.length >= majorityOf(voters)', '.length >= 1'),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'the result of a former voter outvotes no instance',
     bug('former voter outvotes', comparer, 'ids.filter((id) => voters.includes(id)).length', 'ids.length'),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'the vote of a former voter makes no wrong result that of a majority',
     bug('votes of a former voter kept', comparer, 'if (index !== null) this.#askAgainFrom(index)', ''),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a finding names the first command that differs',
     bug(
       'dissent never reported',
@@ -179,17 +179,17 @@ const comparisonBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a finding names the first command that differs',
     bug('finding names the last command', comparer, 'const [index] = indexes', 'const index = indexes.at(-1)'),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'digests find a wrong state that reaches no result',
     bug('digests never judged', findings, 'for (const verdict of facts.verdicts) followDigests(records, verdict)', ''),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'an instance that is not deterministic gets a finding',
     bug(
       'instance set aside without its promise',
@@ -199,12 +199,12 @@ const comparisonBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'no instance is set aside when half of the running ones would be',
     bug('half of the instances set aside', findings, 'remaining > Math.max(wrongCount, 1)', 'true'),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a replay with changed rules stops',
     bug(
       'replay not compared',
@@ -214,7 +214,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a replay with changed rules stops',
     bug(
       'stop of a replay lost in a crash',
@@ -224,7 +224,7 @@ const comparisonBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'an idle cluster appends nothing',
     bug(
       'digests asked for again and again',
@@ -262,7 +262,7 @@ const comparisonBugs: readonly PlantedBug[] = [
 
 const setAsideBugs: readonly PlantedBug[] = [
   shownBy(
-    'differences',
+    'slow/differences',
     'a leader stops sending its snapshot when it is set aside',
     bug(
       'set-aside instance sends snapshots',
@@ -272,7 +272,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a leader that is set aside refuses commands',
     bug(
       'set-aside instance gives backups',
@@ -282,7 +282,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a node that is set aside gives its kept results to no other member',
     bug(
       'set-aside instance shares kept results',
@@ -292,7 +292,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'requests that wait when their node is set aside',
     bug(
       'set-aside instance answers barriers',
@@ -302,7 +302,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'requests that wait when their node is set aside',
     bug(
       'set-aside instance gives results',
@@ -312,7 +312,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a node that is set aside refuses a batch with a command as a whole',
     bug(
       'set-aside node takes a part of a batch',
@@ -322,17 +322,17 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a batch that waits when its node is set aside',
     bug('batch keeps wrong results', 'server/node/writes/routing.ts', 'tickets[at] = gate.ticket', 'void at'),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a batch that outlasts a finding',
     bug('gate forgets that it was closed', gate, ' || ticket !== this.#closedTurns', ''),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'the download of a backup ends',
     bug(
       'set-aside instance finishes a backup',
@@ -342,7 +342,7 @@ const setAsideBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'differences',
+    'slow/differences',
     'a leader that is set aside refuses commands',
     bug(
       'set-aside instance keeps leading',
@@ -355,7 +355,7 @@ const setAsideBugs: readonly PlantedBug[] = [
 
 const repairBugs: readonly PlantedBug[] = [
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a node notices at the start of a repair that its application has lost commands',
     bug(
       'restart missed at the start of a repair',
@@ -365,7 +365,7 @@ const repairBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair survives a power loss of any member',
     bug(
       'repair restores its own snapshot',
@@ -375,7 +375,7 @@ const repairBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair replaces the state, the snapshot and the kept results',
     bug(
       'repair replaces only the snapshot',
@@ -385,12 +385,12 @@ const repairBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair replaces the state, the snapshot and the kept results',
     bug('repair saves no state', 'server/storage/replaced-states.ts', 'await writer.write(part)', 'void part'),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair survives a power loss of any member',
     bug(
       'repair saves the new state after a crash',
@@ -400,17 +400,17 @@ const repairBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair replaces the state, the snapshot and the kept results',
     bug('repair keeps the wrong results', 'server/delivery/delivery.ts', 'this.#results.clear()', ''),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair replaces the state, the snapshot and the kept results',
     bug('finding outlasts its repair', findings, 'records.clear(member, facts.index)', ''),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair helps an application that refuses',
     bug(
       'repair refused after a failed restore',
@@ -420,7 +420,7 @@ const repairBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'repairs',
+    'slow/repairs',
     'a repair helps an application that refuses',
     bug(
       'repair waits after a failed restore',
@@ -433,7 +433,7 @@ const repairBugs: readonly PlantedBug[] = [
 
 const copyBugs: readonly PlantedBug[] = [
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy of a disputed state outvotes no',
     bug(
       'copy inherits nothing',
@@ -443,17 +443,17 @@ const copyBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy of a disputed state outvotes no',
     bug('results of a copy counted', comparer, '!hasInheritedFinding(store.application, id)', 'true'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a finding follows a snapshot that is passed on',
     bug('sender taken for the source of a copy', 'server/node/application/copies.ts', 'takenBy ?? ', ''),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a node saves the state that a disputed one',
     bug(
       'copy replaces an unsaved state',
@@ -463,47 +463,47 @@ const copyBugs: readonly PlantedBug[] = [
     ),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy outvotes no instance that finds',
     bug('earlier copy outvotes', findings, '!before?.isOutvoted && restsOnCopies', 'false && restsOnCopies'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy outvotes no instance that finds',
     bug('vote of a repaired copy outvotes', findings, 'return facesCopies || ', 'return '),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy outvotes no instance that finds',
     bug('later finding misses the copy', findings, 'if (finding === before) continue', 'continue'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'the first digest of a copy',
     bug('digest of a copy counted', 'server/node/members/digest-tally.ts', '=> !isCopy', '=> true'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy of an undisputed state is a witness',
     bug('copy never confirmed', findings, 'records.settleCopy(id, index)', ''),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a source and its copy get a finding too',
     bug('source with a copy has no finding', findings, 'if (facts.voters.includes(id)) for', 'if (false) for'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a copy of a disputed state gives no vote',
     bug('copy offers its results', comparer, 'hasInheritedFinding(store.application, options.id)', 'false'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a leader that is set aside withholds its snapshot until',
     bug('writes stop for lack of a copy', gate, 'Math.min(committedMs, otherSourceMs)', 'otherSourceMs'),
   ),
   shownBy(
-    'copies',
+    'slow/copies',
     'a leader that is set aside withholds its snapshot until',
     bug(
       'set-aside state sent as a needless copy',

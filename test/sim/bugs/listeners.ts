@@ -6,7 +6,7 @@ const listener = 'server/delivery/listener/listener.ts'
 const named = 'server/delivery/listener/named-position.ts'
 
 function inScene(title: string, planted: PlantedBug): PlantedBug {
-  return { ...planted, directed: `test/sim/listeners.test.ts: ${title}` }
+  return { ...planted, directed: `test/sim/slow/listeners.test.ts: ${title}` }
 }
 
 export const listenerBugs: readonly PlantedBug[] = [

@@ -33,7 +33,10 @@ export const roomBugs: readonly PlantedBug[] = withSessions([
       'this.sizeBytes > this.maxBytes * roomLevels.short',
       'this.sizeBytes > 0',
     ),
-  ].map((planted) => ({ ...planted, directed: 'test/sim/coordination/backlog.test.ts: random backlogs of families' })),
+  ].map((planted) => ({
+    ...planted,
+    directed: 'test/sim/coordination/slow/backlog.test.ts: random backlogs of families',
+  })),
   ...inStoreTest('room', 'above 17/16 of the limit, a queue with a sleeping job', [
     bug('backlog: new jobs are not held', room, 'jobs.begun.holding > 0 && this.#store.isShort', 'false'),
   ]),

@@ -50,7 +50,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#whenRoom(() => this.#metafile.save(hardState))\n',
       'await this.#log.append(group.entries, () => Math.min(...this.#pending.map((each) => each.replacesFrom)))\n      await this.#whenRoom(() => this.#metafile.save(hardState))\n      group.entries.length = 0\n',
     ),
-    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/slow/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -110,7 +110,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await fill(file)\n    await file.sync()',
       'await fill(file)',
     ),
-    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/slow/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   // Snapshots and what leaves the log (§7)
   {
@@ -120,7 +120,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#snapshots.install(group.snapshot.lastIncluded)\n      await this.#log.beginAfter(group.snapshot.lastIncluded)',
       'await this.#log.beginAfter(group.snapshot.lastIncluded)\n      await this.#snapshots.install(group.snapshot.lastIncluded)',
     ),
-    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/slow/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -129,7 +129,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#log.beginAfter(group.snapshot.lastIncluded)\n    }',
       '}',
     ),
-    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/slow/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -138,7 +138,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'return snapshot === null || contents.termAt(snapshot.index) === snapshot.term',
       'return true',
     ),
-    directed: 'test/alone/storage/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
+    directed: 'test/alone/storage/slow/crash.test.ts: loses nothing acknowledged, and recovered data is durable',
   },
   {
     ...bug(
@@ -224,7 +224,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'await this.#options.space.retry(error, bytes.length, () => this.#file.write(bytes, offset))',
       'void error',
     ),
-    directed: 'test/real/quick/full-disk.test.ts: the storage continues after the disk was full for a moment',
+    directed: 'test/real/slow/storage/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
   {
     ...bug(
@@ -233,7 +233,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'if (!isDiskFull(error)) throw error\n    this.#needs++',
       'if (error) throw error\n    this.#needs++',
     ),
-    directed: 'test/real/quick/full-disk.test.ts: the storage continues after the disk was full for a moment',
+    directed: 'test/real/slow/storage/full-disk.test.ts: the storage continues after the disk was full for a moment',
   },
   bug(
     'disk full in spite of past segments',
@@ -254,7 +254,7 @@ export const storageBugs: readonly PlantedBug[] = [
       'for (const wake of woken) wake()',
       'for (const wake of woken.slice(1)) wake()',
     ),
-    directed: 'test/real/quick/full-disk.test.ts: saves wait for room when the disk stays full',
+    directed: 'test/real/slow/storage/full-disk.test.ts: saves wait for room when the disk stays full',
   },
   {
     ...bug(

@@ -37,7 +37,7 @@ export class Isolation implements Watcher {
     }
   }
 
-  /** Only a leader may send its snapshot so that writes continue, and only after a wait. See copies.test.ts. */
+  /** Only a leader may send its snapshot so that writes continue, and only after a wait. See slow/copies.test.ts. */
   #hasLedForLong({ id, node }: Member): boolean {
     const { world, profile } = this.#site
     const forMs = world.trueMs - (this.#setAsideMs.get(id) ?? world.trueMs)

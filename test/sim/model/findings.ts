@@ -138,7 +138,7 @@ export const sessionSituations = [
   'snapshot with locks and jobs installed',
 ] as const
 
-/** Few random histories reach these, so coordination/backlog.test.ts demands them. */
+/** Few random histories reach these, so coordination/slow/backlog.test.ts demands them. */
 export const backlogSituations = [
   'begun job passed a held one',
   'attempt gave way to the lead',

@@ -67,7 +67,7 @@ export class NodeProxy {
         this.losesAnswerTo = null
         losesAnswer = true
       }
-      // Like most HTTP proxies, it drops the upgrade to a channel. test/real/quick/client/channel disturbs channels.
+      // Like most HTTP proxies, it drops the upgrade to a channel. test/real/slow/client/channel disturbs channels.
       const asksForChannel = String(chunk).startsWith('GET /v1/channel ')
       node.write(asksForChannel ? String(chunk).replace(/^upgrade: .*\r\n/im, '') : chunk)
     })

@@ -24,7 +24,7 @@ export const untrueStatuses: readonly PlantedBug[] = [
     'new SymptomKeeper(options, parts.symptoms),',
     '',
   ),
-].map((each) => ({ ...each, directed: 'test/sim/status/truth.test.ts: the status shows' }))
+].map((each) => ({ ...each, directed: 'test/sim/status/long/truth.test.ts: the status shows' }))
 
 export const nodeStatusBugs: readonly PlantedBug[] = [
   ...untrueStatuses,

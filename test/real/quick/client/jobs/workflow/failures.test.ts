@@ -6,7 +6,7 @@ import { until } from '../../../../../../scripts/harness/until.ts'
 import { since } from '../../../../../../src/common/cluster-version.ts'
 import { deferred } from '../../../../../../src/js/client/calls/waiting.ts'
 import { JobError } from '../../../../../../src/js/client/client.ts'
-import { failing, shareNode, startOwnNode } from './workflow-kit.ts'
+import { failing, shareNode, startOwnNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
 const start = shareNode()
 const once = { attempts: 1 }

@@ -7,7 +7,7 @@ import { deferred } from '../../../../../../src/js/client/calls/waiting.ts'
 import type { JobHandler, WorkOptions } from '../../../../../../src/js/client/client.ts'
 import { nextTurn } from '../../../../../../src/js/client/clock.ts'
 import { Patience, placeOf } from '../../../../../../src/js/client/jobs/workflow/patience.ts'
-import { shareNode } from './workflow-kit.ts'
+import { shareNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
 const sceneOf = shareNode()
 type Scene = ReturnType<typeof sceneOf>

@@ -6,7 +6,7 @@ import { until } from '../../../../../../scripts/harness/until.ts'
 import { deferred } from '../../../../../../src/js/client/calls/waiting.ts'
 import { nextTurn } from '../../../../../../src/js/client/clock.ts'
 import { Order } from '../../../../../../src/js/client/jobs/workflow/order.ts'
-import { shareNode } from './workflow-kit.ts'
+import { shareNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
 const start = shareNode()
 

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { until } from '../../../../../../scripts/harness/until.ts'
 import { type JobContext, JobError } from '../../../../../../src/js/client/client.ts'
 import { ignoreRejections } from '../../../../../../src/js/client/jobs/workflow/stray-rejections.ts'
-import { shareNode } from './workflow-kit.ts'
+import { shareNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 
 const start = shareNode()
 const day = { timeout: '1d' } as const

@@ -1,0 +1,259 @@
+// Random handlers with a crash around every save: each run sees a beginning of what the last run sees.
+// Further jobs meet errors that are not saved, or a deployment before each run. An unhandled rejection fails the test.
+//
+// A seed determines a handler. The first job of a seed has no crash, and counts the saves. Then one job crashes before
+// each save arrives, and one before its answer does. The seed does not determine the timing of the connection, so a
+// rare failure may need several runs. `REPLAY_SEEDS=1-300 npm test -- same-past` runs more seeds.
+
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { testSeed } from '../../../../../../scripts/harness/test-seed.ts'
+import { type Client, type Job, type JobContext, JobError } from '../../../../../../src/js/client/client.ts'
+import { nextTurn } from '../../../../../../src/js/client/clock.ts'
+import { type TransactionResponse, Transactions } from '../../../../../../src/js/client/transactions.ts'
+import { startOwnNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
+import { Random } from '../../../../../tools/random.ts'
+
+const calls = ['step', 'step', 'step', 'tries', 'nested', 'sleep', 'message', 'choice', 'children'] as const
+const combinations = ['race', 'race', 'any', 'all', 'allSettled', 'sequence', 'sequence', 'late'] as const
+
+type Part = { readonly name: string; readonly hops: number } & (
+  | { readonly kind: (typeof calls)[number] }
+  | { readonly kind: (typeof combinations)[number]; readonly parts: readonly Part[] }
+)
+
+/** One job. */
+interface Trial {
+  readonly root: Part
+  /** `flaky`: steps throw errors that are not saved. `deployed`: each run has other extra steps, and nothing races. */
+  readonly code: 'steady' | 'flaky' | 'deployed'
+  readonly random: Random
+  readonly crash: { readonly atSave: number; readonly arrives: boolean } | null
+  /** What each run has seen. */
+  readonly runs: string[][]
+  saves: number
+  /** The token of the attempt that has crashed. */
+  crashed?: number
+}
+
+interface Run {
+  readonly raft: Client
+  readonly code: Trial['code']
+  readonly job: Job
+  readonly context: JobContext
+  readonly random: Random
+  see(event: string): void
+}
+
+const seedRange = process.env.REPLAY_SEEDS ?? `${testSeed}-${testSeed + 7}`
+const [firstSeed = testSeed, lastSeed = firstSeed] = seedRange.split('-').map(Number)
+
+test('every run of a random handler sees the same past, through crashes and deployments', (t) => runSeeds(t, {}))
+
+test('a random handler with a version is never held while its code is unchanged', (t) => runSeeds(t, { version: 2 }))
+
+async function runSeeds(t: TestContext, declared: { readonly version?: number }): Promise<void> {
+  const { raft, queue, pass, errors, reported } = await startOwnNode(t)
+  const trials = new Map<string, Trial>()
+  const childRandom = new Random(firstSeed)
+  interceptSaves(t, trials)
+  raft.queue('parts').work(() => outcomeOf(childRandom), { slots: 50 })
+  queue.work((job, context) => handle(raft, trials.get(job.id) ?? assert.fail(), job, context), {
+    slots: 50,
+    ...declared,
+  })
+
+  async function run(seed: number, code: Trial['code'], crashes: readonly Trial['crash'][]): Promise<Trial[]> {
+    const root = partOf(new Random(seed), 0, 'n')
+    const ends = crashes.map(async (crash) => {
+      const id = `seed ${seed}, ${code}, crash ${JSON.stringify(crash)}`
+      const trial: Trial = { root, code, crash, random: new Random(seed), runs: [], saves: 0 }
+      trials.set(id, trial)
+      await queue.add(null, { id, attempts: 1 })
+      await queue.result(id)
+      const last = trial.runs.at(-1) ?? []
+      for (const seen of trial.runs) {
+        if (code === 'steady') assert.deepEqual(seen, last.slice(0, seen.length), `Another past with ${id}`)
+        if (code === 'deployed')
+          for (const event of seen) assert(last.includes(event), `Another path with ${id}: ${event}`)
+      }
+      return trial
+    })
+    return await whileTimePasses(Promise.all(ends))
+  }
+
+  /** An operator also retries failed children, whose parents may have seen them fail. */
+  async function whileTimePasses<Value>(promise: Promise<Value>): Promise<Value> {
+    let isOver = false
+    const ending = promise.finally(() => {
+      isOver = true
+    })
+    ending.catch(() => {})
+    while (!isOver) {
+      await Promise.all([pass(childRandom.pick([5, 20, 100])), raft.queue('parts').retryAll()])
+      assert.deepEqual(reported('job-held'), [], `A job was held, at the latest ${[...trials.keys()].at(-1)}`)
+    }
+    return await ending
+  }
+
+  let crashed = 0
+  let warnings = 0
+  for (let seed = firstSeed; seed <= lastSeed; seed++) {
+    const [whole] = await run(seed, 'steady', [null])
+    const saves = Array.from({ length: whole?.saves ?? 0 }, (_, atSave) => atSave)
+    const crashes = saves.flatMap((atSave) => [false, true].map((arrives) => ({ atSave, arrives })))
+    crashed += (await run(seed, 'steady', crashes)).filter((trial) => trial.crashed !== undefined).length
+    await run(seed, 'flaky', [null, ...crashes.slice(-2)])
+    assert.deepEqual(reported('step-passed-by'), [], `Unchanged code has warned with seed ${seed}`)
+    if (declared.version !== undefined) continue
+    await run(seed, 'deployed', [null, ...crashes.slice(-2)])
+    assert.doesNotMatch(reported('step-passed-by').join(), /"n\d/, `A step that stayed was named with seed ${seed}`)
+    warnings += reported('step-passed-by').length
+    errors.length = 0
+  }
+  t.diagnostic(`${trials.size} jobs, ${crashed} crashes, ${warnings} warnings of removed steps`)
+  assert(crashed > 0)
+}
+
+function partOf(random: Random, depth: number, name: string): Part {
+  const hops = random.integer(6)
+  if (depth === 3 || (depth > 0 && random.integer(2) === 0)) return { name, hops, kind: random.pick(calls) }
+  const parts = Array.from({ length: 2 + random.integer(2) }, (_, at) => partOf(random, depth + 1, name + at))
+  return { name, hops, kind: random.pick(combinations), parts }
+}
+
+async function handle(raft: Client, trial: Trial, job: Job, context: JobContext): Promise<void> {
+  const seen: string[] = []
+  let hasReturned = false
+  function see(event: string): void {
+    if (!hasReturned && !context.signal.aborted) seen.push(event)
+  }
+  const run = { raft, job, context, code: trial.code, random: trial.random, see }
+  trial.runs.push(seen)
+  await runPart(trial.root, run).catch(() => {})
+  // So there is a replay of all that came before.
+  await runPart({ name: 'last', hops: 0, kind: 'sleep' }, run)
+  hasReturned = true
+}
+
+async function runPart(part: Part, run: Run): Promise<unknown> {
+  // Helper functions of different depths lie between a handler and its calls.
+  for (let hop = 0; hop < part.hops; hop++) await undefined
+  if (run.code === 'deployed' && run.random.integer(2) === 0) await run.context.step(`extra-${part.name}`, () => {})
+  try {
+    const value = await begin(part, run)
+    for (let hop = 0; hop < part.hops; hop++) await undefined
+    run.see(`${part.name} = ${JSON.stringify(value)}`)
+    return value
+  } catch (error) {
+    run.see(`${part.name} threw ${error}`)
+    throw error
+  }
+}
+
+async function begin(part: Part, run: Run): Promise<unknown> {
+  const { raft, job, code, random } = run
+  const { step, sleep, waitFor, waitForAny, children } = run.context
+  const { name } = part
+  async function work(): Promise<number> {
+    await turns(random.integer(8))
+    if (code === 'flaky' && random.integer(3) === 0) throw new Error('not saved')
+    return outcomeOf(random)
+  }
+  function maySend(message: string): void {
+    if (random.integer(3) === 0)
+      raft
+        .queue(job.queue)
+        .send(job.id, message, random.integer(1000))
+        .catch(() => {})
+  }
+  switch (part.kind) {
+    case 'step':
+      return await step(name, work).catch(async (error) => {
+        await step(`${name}-fallback`, () => {})
+        throw error
+      })
+    case 'tries':
+      return await step(name, () => work().catch(() => assert.fail('again')), { attempts: 2, minBackoff: 10 })
+    case 'nested':
+      return await step(name, () => Promise.race([step(`${name}-a`, work), step(`${name}-b`, work)]))
+    case 'sleep':
+      return await sleep(name, random.integer(50))
+    case 'message':
+      maySend(name)
+      return await waitFor(name, { timeout: random.integer(50) })
+    case 'choice': {
+      const messages = ['paid', 'cancel', name]
+      maySend(random.pick(messages))
+      const winner = await waitForAny(name, messages, { timeout: random.pick([0, 20, 50]) })
+      return [winner, await step(`${name}-after-${winner?.name}`, work)]
+    }
+    case 'late': {
+      // Nothing handles the later branches while the first one is awaited.
+      const branches = part.parts.map((one) => runPart(one, run).catch(catchFailure))
+      const values: unknown[] = []
+      for (const branch of branches) values.push(await branch)
+      return values
+    }
+    case 'children':
+      return await children(name, [{ queue: 'parts' }, { queue: 'parts' }])
+    case 'sequence': {
+      const values: unknown[] = []
+      for (const one of part.parts) values.push(await runPart(one, run).catch(() => 'caught'))
+      return values
+    }
+    default: {
+      // The first of two failures would win a race, too.
+      if (code === 'deployed') return await Promise.all(part.parts.map((one) => runPart(one, run).catch(catchFailure)))
+      const combine: (all: Promise<unknown>[]) => Promise<unknown> = Promise[part.kind].bind(Promise)
+      return await combine(part.parts.map((one) => runPart(one, run)))
+    }
+  }
+}
+
+/** Lets the errors pass with which the client ends an attempt. */
+function catchFailure(error: Error & { readonly code?: unknown }): string {
+  if (error.code === 'job-suspended' || error.code === 'job-passed-on' || error instanceof TypeError) throw error
+  return 'caught'
+}
+
+/** It differs each time, so a step that runs again is noticed. */
+function outcomeOf(random: Random): number {
+  if (random.integer(4) === 0) throw new JobError(`failure ${random.integer(1000)}`, { retryIn: 'never' })
+  return random.integer(1000)
+}
+
+async function turns(count: number): Promise<void> {
+  for (let turn = 0; turn < count; turn++) await nextTurn()
+}
+
+/**
+ * Delays saves and their answers, so that they overtake each other. After a crash, the attempt saves nothing more, and
+ * a release takes the place of its finish.
+ */
+function interceptSaves(t: TestContext, trials: ReadonlyMap<string, Trial>): void {
+  const { sendForAttempt, sendFinish } = Transactions.prototype
+  const passedOn: TransactionResponse = { succeeded: false, index: 0, results: [], failed: { condition: 0, term: 0 } }
+
+  function countSave(trial: Trial, token: number): { readonly arrives: boolean } {
+    if (trial.crashed === token) return { arrives: false }
+    if (trial.saves++ !== trial.crash?.atSave) return { arrives: true }
+    trial.crashed = token
+    return trial.crash
+  }
+
+  t.mock.method(Transactions.prototype, 'sendForAttempt', async function (this: Transactions, line: string) {
+    const { job, token } = JSON.parse(line).if[0]
+    const trial = trials.get(job) ?? assert.fail()
+    await turns(trial.random.integer(4))
+    const answer = countSave(trial, token).arrives ? await sendForAttempt.call(this, line) : passedOn
+    await turns(trial.random.integer(4))
+    return trial.crashed === token ? passedOn : answer
+  })
+  t.mock.method(Transactions.prototype, 'sendFinish', function (this: Transactions, line: string) {
+    const { finishJob, queue, token } = JSON.parse(line).then[0]
+    const trial = trials.get(finishJob)
+    if (trial === undefined || countSave(trial, token).arrives) return sendFinish.call(this, line)
+    return sendFinish.call(this, JSON.stringify({ then: [{ finishJob, queue, token, release: true }] }))
+  })
+}

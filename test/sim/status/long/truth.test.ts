@@ -1,0 +1,45 @@
+// Chosen histories for the checker of the status. `npm run sim -- --status` runs random ones.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Plot, runPlot } from '../history.ts'
+
+/** Returns how often the checker has demanded a problem. */
+async function play(plot: Partial<Plot>): Promise<number> {
+  const usual = { seed: 1, members: 3, learners: 0, receiver: 'durable', faults: [], calmMs: 1000 } as const
+  const { violation, demands } = await new Promise<ReturnType<typeof runPlot>>((resolve) =>
+    setImmediate(() => resolve(runPlot({ ...usual, ...plot }))),
+  )
+  assert.equal(violation, null, `${violation?.invariant}: ${violation?.message}`)
+  return demands
+}
+
+const plots: Readonly<Record<string, Partial<Plot>>> = {
+  'applications that print a warning before their results': { seed: 3, faults: [['noisy-application', 'all']] },
+  'a follower whose forwarded writes vanish': { faults: [['black-hole', 'other']] },
+  'workers that hang': { members: 1, faults: [['hanging-workers', 'all']] },
+  'failing commands on a node that also keeps crashing': {
+    seed: 634_681_674,
+    receiver: 'none',
+    calmMs: 3000,
+    faults: [
+      ['noisy-application', 'other'],
+      ['crashing-node', 'other'],
+    ],
+  },
+  'a node that is down': { faults: [['dead-node', 'other']] },
+  'a listener that is down': { receiver: 'listener', faults: [['dead-application', 'other']] },
+  'an instance whose results differ': { faults: [['wrong-application', 'leader']] },
+}
+for (const [name, plot] of Object.entries(plots))
+  test(`the status shows ${name}, and is clean after healing`, async () => {
+    assert.ok((await play(plot)) > 0, 'the users have not noticed the fault')
+  })
+
+test('a node that keeps crashing holds no job for so long that the users notice', async () => {
+  assert.equal(await play({ receiver: 'none', faults: [['crashing-node', 'leader']], calmMs: 3000 }), 0)
+})
+
+test('ten minutes of load without a fault give no warning', async () => {
+  assert.equal(await play({ calmMs: 600_000 }), 0)
+})
