@@ -8,7 +8,7 @@ import { chooseSeeds } from './driver/selections.ts'
 import { runKept } from './kit.ts'
 import { drawProfile, drawSmallProfile, faultKinds, sessionFaultKinds } from './profile.ts'
 import { kindOfSeed } from './seed.ts'
-import { drawPlan, receivers, stackFaultKinds, workloadNames } from './whole/plan.ts'
+import { drawPlan, hasPart, receivers, stackFaultKinds, workloadNames } from './whole/plan.ts'
 
 const seeds = Array.from({ length: 300 }, (_, seed) => seed)
 
@@ -44,7 +44,7 @@ test('in the whole stack, every workload and every receiver meets every kind of 
   // The syncs of a slow cluster would take almost a second at the pace of these histories.
   const kinds = [...faultKinds.filter((kind) => kind !== 'slow-cluster'), ...sessionFaultKinds, ...stackFaultKinds]
   for (const part of [...workloadNames, ...receivers]) {
-    const using = plans.filter(({ receiver, workloads }) => [receiver, ...workloads].includes(part))
+    const using = plans.filter((plan) => hasPart(plan, part))
     const met = new Set(using.flatMap(({ profile, faults }) => [...profile.faults, ...faults]))
     assert.deepEqual(
       kinds.filter((kind) => !met.has(kind)),

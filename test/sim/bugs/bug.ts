@@ -1,6 +1,7 @@
 // A planted bug is a change of the source text of the production code.
 
 import type { Patch } from '../../../scripts/build/compile.ts'
+import type { Part } from '../whole/plan.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -16,8 +17,8 @@ export interface PlantedBug {
   readonly needsInstances?: boolean
   /** Only histories with listeners reach the bug. */
   readonly needsListeners?: boolean
-  /** Only whole-stack histories load the code of the bug. */
-  readonly needsWholeStack?: boolean
+  /** Only whole-stack histories with all these parts reach the bug. */
+  readonly needsWholeStack?: readonly Part[]
 }
 
 export function bug(name: string, file: string, find: string, replace: string): PlantedBug {
@@ -44,8 +45,8 @@ export function inFleets(planted: readonly PlantedBug[]): readonly PlantedBug[] 
   return planted.map((each) => ({ ...each, needsFleet: true }))
 }
 
-export function inWholeStack(planted: readonly PlantedBug[]): readonly PlantedBug[] {
-  return planted.map((each) => ({ ...each, needsWholeStack: true }))
+export function inWholeStack(parts: readonly Part[], planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, needsWholeStack: parts }))
 }
 
 /** The test with this title in test/alone/store/jobs/ fails with each of these bugs. */

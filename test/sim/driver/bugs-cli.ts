@@ -74,7 +74,7 @@ export async function hunt(bug: Prey, from: number, seeds: number): Promise<Catc
   let caught: Report | null = null
   const { only, without } = groundsOf(bug)
   await runSeeds({
-    seeds: chooseSeeds({ from, count: seeds, only, without }),
+    seeds: chooseSeeds({ from, count: seeds, only, without, parts: bug.needsWholeStack ?? [] }),
     without,
     jobs: 1,
     patches: bug.patches,

@@ -2,6 +2,7 @@
 
 import { drawProfile, fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import { type AnyFaultKind, kindOfSeed, statusSeedStep } from '../seed.ts'
+import { drawPlan, hasPart, type Part } from '../whole/plan.ts'
 
 type Test = (seed: number, without: readonly AnyFaultKind[]) => boolean
 
@@ -55,16 +56,19 @@ export interface Choice {
   readonly count: number
   readonly only?: readonly Selection[]
   readonly without?: readonly AnyFaultKind[]
+  /** What a whole-stack history must have. */
+  readonly parts?: readonly Part[]
 }
 
 /** Far more than lie between two seeds of any possible selection. */
 const maxDistance = 100_000
 
 /** The next seeds that belong to all selections. Throws if the selections exclude each other. */
-export function chooseSeeds({ from, count, only = [], without = [] }: Choice): number[] {
+export function chooseSeeds({ from, count, only = [], without = [], parts = [] }: Choice): number[] {
   const seeds: number[] = []
   for (let seed = from; seeds.length < count; seed++) {
-    if (only.every((name) => selections[name].test(seed, without))) seeds.push(seed)
+    const isSelected = only.every((name) => selections[name].test(seed, without))
+    if (isSelected && parts.every((part) => hasPart(drawPlan(seed), part))) seeds.push(seed)
     else if (seed - (seeds.at(-1) ?? from) > maxDistance)
       throw new Error(`No seed fits ${only.map((name) => `--${name}`).join(' and ')}. Leave out one of the options.`)
   }

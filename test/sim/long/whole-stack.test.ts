@@ -35,7 +35,7 @@ test('a client that reaches a real file, socket or clock is detected, even if it
   for (const [what, code] of Object.entries(escapes)) {
     const find = 'export function createClient(options: ClientOptions = {}): Client {'
     const patches = [{ file: 'src/js/client/client.ts', find, replace: `${find}\n  try { ${code} } catch {}` }]
-    const { report } = await hunt({ patches, needsWholeStack: true }, 1, 1)
+    const { report } = await hunt({ patches, needsWholeStack: [] }, 1, 1)
     assert.equal(report?.violation?.invariant, 'nothing real is reached')
     assert.ok(report.violation.message.includes(`reached ${what}\n`), report.violation.message)
   }

@@ -45,6 +45,13 @@ export function drawPlan(seed: number, without: readonly string[] = []): Plan {
   }
 }
 
+/** A workload, a receiver or a fault of applications. */
+export type Part = Plan['workloads'][number] | Plan['receiver'] | StackFaultKind
+
+export function hasPart({ receiver, workloads, faults }: Plan, part: Part): boolean {
+  return [receiver, ...workloads, ...faults].includes(part)
+}
+
 export function describePlan({ profile, receiver, workloads, faults }: Plan): string {
   const kinds = [...profile.faults, ...faults].join(', ') || 'none'
   return `the whole stack on ${profile.members} nodes, receiver: ${receiver}, with ${workloads.join(', ')}; faults: ${kinds}`
