@@ -2,7 +2,7 @@
 // in the opposite order, and exits immediately after a fatal error.
 
 import { randomBytes } from 'node:crypto'
-import { constants } from 'node:os'
+import { constants, uptime } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
 import { version } from '../../common/package.ts'
@@ -40,6 +40,7 @@ import { createLogger, type Logger } from '../telemetry/logger.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import { createObserver } from '../telemetry/observer.ts'
 import { createServiceNotifier, type ServiceNotifier } from '../telemetry/systemd-notify.ts'
+import { bootPauseMs } from './boot-pause.ts'
 import { describeDataDisk } from './data-disk.ts'
 import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
@@ -181,6 +182,7 @@ async function assemble(
     const firstStart = isNew ? await findCluster(config, credentials, logger, notifier) : null
     const storage = await open(config, firstStart?.identity ?? knownIdentity(config), logger, onFatal)
     firstStart?.announce(storage.identity)
+    if (storage.found.isUnconfirmed) await delay(bootPauseMs(config.electionTimeoutMaxMs, uptime()))
     const knownPeers = await KnownPeersFile.open(storage.background, config.dataDir)
     const { application, listener } = await openReceivers(config, { storage, logger, onFatal })
     const isCompared = application !== null && config.compareApplications
