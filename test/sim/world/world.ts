@@ -14,6 +14,8 @@ export class Owner {
   readonly number: number
   isAlive = true
   isPaused = false
+  /** When its last pause ended. */
+  resumedMs = Number.NEGATIVE_INFINITY
   readonly parked: ScheduledEvent[] = []
   readonly #mourners = new Set<() => void>()
 
@@ -118,6 +120,7 @@ export class World {
 
   /** Runs all events that were due during the pause, in their order. */
   resume(owner: Owner): void {
+    if (owner.isPaused) owner.resumedMs = this.nowMs
     owner.isPaused = false
     for (const event of owner.parked) {
       event.atMs = this.nowMs
