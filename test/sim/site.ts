@@ -13,6 +13,7 @@ import { Member } from './member.ts'
 import { Operator } from './operator.ts'
 import type { Profile } from './profile.ts'
 import { Rollout } from './rollout.ts'
+import { longestElectionTimeoutMs } from './timeouts.ts'
 import { Network } from './world/network.ts'
 import type { World } from './world/world.ts'
 
@@ -51,7 +52,7 @@ export class Site {
       role: at < profile.members - profile.learners ? ('voter' as const) : ('learner' as const),
     }))
     const founding = { members: founders }
-    this.disks = new DiskPromises(world)
+    this.disks = new DiskPromises(world, longestElectionTimeoutMs(profile))
     this.aftermath = new Aftermath(world, this.disks)
     const { watchers, disks, aftermath } = this
     const invariants = new Invariants(world, {

@@ -28,6 +28,7 @@ import { Owner, type World } from '../world/world.ts'
 import { Database } from './database.ts'
 import { FirstStart } from './first-start.ts'
 import { Links } from './links.ts'
+import { timing } from './profile.ts'
 import { randomId } from './random-id.ts'
 import type { Cluster, Truth } from './truth.ts'
 import type { Wires } from './wires.ts'
@@ -48,7 +49,6 @@ export const maxBatchCommands = 20
  */
 export const todayMs = Date.UTC(2027, 5)
 
-const timing = { electionTimeoutMinMs: 1000, electionTimeoutMaxMs: 2000, heartbeatIntervalMs: 300 }
 const joinTimeoutMs = 10_000
 /** Shorter than the default, so that it often ends while the faults last. */
 const bootWaitMs = 8000

@@ -3,6 +3,8 @@
 
 import { Random } from '../world/random.ts'
 
+export const timing = { electionTimeoutMinMs: 1000, electionTimeoutMaxMs: 2000, heartbeatIntervalMs: 300 }
+
 export const clusterFaultKinds = [
   'crash',
   'power-loss',

@@ -2,6 +2,7 @@
 
 import { DiskPromises } from '../disks/promises.ts'
 import type { World } from '../world/world.ts'
+import { timing } from './profile.ts'
 
 export type WriteReader = 'store' | 'application'
 
@@ -34,7 +35,7 @@ export class Cluster {
     this.name = name
     this.bornMs = world.nowMs
     // A node of the original may follow the image, if it knows of no commit that the image lacks.
-    this.disks = copyOf?.disks ?? new DiskPromises(world)
+    this.disks = copyOf?.disks ?? new DiskPromises(world, timing.electionTimeoutMaxMs)
     this.inherited = inherited
     this.copyOf = copyOf
   }
