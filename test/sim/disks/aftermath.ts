@@ -97,6 +97,7 @@ export class Aftermath {
     this.#world = world
     this.#disks = disks
     world.applies = (invariant) => {
+      if (invariant === 'reads are not stale') disks.readWasStale()
       if (firstSigns.has(invariant)) disks.excuseFork()
       return !this.hasBegun || (!ended.has(invariant) && disks.limit !== 'earlier release')
     }

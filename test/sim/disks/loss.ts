@@ -27,6 +27,10 @@ export class Loss {
   /** The first limit that the node has passed before it was confirmed. */
   limit: Limit | null = null
   isConfirmed = false
+  /** The node started beyond a limit, while a leader of a term that it had left was running. */
+  hasMetFormerLeader = false
+  /** For each of those leaders that the node may still follow: whether it still leads that term. */
+  readonly formerLeaders: (() => boolean)[] = []
   /** The terms in which the node has acted on its loss. */
   readonly terms = new Set<number>()
 

@@ -5,6 +5,7 @@ import type { RaftNode } from '../../../src/server/node/node.ts'
 import { decodeConfiguration, nodeName, voterIds } from '../../../src/server/raft/configuration.ts'
 import { isUpToDate } from '../../../src/server/raft/entry.ts'
 import type { HardState, Save } from '../../../src/server/raft/work.ts'
+import { shortestBootMs } from '../../../src/server/sidecar/boot-pause.ts'
 import type { DurableStorage } from '../../../src/server/storage/storage.ts'
 import { reports } from '../problems.ts'
 import type { Owner, World } from '../world/world.ts'
@@ -22,6 +23,9 @@ export interface WatchedProcess {
   readonly loss: 'evident' | 'no boot' | 'earlier release' | null
 }
 
+/** A read that a former leader has confirmed is answered within its timeout, and one pause of its node. */
+const lateReadMs = 2500
+
 export class DiskPromises {
   readonly branches: Branches
   isForked = false
@@ -37,9 +41,16 @@ export class DiskPromises {
   readonly #losses: Loss[] = []
   /** A node beyond this limit has acted on its loss. Candidates and leaders through this term may have profited. */
   #exposure: { readonly limit: Limit; readonly term: number } | null = null
+  /** Former leaders have just lost their hold on a node. Until this time, a read that they have confirmed may end. */
+  #lateReads: { readonly limit: Limit; readonly untilMs: number } | null = null
+  /** When the last process of each node ended. */
+  readonly #endedMs = new Map<string, number>()
+  readonly #shortestBootMs: number
 
-  constructor(world: World) {
+  /** `electionTimeoutMs` is the longest one of any node, in the time of the world. */
+  constructor(world: World, electionTimeoutMs: number) {
     this.#world = world
+    this.#shortestBootMs = shortestBootMs(electionTimeoutMs)
     this.branches = new Branches(world, (how) => {
       if (this.isForked) return
       this.isForked = true
@@ -63,6 +74,11 @@ export class DiskPromises {
     this.#world.excuse(this.limit === 'earlier release' ? this.limit : 'fork')
   }
 
+  /** Call it before `excuseFork`, when the sign of a fork is a stale read. */
+  readWasStale(): void {
+    if (this.#lateReads !== null && this.#world.nowMs < this.#lateReads.untilMs) this.#expose(this.#lateReads.limit, 0)
+  }
+
   /** Call it before the node gets the storage. */
   watch(process: WatchedProcess): void {
     const { id, owner, storage } = process
@@ -75,15 +91,21 @@ export class DiskPromises {
     owner.whenDead(() => {
       for (const loss of this.#lossesOf(id)) this.#updateLimit(loss)
       this.#running.delete(id)
+      this.#endedMs.set(id, this.#world.nowMs)
     })
     storage.save = observed(storage.save.bind(storage), (save) => this.#saves(id, save))
     storage.takeSnapshot = observed(storage.takeSnapshot.bind(storage), (metadata) =>
       this.branches.takesSnapshot(id, metadata),
     )
-    storage.note = observed(storage.note.bind(storage), ({ isUnconfirmed }) => {
+    storage.note = observed(storage.note.bind(storage), ({ isUnconfirmed, commitTerm }) => {
       if (isUnconfirmed) return
       for (const loss of this.#lossesOf(id)) {
         this.#updateLimit(loss)
+        if (!loss.isConfirmed && loss.hasMetFormerLeader && commitTerm < loss.forgotten.term) {
+          // That leader cannot know what the node has lost, so the node gets its full vote too early.
+          loss.limit ??= 'frozen leader'
+          this.#expose(loss.limit, Math.max(this.#reachOf(id).term, loss.forgotten.term))
+        }
         loss.isConfirmed = true
       }
     })
@@ -114,12 +136,37 @@ export class DiskPromises {
     if (kind !== 'evident') loss.limit = kind
     this.#losses.push(loss)
     const isForgotten = (term: number) => storage.recovered.hardState.currentTerm <= term && term < loss.forgotten.term
-    for (const { node } of this.#running.values()) {
+    for (const { owner, node } of this.#running.values()) {
       const leader = node()?.leader()
       if (!leader?.self || !isForgotten(leader.term)) continue
-      loss.limit ??= 'frozen leader'
-      // This leader needs no save of the node to confirm a stale read, and a follower may answer that read much later.
-      this.#expose(loss.limit, Number.POSITIVE_INFINITY)
+      this.#updateLimit(loss)
+      const limit = loss.limit ?? (this.#missedBoot(owner, id) ? 'frozen leader' : null)
+      if (limit === null) continue
+      loss.hasMetFormerLeader = true
+      loss.formerLeaders.push(
+        () => owner.isAlive && node()?.leader()?.self === true && node()?.currentTerm === leader.term,
+      )
+      // This leader needs no save of the node to confirm a stale read.
+      this.#expose(limit, loss.forgotten.term)
+    }
+  }
+
+  /**
+   * Whether the leader has lacked the time to step down while this node was away. A simulated boot can be shorter than
+   * a real process allows. For the leader, that is the same as a pause during the rest of a real boot.
+   */
+  #missedBoot({ isPaused, resumedMs }: Owner, id: string): boolean {
+    const endedMs = this.#endedMs.get(id) ?? 0
+    return isPaused || resumedMs > endedMs || this.#world.nowMs - endedMs < this.#shortestBootMs
+  }
+
+  /** Forgets former leaders when all have stepped down, and the node no longer accepts their late messages. */
+  #releaseFormerLeaders(limit: Limit): void {
+    for (const { id, forgotten, formerLeaders } of this.#losses) {
+      if (formerLeaders.length === 0 || formerLeaders.some((leads) => leads())) continue
+      if (this.#running.has(id) && this.#reachOf(id).term < forgotten.term) continue
+      formerLeaders.length = 0
+      this.#lateReads = { limit, untilMs: this.#world.nowMs + lateReadMs }
     }
   }
 
@@ -134,7 +181,9 @@ export class DiskPromises {
     this.branches.saves(id, save)
     const [{ term, end }, before] = [this.#reachOf(id), this.#reaches.get(id) ?? nowhere]
     this.#reaches.set(id, { term: Math.max(term, before.term), end: isUpToDate(end, before.end) ? end : before.end })
-    if (this.#exposure !== null && !this.hasExcusedFork && this.#isDecided(this.#exposure.term)) {
+    if (this.#exposure === null || this.hasExcusedFork) return
+    this.#releaseFormerLeaders(this.#exposure.limit)
+    if (this.#losses.every(({ formerLeaders }) => formerLeaders.length === 0) && this.#isDecided(this.#exposure.term)) {
       this.#exposure = null
       this.#world.tell('', 'PROMISED again: no write is lost')
     }
@@ -162,7 +211,7 @@ export class DiskPromises {
     return [...this.#running.values()].every(({ id, node }) => {
       const { currentTerm, votedFor } = this.#hardStates.get(id) as HardState
       const mayStand = node() === null || (votedFor !== null && nodeName(votedFor) === node()?.id)
-      return term < Number.POSITIVE_INFINITY && (!mayStand || currentTerm > term || this.#reachOf(id).end.term >= term)
+      return !mayStand || currentTerm > term || this.#reachOf(id).end.term >= term
     })
   }
 
