@@ -10,6 +10,7 @@ import type { Invariants } from './invariants/invariants.ts'
 import type { KeyedEntry } from './invariants/reference-store.ts'
 import type { Member } from './member.ts'
 import type { Profile } from './profile.ts'
+import { WaitingReads } from './waiting-reads.ts'
 import type { Application } from './world/application.ts'
 import type { Random } from './world/random.ts'
 import type { World } from './world/world.ts'
@@ -66,6 +67,7 @@ export class Clients {
     resultless: 0,
     skipped: 0,
   }
+  readonly waitingReads: WaitingReads
   readonly #world: World
   readonly #profile: Profile
   readonly #members: readonly Member[]
@@ -76,6 +78,7 @@ export class Clients {
   #isOver = false
 
   constructor(world: World, profile: Profile, members: readonly Member[], invariants: Invariants) {
+    this.waitingReads = new WaitingReads(world)
     this.#world = world
     this.#profile = profile
     this.#members = members
@@ -352,7 +355,9 @@ export class Clients {
     const calledMs = this.#world.nowMs
     const mode = this.#profile.raft.leaseReads && this.#random.chance(0.6) ? 'lease' : 'read-index'
     try {
-      const index = await this.#orLost(member, node.readBarrier(reader, timeoutMs, mode))
+      const barrier = node.readBarrier(reader, timeoutMs, mode)
+      if (reader === 'store') this.waitingReads.watch(member, barrier)
+      const index = await this.#orLost(member, barrier)
       if (index === null) return false
       member.tellCommitIndex()
       this.#invariants.barrier(member.id, index, committedBefore)

@@ -7,6 +7,7 @@ import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
 import { Progress } from '../progress.ts'
 import type { Site } from '../site.ts'
+import { WaitingReads } from '../waiting-reads.ts'
 import { isFlawed } from '../world/application.ts'
 import type { StatusChecker } from './checker.ts'
 import { queue, timeoutMs, type Workers } from './workers.ts'
@@ -17,6 +18,7 @@ export class Users {
   readonly #site: Site
   readonly #checker: StatusChecker
   readonly #workers: Workers
+  readonly #reads: WaitingReads
   readonly #progress: Progress
   #count = 0
 
@@ -24,7 +26,8 @@ export class Users {
     this.#site = site
     this.#checker = checker
     this.#workers = workers
-    this.#progress = new Progress(site)
+    this.#reads = new WaitingReads(site.world)
+    this.#progress = new Progress(site, this.#reads)
   }
 
   start(): void {
@@ -32,7 +35,7 @@ export class Users {
     for (const member of this.#site.members) {
       this.#repeat(member, 'commands', (node) => this.#command(member, node))
       this.#repeat(member, 'new jobs', (node) => this.#addJob(node))
-      this.#repeat(member, 'reads', (node) => node.readBarrier('store', timeoutMs))
+      this.#repeat(member, 'reads', (node) => this.#reads.watch(member, node.readBarrier('store', timeoutMs)))
       if (member.app !== null) this.#repeat(member, 'barriers', (node) => node.readBarrier('application', timeoutMs))
     }
   }
