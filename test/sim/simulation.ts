@@ -98,7 +98,7 @@ class Simulation {
     const { safetyMs } = this.#profile
     this.#nemesis.start()
     this.#clients.start()
-    new Progress(this.#site).watch()
+    new Progress(this.#site, this.#clients.waitingReads).watch()
     this.#coordination?.start(this.#profile)
     this.#fleet?.start()
     this.#releases?.start()
