@@ -5,7 +5,7 @@ import type { Member } from '../member.ts'
 import { problemsOf } from '../problems.ts'
 import type { Site } from '../site.ts'
 
-/** Calls keep failing when more than three quarters fail in each of these slices. */
+/** Calls keep failing when more than half of them fail in each of these slices. */
 const sliceMs = 5000
 const failingSlices = 4
 /** Calls still time out after their fault has ended. So "all is well" is wrong only if the symptom lasts this long. */
@@ -92,7 +92,7 @@ export class StatusChecker {
       const slices = Array.from({ length: failingSlices }, (_, age) =>
         calls.filter(({ atMs }) => Math.floor((trueMs - atMs) / sliceMs) === age),
       )
-      if (slices.every((slice) => slice.filter(({ hasFailed }) => hasFailed).length > 0.75 * slice.length))
+      if (slices.every((slice) => slice.filter(({ hasFailed }) => hasFailed).length > slice.length / 2))
         return `The ${name} keep failing`
     }
     return null

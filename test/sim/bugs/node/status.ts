@@ -30,6 +30,15 @@ export const nodeStatusBugs: readonly PlantedBug[] = [
   ...untrueStatuses,
   {
     ...bug(
+      'calls count as failing only above three quarters',
+      'server/node/shared/failure-tally.ts',
+      '> now.successes - first.successes',
+      '> 3 * (now.successes - first.successes)',
+    ),
+    directed: 'test/sim/status/most-calls.test.ts: the status shows a problem',
+  },
+  {
+    ...bug(
       'acquired before the application has caught up',
       'server/node/members/events.ts',
       "this.#acquiredTerm === null && this.#core.appliedIndex('application') >= role.noopIndex",
