@@ -5,6 +5,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   Disks: [
     'The first promise for [a disk that goes back](../guarantees.md#a-disk-that-goes-back) excludes a sole voter, and a cluster of two voters while it adds a third.',
     'It also fails if a former leader was paused while the machine booted, and wakes up believing that it still leads.',
+    'A former leader that keeps running steps down in time. For that, a node waits after a boot until its machine has run for two election timeouts.',
     'A data directory that you set back without a boot gets only the second promise. Restarting a container does not count as a boot.',
     'Neither promise covers a disk that goes back to a time before every node ran release 0.8.',
     'A node may not know of the commits of its last second. The second promise does not cover those writes, so they can vanish silently.',
@@ -20,6 +21,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A new cluster needs every node in `MEMBERS`. It may not start while two machines have the same `NODE_ID`.',
     'After a power cut, the election waits for one voter more than a majority, or for 30 seconds (`BOOT_WAIT_MS`).',
     'A member that has left can return only through a machine that it knew, or one in `JOIN`.',
+    'An upgrade does not wait for a member that has left or was removed. If its node still has the earlier release afterwards, it exits.',
     'Members leave one at a time. If many are stopped at once, some may stop before their turn, and stay in the list of members.',
     "The leader's background work, and a node's reaction to a full disk or a changed clock, may wait for the next heartbeat.",
     'Timestamps never go back. After a write while most clocks were ahead, delays, schedules and timers wait until the true time has caught up. `status` then reports [`time-ahead`](problems.md#time-ahead).',
@@ -27,7 +29,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   'Reads and writes': [
     'Even on a healthy follower, the first local read after a pause can be a heartbeat old.',
     "With two or three voters, a follower can acknowledge a write before the leader knows that it is committed. The leader's status and local reads can then lack that write. A linearizable read may wait until a follower has saved a write in progress.",
-    'In such a cluster, reads can stop if all followers fail or fill their disks within two heartbeats of each other. Sessions may then lose their locks.',
+    'In such a cluster, reads can stop with the writes when no follower can save a write. That happens if the leader had noticed no fault before that write. It notices a silent follower within two heartbeats, but a full or hanging disk may show only at a write. So in an idle cluster, the faults can be any time apart. Sessions may then lose their locks.',
     'The cluster may forget a long result before its idempotency key. A retry then gets `result-unknown`.',
   ],
   'Jobs and workflows': [

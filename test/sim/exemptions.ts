@@ -36,7 +36,7 @@ export const excusedOutcomes = {
   },
   'frozen leader': {
     files: ['disks/promises.ts'],
-    what: 'A history may fork if a leader of a forgotten term runs when the node starts.',
+    what: 'A leader of a forgotten term may fork the history, if a pause or a very short boot kept it in office.',
     guarantees: ['if a former leader was paused while the machine booted, and wakes up believing that it still leads.'],
   },
   'second disk': {
@@ -86,10 +86,28 @@ export const excusedOutcomes = {
     what: 'A node may exit after a failed sync, or at a start on a full disk.',
     guarantees: ['A node exits when its disk fails, and may need free space to start.'],
   },
+  'outdated former member': {
+    files: ['member.ts'],
+    what: 'A node may exit if the cluster version rose above its release while it was not a member.',
+    guarantees: ['An upgrade does not wait for a member that has left or was removed.'],
+  },
   'no majority': {
     files: ['progress.ts', 'nemesis.ts', 'clusters/history.ts'],
-    what: 'Only an intact and connected majority must make progress.',
+    what: 'Only a connected majority of running voters that have lost no data must make progress.',
     guarantees: ['Reads and writes continue while a majority of the voting nodes can reach each other.'],
+  },
+  'stuck disk': {
+    files: ['progress.ts'],
+    what: 'A voter whose disk is full or hangs counts only for reads, and may fail those that need its disk.',
+    guarantees: [
+      'An acknowledged write is on the disks of a majority of the voting nodes.',
+      'A voter that is behind must catch up before it counts.',
+    ],
+  },
+  'early commit': {
+    files: ['progress.ts'],
+    what: 'Reads may wait for an entry that followers may commit early, while no follower can save it.',
+    guarantees: ['In such a cluster, reads can stop with the writes when no follower can save a write'],
   },
   'absent founder': {
     files: ['clusters/history.ts'],
