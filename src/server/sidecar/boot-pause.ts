@@ -1,5 +1,5 @@
-// Keeps a node away from the others right after a boot. Its disk may have gone back to the term of a deposed leader that
-// has not stepped down yet. With this node, that leader would have a majority again, and could fork the history.
+// Keeps a node away from the others right after a boot. Its disk may have gone back to the term of a deposed leader
+// that has not stepped down yet. With this node, that leader would have a majority again, and could fork the history.
 // Most machines take longer than this to boot, so their nodes do not wait.
 
 /** A leader steps down one election timeout after its last answers. An election in progress may take another one. */

@@ -24,7 +24,7 @@ function depose(steps: Steps, [former, copied, witness]: Cast) {
   return { copy, wake }
 }
 
-/** The leader hands over to the witness, and hears nothing of that. The copy then boots, and reaches only that leader. */
+/** The witness takes over, unnoticed by the leader. The copy then boots, and reaches only that leader. */
 function bootBesideRunningLeader(steps: Steps, [former, copied, witness]: Cast, bootMs: number): void {
   const { network } = steps.scene
   const [copy, term] = [copied.disk.image(), former.node?.currentTerm ?? 0]
