@@ -9,7 +9,7 @@ import { Program } from './program.ts'
 import type { Runtime } from './runtime/runtime.ts'
 import type { Setting, Workload } from './setting.ts'
 
-/** In true time. It is shorter than the time for which a process counts as drowsy after a pause. */
+/** In true time. */
 const lookEveryMs = 200
 
 export class Programs {
@@ -54,7 +54,6 @@ export class Programs {
     const { world, site } = this.#setting
     const hosts = this.hosts?.()
     for (const { owner, member } of this.all) {
-      this.#setting.notePause(owner)
       if (member !== null && hosts?.includes(member) === false) owner.die()
     }
     for (const member of [null, ...(hosts ?? site.members.filter(({ isRunning }) => isRunning))]) {

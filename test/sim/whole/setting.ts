@@ -3,7 +3,7 @@
 import { ChildrenError, JobError } from '../../../src/js/client/client.ts'
 import { isCommand } from '../../../src/server/raft/entry.ts'
 import type { Site, Watcher } from '../site.ts'
-import type { Owner, World } from '../world/world.ts'
+import type { World } from '../world/world.ts'
 import type { Plan } from './plan.ts'
 import type { Program } from './program.ts'
 import type { Sidecars } from './sidecars.ts'
@@ -34,7 +34,6 @@ export class Setting implements Watcher {
   readonly sidecars: Sidecars
   /** The time of each commit, by index. All times of this class leave out suspensions. */
   readonly #commitsMs = [0]
-  readonly #resumedMs = new WeakMap<Owner, number>()
   #suspension = { totalMs: 0, atMs: Number.NEGATIVE_INFINITY }
 
   constructor(site: Site, plan: Plan, sidecars: Sidecars) {
@@ -67,16 +66,11 @@ export class Setting implements Watcher {
     )
   }
 
-  /** Call it regularly for each process. */
-  notePause(owner: Owner): void {
-    if (owner.isPaused) this.#resumedMs.set(owner, this.#nowMs)
-  }
-
   /** Whether a pause of the process, or of all machines, may have kept it from noticing what it has lost. */
   isDrowsy({ owner }: Program): boolean {
     const { suspendedMs } = this.world
     if (suspendedMs !== this.#suspension.totalMs) this.#suspension = { totalMs: suspendedMs, atMs: this.#nowMs }
-    const resumedMs = this.#resumedMs.get(owner) ?? Number.NEGATIVE_INFINITY
+    const resumedMs = owner.resumedMs * this.world.pace
     return owner.isPaused || this.#nowMs < Math.max(resumedMs + wakingMs, this.#suspension.atMs + afterSuspensionMs)
   }
 
