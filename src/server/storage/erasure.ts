@@ -2,7 +2,7 @@
 // that this is done. Without the mark, each start would also remove the past segments of later times.
 
 import { isOldDirectoryName } from './directory/old-directories.ts'
-import { type Disk, withFile } from './disk/disk.ts'
+import { createTemporary, type Disk } from './disk/disk.ts'
 import type { Space } from './disk/space.ts'
 import { isReplacedStateName } from './replaced-states.ts'
 import { resultsName } from './small-files/results-file.ts'
@@ -41,7 +41,8 @@ export async function eraseFiles(
     if (!isOpen() || names.some((name) => snapshots.mayPrecede(name, index))) return null
     // Temporary files were removed without a sync, so a crash could bring them back.
     await disk.syncDirectory(directory)
-    await withFile(disk.open(`${directory}/${mark}`, 'create'), (file) => file.sync())
+    // A failed sync must stop the node at once, so the error does not wait until the file is closed.
+    await createTemporary(disk, `${directory}/${mark}`, () => {})
     await disk.syncDirectory(directory)
   }
   const copies = names.filter((name) => isReplacedStateName(name) || isOldDirectoryName(name))
