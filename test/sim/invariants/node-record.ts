@@ -127,7 +127,10 @@ export class NodeRecord {
       expected = this.#after(expected, next)
       // An erasure begins a new segment, so a crash may end its save right before it.
       const erasure = next.entries.find((entry) => entry.index === found.length && isErasure(entry))
-      if (erasure && isEqualFrom(base.index, found, expected.slice(0, erasure.index))) break
+      if (erasure && isEqualFrom(base.index, found, expected.slice(0, erasure.index))) {
+        expected = expected.slice(0, erasure.index)
+        break
+      }
     }
     // A log that begins right after its snapshot was replaced by it, not compacted.
     const isNew = base.index === snapshot.index
