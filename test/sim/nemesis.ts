@@ -1,7 +1,7 @@
 // Injects the faults of a history. Each kind of fault has its own random stream, so that a history without one kind
 // stays as similar as possible.
 
-import { since } from '../../src/common/cluster-version.ts'
+import { newestVersion, since } from '../../src/common/cluster-version.ts'
 import { quorum, voterIds } from '../../src/server/raft/configuration.ts'
 import type { Invariants } from './invariants/invariants.ts'
 import type { Member } from './member.ts'
@@ -20,6 +20,9 @@ type Undo = () => void
 
 /** For this time, a leader may still count on a member that is gone. */
 const unnoticedMs = 400
+
+/** So long after the faults, an operator upgrades a node that still exits because its release is too old. */
+const upgradeAfterMs = 2000
 
 const minuteMs = 60 * 1000
 const dayMs = 24 * 60 * minuteMs
@@ -227,9 +230,16 @@ export class Nemesis {
       this.#downUntilMs.set(member, downUntilMs)
       if (this.#world.nowMs < downUntilMs) continue
       this.#downUntilMs.delete(member)
+      if (this.#needsUpgrade(member)) member.installedVersion = newestVersion
       member.start()
     }
     this.#world.after(this.#world.nature, this.#profile.faults.has('quick-restart') ? 2 : 10, () => this.#keepRunning())
+  }
+
+  /** The cluster version may have risen while the member had departed. */
+  #needsUpgrade({ clusterVersion }: Member): boolean {
+    const isLate = this.#world.nowMs > this.#profile.safetyMs + upgradeAfterMs
+    return isLate && clusterVersion > 0 && clusterVersion < this.#invariants.model.version
   }
 
   #schedule(kind: FaultKind, random: Random): void {
