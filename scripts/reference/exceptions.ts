@@ -11,6 +11,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A fork is reported only while both sides run and reach each other, and only if it began within the last 100 terms.',
     'After a fork, reads can be stale, and a lock can have two holders. Indexes and fencing tokens can repeat. Jobs and retried writes can take effect again, instances can differ, and a side without a majority stops.',
     'The other nodes refuse an old copy of a disk only if they have seen a newer state of its node.',
+    'Like a backup, an old copy of a disk brings erased data back. [Erase it](../operate/erasing.md) again.',
     'A node refuses to start from a damaged log. After an orderly stop, that includes every loss at the end of the log. But after a crash, it may mistake damaged writes of its last second for unfinished ones, and cut them off. It does not notice if those writes are gone without a trace. For a sole voter, this risk ends about a tenth of a second after its last write.',
     'A node saves each vote twice, the second time when its disk is idle. Damage between those two writes can lose the vote.',
     'A node exits when its disk fails, and may need free space to start.',

@@ -77,9 +77,14 @@ export const excusedOutcomes = {
     guarantees: ['it may mistake damaged writes of its last second for unfinished ones, and cut them off.'],
   },
   'damaged disk': {
-    files: ['member.ts', 'nemesis.ts'],
+    files: ['member.ts', 'nemesis.ts', 'erasure/remedies.ts'],
     what: 'A node with a damaged or old disk may exit, and need not make progress.',
     guarantees: ['A node refuses to start from a damaged log.', 'The other nodes refuse an old copy'],
+  },
+  'erased data returns': {
+    files: ['erasure/erasures.ts'],
+    what: 'A disk that went back may hold erased data, until its node reports an erasure on that disk.',
+    guarantees: ['Like a backup, an old copy of a disk brings erased data back.'],
   },
   'failed disk': {
     files: ['member.ts'],
