@@ -4,6 +4,7 @@
 import { type ClientCounts, Clients } from './clients.ts'
 import { Coordination } from './coordination/coordination.ts'
 import { Stage } from './coordination/stage.ts'
+import { Customers } from './erasure/customers.ts'
 import type { Excuse } from './exemptions.ts'
 import { Fleet } from './fleet/fleet.ts'
 import { watchGaining } from './gaining.ts'
@@ -47,6 +48,9 @@ const livenessBoundMs = 12_000
  */
 const fixedBoundMs = 45_000
 
+/** Enough for members that were away to catch up and pass a rejected command, and for the remedies of an operator. */
+const erasureBoundMs = 60_000
+
 /** The status names a silent member whose listener holds the log back after a minute, here on the slowest clock. */
 const silentListenerMs = 75_000
 /** If GET /position has only answered 404, a node asks again after ten seconds, here on the slowest clock. */
@@ -74,6 +78,7 @@ class Simulation {
   readonly #fleet: Fleet | null
   readonly #releases: Releases | null
   readonly #deviation: Deviation | null
+  readonly #customers: Customers | null
 
   constructor(world: World, profile: Profile) {
     const site = new Site(world, profile)
@@ -92,6 +97,7 @@ class Simulation {
     this.#fleet = profile.fleet === null ? null : new Fleet(site, profile.fleet, this.#clients)
     this.#releases = profile.app?.machine?.isUpgraded ? new Releases(site) : null
     this.#deviation = profile.app?.deviation ? new Deviation(site, profile.app) : null
+    this.#customers = profile.hasErasures ? new Customers(site) : null
   }
 
   run(): void {
@@ -103,6 +109,7 @@ class Simulation {
     this.#fleet?.start()
     this.#releases?.start()
     this.#deviation?.start()
+    this.#customers?.start()
     if (this.#profile.app !== null) void new Inspector(this.#site).run()
     if (this.#profile.listener !== null) void new ListenerOperator(this.#site).run()
     this.#world.run(safetyMs, () => false)
@@ -154,8 +161,15 @@ class Simulation {
     this.#runUntil(isWell, 'progress without faults', core)
     this.#awaitCompaction(core, isWell)
     this.#checkStates(core)
-    if (this.#profile.app === null) return
-    // No client writes any more, so the nodes themselves have to notice that the applications have lost their state.
+    if (this.#profile.app !== null) this.#restartApplications(core, isWell)
+    if (this.#customers === null) return
+    // An erasure needs every member, and not only a quorum.
+    this.#nemesis.healAll()
+    this.#customers.complete(erasureBoundMs * this.#world.pace)
+  }
+
+  /** No client writes any more, so the nodes themselves have to notice that the applications have lost their state. */
+  #restartApplications(core: readonly Member[], isWell: () => boolean): void {
     for (const { app } of core) app?.restart()
     const unaskedMs = core.some(({ app }) => app?.seemsToLackPosition) ? absentHookMs / this.#world.pace : 0
     this.#runUntil(isWell, 'applications get their state back', core, this.#boundMs + unaskedMs)

@@ -185,12 +185,22 @@ const listenerSituations = [
   'strict skip',
 ] as const
 
+const erasureSituations = [
+  'job of a customer ran',
+  'erasure completed amid faults',
+  'erasure completed after the faults',
+  'damaged disk erased',
+  'disk that went back erased',
+  'replaced state deleted for an erasure',
+] as const
+
 export const situations = [
   ...sessionSituations,
   ...backlogSituations,
   ...fleetSituations,
   ...instanceSituations,
   ...listenerSituations,
+  ...erasureSituations,
   'majority lost its data',
   'disk went back',
   'node that went back accepted',

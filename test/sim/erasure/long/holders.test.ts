@@ -2,45 +2,61 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeName } from '../../../src/server/raft/configuration.ts'
-import { play as playWithApplication, propose, restart, setAside, untilEvent } from '../instances/kit.ts'
-import type { Member } from '../member.ts'
-import type { Profile } from '../profile.ts'
-import { calmProfile, Scene } from '../scene.ts'
-import { Customers, filesWith } from './customers.ts'
+import { nodeName } from '../../../../src/server/raft/configuration.ts'
+import { encodeSet, encodeStoreCommand } from '../../../../src/server/store/command.ts'
+import { play as playWithApplication, propose, restart, setAside, untilEvent } from '../../instances/kit.ts'
+import { Requests } from '../../instances/requests.ts'
+import type { Member } from '../../member.ts'
+import type { Profile } from '../../profile.ts'
+import { calmProfile, Scene } from '../../scene.ts'
+import { Erasures } from '../erasures.ts'
+import { filesWith, markOf } from '../marks.ts'
 
 const calm = calmProfile(3)
 const shortLog = { raft: { ...calm.raft, maxLogEntries: 2 } }
 
 /** A customer whose value is in the log and in a snapshot of every member. */
 class Customer {
-  readonly mark: string
+  readonly mark = markOf('1')
   readonly #scene: Scene
-  readonly #customers: Customers
+  readonly #erasures: Erasures
 
   constructor(scene: Scene) {
     this.#scene = scene
-    this.#customers = new Customers(scene)
-    this.mark = scene.result(this.#customers.add())
+    this.#erasures = new Erasures(scene)
+    scene.result(this.#write(encodeSet(`customers/${this.mark}`, Buffer.from(`"${this.mark}"`), null)))
     scene.run(3000)
     takeSnapshots(scene)
   }
 
   forget(): void {
-    void this.#customers.forget(this.mark)
+    void this.#write(encodeStoreCommand({ op: 'delete-prefix', prefix: 'customers/' })).then((index) => {
+      this.#erasures.deleted([this.mark], index)
+      return this.#erasures.erase()
+    })
   }
 
   isHeldBy({ id }: Member, reason: RegExp): void {
     this.#scene.run(10_000)
-    const holder = this.#customers.holders.find((each) => each.id === nodeName(id))
+    const holder = this.#erasures.holders.find((each) => each.id === nodeName(id))
     assert.match(`${holder?.reason}`, reason)
     assert.ok(holder?.remedy)
   }
 
   isErased(): void {
-    this.#scene.until('the erasure succeeds', () => this.#customers.erased.length > 0, 60_000)
-    this.#customers.check()
+    this.#scene.until('the erasure succeeds', () => this.#erasures.completeIndex > 0, 60_000)
+    this.#erasures.check()
     this.#scene.run(0)
+  }
+
+  /** Resolves with the index of the entry. */
+  async #write(payload: Buffer): Promise<number> {
+    const requests = new Requests(this.#scene, this.#scene.world.random('customer'))
+    for (;;) {
+      await requests.pause(30)
+      const answer = await requests.ask(this.#scene.members, (node) => node.propose({ kind: 'store', payload }, 1000))
+      if (answer !== null) return answer.index
+    }
   }
 }
 
@@ -107,6 +123,31 @@ test('a power loss at any change of a file only delays the erasure', async () =>
     }
   }
 })
+
+test('a member exits at once when the sync of its erasure mark fails', () =>
+  play({}, (scene, customer, follower) => {
+    customer.forget()
+    untilEvent(scene, () => [...follower.disk.files.keys()].some((path) => path.includes('/erased-')))
+    follower.disk.syncErrorChance = 1
+    scene.until('it has exited', () => !follower.isRunning)
+    follower.disk.heal()
+    follower.start()
+    customer.isErased()
+  }))
+
+test('a member whose disk went back counts as a holder of the next erasure', () =>
+  play({}, (scene, customer, follower) => {
+    const image = follower.disk.image()
+    customer.forget()
+    customer.isErased()
+    follower.losePower()
+    follower.forget(image)
+    follower.start()
+    customer.isErased()
+    assert.ok(scene.world.excuses.has('erased data returns'))
+    customer.forget()
+    customer.isHeldBy(follower, /down or cut off/)
+  }))
 
 test('past segments go, and those of later times outlast a restart', () =>
   play({ ...shortLog, pastBytes: 2 ** 30 }, (scene, customer, follower) => {
