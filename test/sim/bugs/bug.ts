@@ -16,6 +16,8 @@ export interface PlantedBug {
   readonly needsInstances?: boolean
   /** Only histories with listeners reach the bug. */
   readonly needsListeners?: boolean
+  /** Only histories with erasures reach the bug. All other bugs are hunted without erasures. */
+  readonly needsErasures?: boolean
 }
 
 export function bug(name: string, file: string, find: string, replace: string): PlantedBug {

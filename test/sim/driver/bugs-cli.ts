@@ -12,7 +12,7 @@ import { fleetSeedStep, sessionSeedStep, workflowSeedStep } from '../profile.ts'
 import type { AnyFaultKind } from '../seed.ts'
 import type { Report } from '../worker.ts'
 import { runDirected } from './directed-test.ts'
-import { instanceSeedsFrom, listenerSeedsFrom, runSeeds, seedsFrom } from './pool.ts'
+import { erasureSeedsFrom, instanceSeedsFrom, listenerSeedsFrom, runSeeds, seedsFrom } from './pool.ts'
 
 const usage = `Usage: npm run sim:bugs -- [options]
   --only TEXT    only the bugs whose name contains this text
@@ -69,8 +69,8 @@ export async function hunt(bug: Prey, from: number, seeds: number): Promise<Catc
   let caught: Report | null = null
   const choose = bug.needsInstances ? instanceSeedsFrom : bug.needsListeners ? listenerSeedsFrom : seedsFrom
   await runSeeds({
-    seeds: choose(from, seeds, seedStepFor(bug)),
-    without: [...leftOutFor(bug), 'status'],
+    seeds: (bug.needsErasures ? erasureSeedsFrom : choose)(from, seeds, seedStepFor(bug)),
+    without: [...leftOutFor(bug), 'status', bug.needsErasures ? 'clusters' : 'erasures'],
     jobs: 1,
     patches: bug.patches,
     onReport: (report) => {

@@ -50,6 +50,11 @@ export function listenerSeedsFrom(from: number, count: number, step = 1): number
   return seedsWith(({ listener }) => listener !== null, { from, count, step })
 }
 
+/** The next multiples of `step` whose customers have their data erased. */
+export function erasureSeedsFrom(from: number, count: number, step = 1): number[] {
+  return seedsWith(({ hasErasures }) => hasErasures, { from, count, step })
+}
+
 function seedsWith(
   isWanted: (profile: Profile) => boolean,
   { from, count, step }: Readonly<Record<'from' | 'count' | 'step', number>>,
