@@ -1,15 +1,39 @@
 // The planted bugs of erasing. See planted-bugs.ts.
 
-import { bug, type PlantedBug } from './bug.ts'
+import { bug, bugs, type PlantedBug } from './bug.ts'
 
 const files = 'server/storage/erasure.ts'
 const holders = 'server/node/status/erasure-holders.ts'
 
 function inScene(title: string, ...planted: PlantedBug[]): readonly PlantedBug[] {
-  return planted.map((each) => ({ ...each, directed: `test/sim/erasure/holders.test.ts: ${title}` }))
+  return planted.map((each) => ({
+    ...each,
+    needsErasures: true,
+    directed: `test/sim/erasure/long/holders.test.ts: ${title}`,
+  }))
 }
 
+/** No directed test catches these. The first needs a deleted job, and the second a disk that went back. */
+const ofRandomSeeds = [
+  bugs('erasure keeps the data of a stopping attempt', [
+    ['server/store/jobs/stopping.ts', 'untilMs: isIndex,', 'untilMs: isIndex, json: optional(name),'],
+    ['server/store/jobs/attempts.ts', '#keepPlace({ id, group,', '#keepPlace({ id, json, group,'],
+    [
+      'server/store/jobs/attempts.ts',
+      'isLocked: lockMs > 0 || undefined,',
+      'isLocked: lockMs > 0 || undefined, json: json.slice(0, 99),',
+    ],
+  ]),
+  bug(
+    'erasure overlooks a refused member',
+    holders,
+    'members.flatMap(',
+    'members.filter(({ refusal }) => refusal === null).flatMap(',
+  ),
+]
+
 export const erasureBugs: readonly PlantedBug[] = [
+  ...ofRandomSeeds.map((each) => ({ ...each, needsErasures: true })),
   ...inScene(
     'a member that was down erases too',
     bug(
@@ -32,6 +56,15 @@ export const erasureBugs: readonly PlantedBug[] = [
     ),
   ),
   ...inScene('a departed member holds', bug('erasure overlooks a departed member', holders, ', ...absent]', ']')),
+  ...inScene(
+    'a member exits at once',
+    bug(
+      'erasure closes its mark before it reports a failed sync',
+      files,
+      'await createTemporary(disk, ',
+      "await ((path) => disk.open(path, 'create').then((file) => file.sync().finally(() => file.close())))(",
+    ),
+  ),
   ...inScene('past segments go', bug('erasure keeps past segments', files, 'space.dropPast()', '')),
   ...inScene(
     'an erasure waits for a listener',
