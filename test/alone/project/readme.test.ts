@@ -95,7 +95,7 @@ test('the README, the npm package and the deb describe the product in the same w
 
 test('the manual and the changelog name this release and its cluster version', () => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
-  assert.equal(/^## (\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
+  assert.equal(/^## (\d\S+)/m.exec(readFileSync('CHANGELOG.md', 'utf8'))?.[1], version)
   assert.ok(readRunbooks().preparation.includes(`package=raft-sidecar_${version}_amd64.deb`))
   const installing = readFileSync('docs/operate/installing.md', 'utf8')
   for (const [file, named] of installing.matchAll(/raft.sidecar[-_](\d+\.\d+\.\d+)/g))

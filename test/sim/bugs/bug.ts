@@ -17,6 +17,8 @@ export interface PlantedBug {
   readonly needsInstances?: boolean
   /** Only histories with listeners reach the bug. */
   readonly needsListeners?: boolean
+  /** Only histories with erasures reach the bug. All other bugs are hunted without erasures. */
+  readonly needsErasures?: boolean
   /** Only whole-stack histories with all these parts reach the bug. */
   readonly needsWholeStack?: readonly Part[]
 }

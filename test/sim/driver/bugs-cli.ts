@@ -57,15 +57,21 @@ type Prey = Omit<PlantedBug, 'name' | 'directed'>
 /** The cheapest full seeds that reach the bug, or those of the whole stack. */
 function groundsOf(bug: Prey): { readonly only: readonly Selection[]; readonly without: readonly AnyFaultKind[] } {
   if (bug.needsWholeStack) return { only: ['whole-stack'], without: [] }
-  const full = ['small', 'whole-stack', 'status'] as const
-  if (bug.needsInstances || bug.needsListeners)
-    return {
-      only: [bug.needsInstances ? 'instances' : 'listeners'],
-      without: [...full, 'sessions', 'fleets', 'clusters'],
-    }
-  if (bug.needsFleet) return { only: ['fleets'], without: [...full, 'sessions'] }
-  if (bug.needsSessions) return { only: [bug.needsWorkflows ? 'workflows' : 'sessions'], without: [...full, 'fleets'] }
-  return { only: [], without: [...full, 'sessions', 'fleets'] }
+  const needs = {
+    fleets: bug.needsFleet,
+    sessions: bug.needsSessions && !bug.needsFleet,
+    workflows: bug.needsWorkflows && !bug.needsFleet,
+    instances: bug.needsInstances,
+    listeners: bug.needsListeners,
+    erasures: bug.needsErasures,
+  }
+  const only = (Object.keys(needs) as (keyof typeof needs)[]).filter((name) => needs[name])
+  const unneeded = (['fleets', 'sessions', 'erasures'] as const).filter((name) => !needs[name])
+  const hasClusters = !needs.instances && !needs.listeners && !needs.erasures
+  return {
+    only,
+    without: ['small', 'whole-stack', 'status', ...unneeded, ...(hasClusters ? [] : ['clusters' as const])],
+  }
 }
 
 /** Runs seeds, beginning with `from`, until one of them fails. Rejects when the bug cannot be planted. */

@@ -41,6 +41,10 @@ export const selections = {
     what: 'whose members have listeners',
     test: (seed, without) => isFull(seed, without) && drawProfile(seed).listener !== null,
   },
+  erasures: {
+    what: 'that erase deleted data',
+    test: (seed, without) => kindOfSeed(seed, without) !== 'whole-stack' && drawProfile(seed).hasErasures,
+  },
   status: {
     what: 'that also check the status under lasting faults',
     test: (seed, without) => isFull(seed, without) && seed % statusSeedStep === 0,

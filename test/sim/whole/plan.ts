@@ -31,6 +31,7 @@ export function drawPlan(seed: number, without: readonly string[] = []): Plan {
     learners: 0,
     safetyMs: 30_000 / drawn.pace,
     app: null,
+    hasErasures: false,
     listener: receiver === 'listener' ? random.pick(['plain', 'strict'] as const) : null,
     snapshots: { ...drawn.snapshots, threshold: random.pick([30, 100, 300]) },
     limits: { ...drawn.limits, maxStoreBytes: 2 ** 30 },

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Progress } from './progress.ts'
-import { calmProfile, Scene } from './scene.ts'
-import { runPlot } from './status/history.ts'
+import { Progress } from '../progress.ts'
+import { calmProfile, Scene } from '../scene.ts'
+import { runPlot } from '../status/history.ts'
 
 test('a majority replaces a leader that it hears, but cannot answer', () =>
   Scene.play(calmProfile(3), (scene) => {
