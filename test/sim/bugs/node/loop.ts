@@ -3,7 +3,7 @@
 import { bug, type PlantedBug, withSessions } from '../bug.ts'
 
 function inScene(title: string, ...planted: PlantedBug[]): readonly PlantedBug[] {
-  return planted.map((each) => ({ ...each, directed: `test/sim/progress.test.ts: ${title}` }))
+  return planted.map((each) => ({ ...each, directed: `test/sim/slow/progress.test.ts: ${title}` }))
 }
 
 export const nodeLoopBugs: readonly PlantedBug[] = [

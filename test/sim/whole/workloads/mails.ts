@@ -5,7 +5,7 @@ import { Mishap, type Program } from '../program.ts'
 import type { Setting, Workload } from '../setting.ts'
 import type { Ledger } from './ledger.ts'
 
-const groups = ['ada', 'bob']
+const groups = ['ada', 'ada', 'bob']
 const slots = 2
 
 interface Mail {
@@ -39,12 +39,16 @@ export class Mails implements Workload {
     program.work<Mail>('mails', (job, context) => this.#send(program, job, context), { slots })
     // The mail is given up for good, because the operator retries no job that has an apology.
     program.work<{ data?: Mail }>('apologies', ({ data }) => this.#ledger.forbid(`sending of ${data.data?.mark}`), {})
-    program.repeat('adds mails', 4000, () => this.#add(program))
+    program.repeat('adds mails', 3000, () => this.#add(program))
   }
 
   operate(operator: Program): void {
     const mails = operator.raft.queue('mails')
-    operator.repeat('cancels mails', 6000, () => this.#cancel(operator, operator.random.pick(groups)))
+    operator.repeat('cancels mails', 8000, () => this.#cancel(operator, operator.random.pick(groups)))
+    operator.repeat('cancels a running mail', 3000, async () => {
+      const [run] = operator.random.shuffled([...this.#runs])
+      if (run !== undefined) await operator.call('remove', () => mails.remove(run.job.id))
+    })
     const retry = () => mails.retryAll({ hasFailureJob: false })
     operator.keepDoing(4000, () => operator.call('retryAll', retry, { mayFailEarly: true }))
   }
