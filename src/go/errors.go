@@ -163,6 +163,8 @@ func (e *Error) isOfNode() bool {
 // isTransient says whether the same request may succeed later.
 func (e *Error) isTransient() bool {
 	return e.isOfNode() || e.has("too-many-proposals", "leadership-lost", "apply-pending", "index-not-reached") ||
+		// As errors of single lines in a batch, these two have no Retry-After.
+		e.has("too-many-keys", "not-a-member") ||
 		(e.Status == 429 || e.Status == 503) && e.hasRetryAfter
 }
 

@@ -69,6 +69,7 @@ class WholeStackHistory {
     this.#faults.heal()
     const healthy = this.#nemesis.heal()
     if (healthy.length === 0) return
+    this.#passTimeOfLog()
     const away = members.filter((member) => !healthy.includes(member))
     programs.hosts = () => members.filter((member) => member.isMember && !away.includes(member))
     // The operator must learn of machines that have joined.
@@ -84,6 +85,13 @@ class WholeStackHistory {
     world.run(world.nowMs + 1, () => false)
     const missing = () => this.#workloads.map((workload) => workload.missing?.()).find((what) => what) ?? null
     this.#await('all work ends', () => this.#openTask() ?? missing())
+  }
+
+  /** The wrong clock of a sole voter may have moved the timestamps by years. Delays wait until the clocks get there. */
+  #passTimeOfLog(): void {
+    const { world, members, invariants } = this.site
+    if (!world.excuses.has('time ahead')) return
+    for (const { clock } of members) clock.jump(Math.max(invariants.model.now.timestampMs - clock.unixMs, 0))
   }
 
   #openTask(): string | null {

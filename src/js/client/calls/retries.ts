@@ -56,12 +56,15 @@ export function backoffMs(failures: number, retryAfterMs: number | null, random:
   return (retryAfterMs ?? 0) + random * Math.min(capMs, baseMs * 2 ** failures)
 }
 
+/** The errors of single lines in a batch have no Retry-After, so their codes must be listed here. */
 const passing: ReadonlySet<string> = new Set([
   'unreachable',
   'no-answer',
   'no-leader',
   'shutting-down',
+  'not-a-member',
   'too-many-proposals',
+  'too-many-keys',
   'commit-timeout',
   'leadership-lost',
   'apply-pending',

@@ -26,9 +26,19 @@ export class Keys implements Workload {
   /** Where each value was written, as the answers and the watches say. */
   readonly #indexes = new Map<unknown, number>()
   readonly #views: View[] = []
+  /** The open watches of each program. */
+  readonly #current = new Map<Program, Set<() => View>>()
+  /** The true items after each entry, by index. */
+  readonly #states: ReadonlyMap<string, unknown>[] = [new Map()]
 
   constructor(setting: Setting) {
+    const { watchers, invariants } = setting.site
+    const itemOf = (key: string) => {
+      const item = invariants.model.values.get(key)
+      return item === undefined ? [] : [[key, JSON.parse(item.valueJson)] as const]
+    }
     this.#setting = setting
+    watchers.push({ committed: () => this.#states.push(new Map(keys.flatMap(itemOf))) })
   }
 
   start(program: Program): void {
@@ -96,8 +106,6 @@ export class Keys implements Workload {
       )
   }
 
-  readonly #current = new Map<Program, Set<() => View>>()
-
   /** One watch lasts, and others begin now and then, so that faults also hit their first items. */
   #watch(program: Program): void {
     const open = new Set<() => View>()
@@ -119,8 +127,8 @@ export class Keys implements Workload {
     void follow(new AbortController().signal)
     if (program.member !== null) return
     const others: AbortController[] = []
-    program.repeat('opens watches', 1500, async () => {
-      if (others.length === 4) others.shift()?.abort()
+    program.repeat('opens watches', 700, async () => {
+      if (others.length === 2) others.shift()?.abort()
       others.push(new AbortController())
       void follow((others.at(-1) as AbortController).signal)
     })
@@ -134,7 +142,10 @@ export class Keys implements Workload {
 
   #take(program: Program, view: View, event: Exclude<KeyEvent, { type: 'reset' }>): void {
     if (event.type === 'synced') {
-      view.syncedAt ??= event.data.index
+      const { index } = event.data
+      view.syncedAt ??= index
+      if (!isDeepStrictEqual(view.items, this.#states[index]))
+        program.violated('a watch misses nothing', `it shows ${[...view.items].join(' ')} at ${index}`)
       return
     }
     const { key, modifiedIndex } = event.data
@@ -155,9 +166,7 @@ export class Keys implements Workload {
   }
 
   missing(): string | null {
-    const store = this.#setting.site.leader?.node?.store
-    if (store === undefined) return 'there is no leader'
-    const wanted = new Map([...store.list(prefix, '')].map(({ key, valueJson }) => [key, JSON.parse(valueJson)]))
+    const wanted = this.#states.at(-1) ?? new Map()
     for (const [{ owner }, open] of this.#current) {
       const views = owner.isAlive ? [...open].map((current) => current()) : []
       const wrong = views.find(({ items, syncedAt }) => syncedAt === null || !isDeepStrictEqual(items, wanted))

@@ -51,6 +51,23 @@ export const commands: Scenarios = {
     await assert.rejects(s.call('skipStrict', { index }), { code: 'already-applied' })
   },
 
+  async 'a line of a batch is retried after each error after which a single command is'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    for (const [code, status] of Object.entries({ 'too-many-keys': 429, 'not-a-member': 503 })) {
+      const line = { code, status, detail: 'Try again later', outcome: 'not_applied' }
+      await proxy.answer({ request: /commands\/batch/, status: 200, body: JSON.stringify({ results: [line, line] }) })
+      const sent = () => proxy.sent.split('commands/batch').length
+      const before = sent()
+      const call = s.call<Fields[]>('proposeBatch', { commands: ['a', 'b'] })
+      await until('a repeat', () => sent() >= before + 2)
+      await proxy.answer(null)
+      assert.deepEqual(
+        (await call).map(({ index }) => typeof index),
+        ['number', 'number'],
+      )
+    }
+  },
+
   async 'typescript, python: a wrong `wait` is refused with the choices'(s) {
     const refusal = { code: 'invalid-parameter', message: /it takes .*delivered/ }
     await assert.rejects(s.call('propose', { command: 0, wait: 'heard' }), refusal)

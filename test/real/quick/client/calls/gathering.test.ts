@@ -75,6 +75,14 @@ test('one invalid command fails alone, also when the first answer to its request
   assert.deepEqual([error.code, error.outcome, answer.result], ['invalid-command', 'not_applied', 'good'])
 })
 
+test('calls that meet a full table of keys after a lost answer are retried, as a single call is', async (t) => {
+  const refusal = { code: 'too-many-keys', status: 429, detail: 'Try again later', outcome: 'not_applied' }
+  const answers = [null, ok({ results: [refusal, refusal] }), ok({ results: [result('a'), result('b')] })]
+  const { client, sidecar } = await scene(t, answers)
+  assert.deepEqual(await Promise.all([client.propose('a'), client.propose('b')]), [result('a'), result('b')])
+  assert.equal(keysOf(sidecar).size, 1)
+})
+
 test('calls get no error of another call when a lower limit refuses the repeat of their request', async (t) => {
   const { client, sidecar } = await scene(t, [null, problem(413, 'command-too-large', { outcome: 'not_applied' })])
   const errors = await Promise.all([1, 2].map((command) => failure(client.propose(command))))
