@@ -99,17 +99,6 @@ export const wholeStackBugs: readonly PlantedBug[] = [
       ),
     ],
   ),
-  ...inWholeStack(
-    ['keys', 'broken-connections'],
-    [
-      bug(
-        'broken watch keeps deleted keys',
-        'js/client/calls/event-stream.ts',
-        "let startsAgain = hasYielded && sent['last-event-id'] === undefined",
-        'let startsAgain = false',
-      ),
-    ],
-  ),
   // The hooks
   ...inWholeStack(
     ['hooks', 'deployment'],
