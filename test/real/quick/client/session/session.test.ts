@@ -12,7 +12,8 @@ import { createJson } from '../../../../../src/js/client/exact-json.ts'
 import { ok, problem, scene } from '../../../../tools/client/client-kit.ts'
 
 const hourMs = 3_600_000
-const monotonicMs = () => nowMs() + (hostOffsetMs() ?? 0)
+const offsetMs = hostOffsetMs() ?? 0
+const monotonicMs = () => nowMs() + offsetMs
 const held = { lock: 'a', claim: '1', fencingToken: 7 }
 const jobOf = (id: string) => ({ queue: 'q', id, token: 5, attempt: 1, group: null, data: 1 })
 
@@ -38,7 +39,7 @@ async function start(t: TestContext, options: ClientOptions = {}, clockAheadMs =
   return { client, streams, send, asked }
 }
 
-/** Stops the monotonic clock, so that a slow machine ends no lock. Returns the function that moves it. */
+/** Stops the clock of the process, so that a slow machine ends no lock. Returns the function that moves it. */
 function stopClock(t: TestContext): (byMs: number) => void {
   let now = nowMs()
   t.mock.method(performance, 'now', () => now)
@@ -49,7 +50,6 @@ function stopClock(t: TestContext): (byMs: number) => void {
 
 /** Holds a lock that is valid for 10 ms. */
 async function hold(t: TestContext) {
-  const advance = stopClock(t)
   const started = await start(t)
   const [working, end] = [deferred<AbortSignal>(), deferred()]
   const work = ({ signal }: { readonly signal: AbortSignal }) => {
@@ -58,6 +58,8 @@ async function hold(t: TestContext) {
   }
   const locked = started.client.lock('a', work, { again: false })
   await until(() => started.asked('POST /v1/locks/a')[0])
+  // The session has compared its clocks by now.
+  const advance = stopClock(t)
   started.send('alive', { untilMs: monotonicMs() + 10 })
   started.send('held', held)
   return { ...started, advance, locked, end: end.resolve, signal: await working.promise }
