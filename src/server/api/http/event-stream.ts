@@ -66,7 +66,8 @@ export function streamOf(next: NextEvents, logger: Logger): Readable {
   })
   const end = (error: unknown) => {
     if (stream.destroyed) return
-    if (!(error instanceof ReadError && error.code === 'shutting-down')) {
+    // A node that stops, or has too many waiting reads, only ends the stream. The client then reconnects.
+    if (!(error instanceof ReadError)) {
       const isCompacted = error instanceof CompactedError
       if (!isCompacted) logger.error({ error }, 'A stream of events failed')
       stream.push(eventText('error', problemText(isCompacted ? compactedProblem(error) : internalProblem('GET'))))
