@@ -135,6 +135,7 @@ export class Majorities {
   }
 }
 
-function isRunningVoter({ node, owner, disk, clock, isVoter, hasForgotten }: Member): boolean {
+function isRunningVoter({ node, owner, disk, clock, isVoter, hasForgotten, isClosingApi }: Member): boolean {
+  if (isClosingApi) return false
   return isVoter && node !== null && !owner?.isPaused && clock.latenessMs === 0 && !disk.hasRotted && !hasForgotten
 }

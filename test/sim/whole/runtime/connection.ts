@@ -50,10 +50,10 @@ export class Connection {
     })
     const toServer = this.#wireTo(client.process, () => this.accepted)
     const toClient = this.#wireTo(server.process, () => this.client)
-    this.client = new SimSocket(world, { ...end(client, server), server: null }, toServer)
-    this.accepted = new SimSocket(world, { ...end(server, client), server: server.listener }, toClient)
+    this.client = new SimSocket(world, { ...end(client, server), isAccepted: false }, toServer)
+    this.accepted = new SimSocket(world, { ...end(server, client), isAccepted: true }, toClient)
     this.#send(this.accepted, () => {
-      if (server.listener.listening) server.listener.emit('connection', this.accepted)
+      if (server.listener.listening) this.accepted.acceptedBy(server.listener)
       else this.accepted.on('error', () => {}).fail('ECONNRESET')
     })
     this.#send(this.client, () => this.client.emit('connect'))

@@ -18,8 +18,8 @@ export interface SocketOptions {
   readonly localPort: number
   readonly remotePort: number
   readonly remoteAddress: string
-  /** The server that has accepted the connection, or null at the end that has opened it. */
-  readonly server: Server | null
+  /** False at the end that has opened the connection. */
+  readonly isAccepted: boolean
 }
 
 /** The fields with which a server of Node.js waits for its last connection. */
@@ -32,17 +32,15 @@ export class SimSocket extends Socket {
   readonly process: Process
   readonly #world: World
   readonly #wire: Wire
-  readonly #server: CountingServer | null
+  #server: CountingServer | null = null
   #idle: Timer | null = null
   readonly #counts = { read: 0, written: 0 }
 
-  constructor(world: World, { process, server, ...addresses }: SocketOptions, wire: Wire) {
-    super({ allowHalfOpen: server !== null })
+  constructor(world: World, { process, isAccepted, ...addresses }: SocketOptions, wire: Wire) {
+    super({ allowHalfOpen: isAccepted })
     this.process = process
     this.#world = world
     this.#wire = wire
-    this.#server = server as CountingServer | null
-    if (this.#server !== null) this.#server._connections++
     Object.defineProperties(this, {
       localPort: { value: addresses.localPort },
       remotePort: { value: addresses.remotePort },
@@ -51,6 +49,12 @@ export class SimSocket extends Socket {
       bytesRead: { get: () => this.#counts.read },
       bytesWritten: { get: () => this.#counts.written },
     })
+  }
+
+  acceptedBy(server: Server): void {
+    this.#server = server as unknown as CountingServer
+    this.#server._connections++
+    server.emit('connection', this)
   }
 
   receive(bytes: Buffer): void {

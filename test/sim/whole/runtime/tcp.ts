@@ -93,7 +93,7 @@ export class Tcp {
     }
     const addresses = { localPort: client.port, remotePort: port, remoteAddress: '127.0.0.1' }
     const nowhere = { write() {}, end() {}, closed() {} }
-    const socket = new SimSocket(world, { ...addresses, process: client.process, server: null }, nowhere)
+    const socket = new SimSocket(world, { ...addresses, process: client.process, isAccepted: false }, nowhere)
     world.after(client.process.owner, 0.1 / world.pace, () => socket.fail('ECONNREFUSED'))
     return socket
   }
