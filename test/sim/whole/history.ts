@@ -17,6 +17,8 @@ import { workloadsOf } from './workloads/workloads.ts'
 
 /** In true time. A call, a held job and a snoozed job each take up to 30 s, and one may follow the other. */
 const endsWithinMs = 150_000
+/** A cluster that may keep only a few idempotency keys takes only that many writes in each minute. */
+const fewKeysFactor = 6
 
 /** Must be called from a macrotask. Returns the site, whose world has the result. */
 export function runWholeStack(plan: Plan, listener?: (line: string) => void): Site {
@@ -101,6 +103,10 @@ class WholeStackHistory {
   }
 
   #await(invariant: string, missing: () => string | null): void {
-    this.site.await(invariant, endsWithinMs, () => (this.site.aftermath.hasBegun ? null : missing()))
+    const { limits, faults } = this.site.profile
+    const mayLackKeys = limits.maxIdempotencyKeys < 1000 || faults.has('mixed-settings')
+    this.site.await(invariant, endsWithinMs * (mayLackKeys ? fewKeysFactor : 1), () =>
+      this.site.aftermath.hasBegun ? null : missing(),
+    )
   }
 }

@@ -153,6 +153,7 @@ export class Sidecars implements Stack {
   #loggerOf({ id }: Member): Logger {
     const tell = (_: object, message: string) => this.#world.tell(id, `logs  ${message}`)
     const error = (fields: object, message: string) =>
+      this.#world.running.isAlive &&
       this.#world.violated('no answer is internal-error', `${id}: ${message}: ${Object.values(fields).join(' ')}`)
     return { debug() {}, info: tell, warn: tell, error } as unknown as Logger
   }

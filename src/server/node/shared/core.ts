@@ -262,9 +262,13 @@ export class Core {
     return this.raft.log.base.index + 1
   }
 
-  /** See DeliverySource.read. */
+  /** See DeliverySource.read. A damaged log or a failed disk stops the node, also when only a request has met it. */
   readLog(from: number, through: number, maxBytes: number): Promise<readonly Entry[]> | readonly Entry[] {
-    return this.raft.cachedEntries(from, through, maxBytes) ?? this.options.storage.read(from, through, maxBytes)
+    const cached = this.raft.cachedEntries(from, through, maxBytes)
+    if (cached) return cached
+    const reading = this.options.storage.read(from, through, maxBytes)
+    reading.catch((error: unknown) => this.fail(error))
+    return reading
   }
 
   /** See Node.appliedIndex. */

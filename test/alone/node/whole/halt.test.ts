@@ -110,6 +110,16 @@ test('a read from storage that fails halts the node', async () => {
   )
 })
 
+test('a damaged entry halts the node, also when only a request for old commands has read it', async () => {
+  const kit = await leader({ log: [1, 1, 1] })
+  kit.storage.holdsReads = true
+  const read = kit.node.readCommitted(0, 10, 1000)
+  const damage = new FatalError(exitCodes.dataError, 'Entry 2 is damaged')
+  kit.storage.reads.at(-1)?.reject(damage)
+  await assert.rejects(read, damage)
+  assert.deepEqual(kit.fatal, [damage])
+})
+
 test('a command that cannot be encoded halts the node, because it would leave a gap in the log', async () => {
   const kit = await leader({
     encodeEntry: (fields) => {

@@ -76,7 +76,8 @@ export class Connection {
     // The kernel closes the sockets of a process that ends. It resets those with unread data.
     const forget = owner.whenDead(() => (this.#options.random.chance(0.5) ? this.reset() : end()))
     return {
-      write: (bytes) => this.#write(receiver(), bytes),
+      // A process that exits in a promise reaction still runs the later reactions of that event.
+      write: (bytes) => owner.isAlive && this.#write(receiver(), bytes),
       end,
       closed: () => {
         forget()
