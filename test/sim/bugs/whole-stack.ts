@@ -1,4 +1,4 @@
-// The planted bugs of the API, the client, the hooks and defineMachine. Each brings back a fault that a release has had.
+// The planted bugs of the API, the client, the hooks and defineMachine. Each brings back a fault that was once fixed.
 // See planted-bugs.ts.
 
 import { bug, bugs, inWholeStack, type PlantedBug } from './bug.ts'

@@ -58,6 +58,7 @@ class WholeStackHistory {
     if (this.#isOpen) this.#heal()
     if (this.#isOpen) for (const workload of this.#workloads) workload.check?.()
     for (const { owner } of [...this.#programs.all, ...members]) owner?.die()
+    this.runtime.close()
   }
 
   /** Other histories check what follows a fork. */

@@ -27,7 +27,7 @@ export interface CallRules {
 const causedByFaults = ['storage-full', 'result-unknown', 'session-ended', 'client-closed', 'compacted']
 
 /** What `onError` may get besides those, and besides errors that pass. */
-const reportable = [...causedByFaults, 'lock-lost', 'job-passed-on', 'job-cancelled', 'worker-stopped']
+const reportable = [...causedByFaults, 'lock-lost', 'job-not-found', 'job-passed-on', 'job-cancelled', 'worker-stopped']
 
 /** The longest wait between two attempts of a call: five seconds that a node asks for, and two of jitter. */
 const longestBackoffMs = 7000
@@ -46,6 +46,7 @@ export class Program {
   readonly tasks = new Set<{ readonly what: string }>()
   readonly #setting: Setting
   readonly #stops = { workers: [] as (() => Promise<void>)[], receivers: [] as (() => Promise<void>)[] }
+  readonly #sleepers = new Set<() => void>()
   #client: Client | null = null
   #count = 0
 
@@ -72,7 +73,19 @@ export class Program {
   }
 
   sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => setTimeout(resolve, delayMs))
+    return new Promise((resolve) => {
+      const wake = () => {
+        this.#sleepers.delete(wake)
+        resolve()
+      }
+      this.#sleepers.add(wake)
+      setTimeout(wake, delayMs)
+    })
+  }
+
+  /** Ends the steps in progress. Otherwise the client would keep Node's promise hooks on for all later histories. */
+  wakeAll(): void {
+    for (const wake of [...this.#sleepers]) wake()
   }
 
   /** Runs a task that must end after the faults. */

@@ -90,6 +90,7 @@ export class Programs {
     if (member === null) machine.rate = program.random.pick([0.9, 1, 1.1])
     this.#runtime.processes.add({ owner, machine, clock: machine.of(owner), host: member?.id ?? 'operator' })
     this.#running.set(member, program)
+    this.#runtime.afterHistory(owner, () => program.wakeAll())
     world.tell(owner.name, `starts${member === null ? '' : ` beside ${member.id}, with release ${program.release}`}`)
     if (member !== null) site.invariants.versions.reported(member.id, program.release)
     const nodes = member === null ? program.random.shuffled(site.members) : [member]

@@ -2,8 +2,9 @@
 // history. A call belongs to the process whose event runs. The trap still reports every function that is not listed.
 
 import { createRequire } from 'node:module'
+import { drain } from '../../world/drain.ts'
 import { guard, installTrap, type StandIns } from '../../world/trap.ts'
-import type { World } from '../../world/world.ts'
+import type { Owner, World } from '../../world/world.ts'
 import { Processes } from './processes.ts'
 import { Tcp } from './tcp.ts'
 import { timerStandIns } from './timers.ts'
@@ -22,11 +23,14 @@ export class Runtime {
   readonly processes: Processes
   readonly tcp: Tcp
   readonly standIns: StandIns
+  readonly #world: World
+  readonly #endings: (readonly [Owner, () => void])[] = []
 
   constructor(world: World) {
     const processes = new Processes(world)
     const random = world.random('runtime')
     const randomBytes = (size: number) => Buffer.from(Array.from({ length: size }, () => random.below(256)))
+    this.#world = world
     this.processes = processes
     this.tcp = new Tcp(world, processes)
     this.standIns = {
@@ -46,6 +50,25 @@ export class Runtime {
       'os.hostname': () => processes.current.host,
       // The API reads the dashboard's page at its start.
       'fs/promises.readFile': () => Promise.reject(new Error('A simulated machine has no installed files')),
+    }
+  }
+
+  afterHistory(owner: Owner, run: () => void): void {
+    this.#endings.push([owner, run])
+  }
+
+  /**
+   * Call it when all processes have ended. The HTTP parser of an open socket is never collected, and would keep the
+   * whole history in memory.
+   */
+  close(): void {
+    const world = this.#world
+    world.applies = () => false
+    for (const socket of this.tcp.sockets) this.afterHistory(socket.process.owner, () => socket.destroy())
+    for (const [owner, run] of this.#endings) {
+      world.running = owner
+      run()
+      drain()
     }
   }
 }

@@ -14,6 +14,8 @@ interface Target {
 
 export class Tcp {
   readonly connections = new Set<Connection>()
+  /** The sockets that are not closed, also those of processes that have ended. */
+  readonly sockets = new Set<SimSocket>()
   readonly standIns: StandIns
   readonly #world: World
   readonly #processes: Processes
@@ -89,15 +91,23 @@ export class Tcp {
         onClose: () => this.connections.delete(connection),
       })
       this.connections.add(connection)
-      return connection.client
+      this.#keep(connection.accepted)
+      return this.#keep(connection.client)
     }
     const addresses = { localPort: client.port, remotePort: port, remoteAddress: '127.0.0.1' }
     const nowhere = { write() {}, end() {}, closed() {} }
     const socket = new SimSocket(world, { ...addresses, process: client.process, isAccepted: false }, nowhere)
     world.after(client.process.owner, 0.1 / world.pace, () => socket.fail('ECONNREFUSED'))
-    return socket
+    return this.#keep(socket)
+  }
+
+  #keep(socket: SimSocket): SimSocket {
+    this.sockets.add(socket)
+    return socket.once('close', () => this.sockets.delete(socket))
   }
 }
+
+export type { IncomingMessage, ServerResponse }
 
 /** An application's own HTTP server. */
 export function serveHttp(port: number, handle: RequestListener): Server {

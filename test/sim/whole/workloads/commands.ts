@@ -63,7 +63,7 @@ export class Commands implements Workload {
     return program.call('propose', () => program.raft.propose(command, options), options)
   }
 
-  /** The caller gives up early, and repeats the call itself. Only the first attempt can say that nothing has happened. */
+  /** The caller gives up early, and repeats the call. It has had no effect only if both attempts say so. */
   async #withOwnKey(
     program: Program,
     command: Command,

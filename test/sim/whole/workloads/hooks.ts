@@ -92,9 +92,10 @@ export class Hooks implements Workload {
     }
   }
 
-  async #misbehave({ random, sleep }: Program): Promise<void> {
+  async #misbehave(program: Program): Promise<void> {
+    const { random } = program
     const { isHealed, profile } = this.#setting.site
-    await sleep(random.exponential(!isHealed && profile.faults.has('slow-application') ? 150 : 10))
+    await program.sleep(random.exponential(!isHealed && profile.faults.has('slow-application') ? 150 : 10))
     if (!isHealed && profile.faults.has('failing-application') && random.chance(0.05)) throw new Mishap('it is busy')
   }
 

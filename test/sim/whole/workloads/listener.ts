@@ -1,14 +1,13 @@
 // A listener behind a real HTTP route. It passes each request to the simulated listener, whose inbox checks the order,
 // the gaps and their causes. The nemesis makes that listener slow, or lets it fail.
 
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isDeepStrictEqual } from 'node:util'
 import { SidecarError } from '../../../../src/js/client/client.ts'
 import type { ListenerHook } from '../../../../src/server/delivery/listener/listener.ts'
 import type { Entry } from '../../../../src/server/raft/entry.ts'
 import type { Member } from '../../member.ts'
 import type { Program } from '../program.ts'
-import { serveHttp } from '../runtime/tcp.ts'
+import { type IncomingMessage, type ServerResponse, serveHttp } from '../runtime/tcp.ts'
 import type { Setting, Workload } from '../setting.ts'
 
 interface Body {

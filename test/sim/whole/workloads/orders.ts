@@ -1,4 +1,5 @@
-// Users add orders, pay for them, and await their results. The operator retries and cancels. order-workflow.ts runs them.
+// Users add orders, pay for them, and await their results. The operator retries and cancels.
+// order-workflow.ts has the handler.
 
 import { SidecarError } from '../../../../src/js/client/client.ts'
 import type { Program } from '../program.ts'
