@@ -111,7 +111,7 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['raft', 'store', 'node/ports.ts', 'node/shared/application-views.ts'],
   },
   telemetry: {
-    values: ['base/errors.ts', 'base/without-ids.ts', 'node/status/problems/limits.ts'],
+    values: ['base/errors.ts', 'base/without-ids.ts', 'node/shared/broken-parts.ts', 'node/status/problems/limits.ts'],
     types: ['raft', 'node', 'status', 'store/audit/audit.ts'],
   },
   config: { values: ['base/errors.ts'], types: ['raft'] },
