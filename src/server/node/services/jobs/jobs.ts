@@ -8,7 +8,7 @@ import { JobHistory } from './job-history.ts'
 import { JobWatchers } from './job-watchers.ts'
 import { workflowObserver } from './workflow-events.ts'
 
-type Uses = CoreWith<'store', 'clock' | 'observer'>
+type Uses = CoreWith<'brokenParts' | 'store', 'clock' | 'observer'>
 
 export class Jobs implements Service {
   readonly watchers = new JobWatchers()
@@ -20,9 +20,16 @@ export class Jobs implements Service {
     const { clock, observer } = core.options
     this.#core = core
     this.history = new JobHistory(() => clock.unixMs())
-    this.#observer = workflowObserver(this.history, (queue, event, timestampMs) =>
+    const watcher = workflowObserver(this.history, (queue, event, timestampMs) =>
       observer.event({ type: 'workflow', queue, event, timestampMs }),
     )
+    // The store calls these in the middle of an entry, but they only watch.
+    const { brokenParts } = core
+    this.#observer = {
+      attempted: (queue, old, next, atMs) =>
+        brokenParts.run('history', () => watcher.attempted(queue, old, next, atMs)),
+      sent: (queue, status, atMs) => brokenParts.run('history', () => watcher.sent(queue, status, atMs), 'sent'),
+    }
   }
 
   beforeApply(entries: readonly Entry[]): void {

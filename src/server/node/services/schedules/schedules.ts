@@ -8,7 +8,7 @@ import { DueTimes } from './due-times.ts'
 import { ScheduleWatch } from './schedule-watch.ts'
 import { Scheduler } from './scheduler.ts'
 
-type Uses = Pick<Core, 'raft' | 'store' | 'unixMs'>
+type Uses = Pick<Core, 'brokenParts' | 'raft' | 'store' | 'unixMs'>
 
 export class ScheduleService implements Service {
   readonly scheduler: Scheduler
@@ -23,6 +23,7 @@ export class ScheduleService implements Service {
   }
 
   afterApply(entries: readonly Entry[]): void {
-    this.watch.applied(entries, this.#core.store.schedules)
+    const { brokenParts, store } = this.#core
+    brokenParts.run('status.schedules', () => this.watch.applied(entries, store.schedules), 'applied')
   }
 }
