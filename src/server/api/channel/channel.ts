@@ -5,7 +5,8 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { FramingError, isCarried, MessageReader } from '../../../common/channel-messages.ts'
 import { keepAliveTimeoutMs, markIdle, requestTimeoutMs } from '../http/connections.ts'
-import { type Code, outcomeFieldOf, problemText, rowOf } from '../http/problem.ts'
+import { guarded } from '../http/guarded.ts'
+import { type Code, internalProblem, outcomeFieldOf, problemText, rowOf } from '../http/problem.ts'
 import type { ApiContext } from '../options.ts'
 import { CallRequest, CallResponse, type Carrier } from './call.ts'
 
@@ -37,7 +38,7 @@ interface Call {
 
 export class Channel implements Carrier {
   readonly socket: Socket
-  readonly #context: Pick<ApiContext, 'node' | 'closing'>
+  readonly #context: Pick<ApiContext, 'node' | 'closing' | 'errors'>
   readonly #route: Route
   readonly #headers: IncomingHttpHeaders = {}
   readonly #calls = new Map<number, Call>()
@@ -61,10 +62,21 @@ export class Channel implements Carrier {
     this.#context = context
     this.#route = route
     for (const name of channelHeaders) if (headers[name] !== undefined) this.#headers[name] = headers[name]
-    const timer = setInterval(() => this.#checkTime(), checkEveryMs).unref()
+    // After a bug outside a call, the next byte may not begin a message.
+    const fail = (error: unknown) => {
+      context.errors.failed('A channel', error)
+      socket.destroy()
+    }
+    const timer = setInterval(
+      guarded(() => this.#checkTime(), fail),
+      checkEveryMs,
+    ).unref()
     const stop = () => this.#noteIdle()
     context.closing.addEventListener('abort', stop)
-    socket.on('data', (chunk: Buffer) => this.#read(chunk))
+    socket.on(
+      'data',
+      guarded((chunk: Buffer) => this.#read(chunk), fail),
+    )
     socket.on('drain', () => this.#regulate())
     socket.on('end', () => socket.destroy())
     socket.on('close', () => {
@@ -139,7 +151,20 @@ export class Channel implements Carrier {
       this.#waitedMs = 0
       this.#calls.set(id, this.#arriving)
       markIdle(this.socket, false)
-      this.#route(request, response)
+      try {
+        this.#route(request, response)
+      } catch (error) {
+        this.#failCall(response, method, error)
+      }
+    }
+  }
+
+  #failCall(response: CallResponse, method: string, error: unknown): void {
+    this.#context.errors.failed('A call on a channel', error)
+    if (response.headersSent) response.destroy()
+    else {
+      response.writeHead(500, { 'content-type': 'application/problem+json' })
+      response.end(problemText(internalProblem(method)))
     }
   }
 
