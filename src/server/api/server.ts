@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
+import { Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { TSchema } from 'typebox'
 import { exitCodes, FatalError } from '../base/errors.ts'
@@ -46,6 +47,7 @@ import {
 import { ErrorLog } from './http/error-log.ts'
 import { refuseGarbage } from './http/garbage.ts'
 import { noGuard, readOnlyGuard, TokenGuard } from './http/guard.ts'
+import { guarded } from './http/guarded.ts'
 import { type Listening, listenOnAll } from './http/listen.ts'
 import { addNotFound } from './http/not-found.ts'
 import { Pace } from './http/pace.ts'
@@ -265,7 +267,13 @@ function createListener(
   const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const problem = problemOf(error, request) ?? internalProblem(request.method)
     errors.answered(request, problem, error)
-    sendProblem(reply, problem)
+    // An answer that has begun can only be broken off. Its client then knows no outcome.
+    if (reply.raw.headersSent) reply.hijack().raw.destroy()
+    else sendProblem(reply, problem)
+  }
+  const breakOff = (connection: { destroy(): void }) => (error: unknown) => {
+    errors.failed('The refusal of a request', error)
+    connection.destroy()
   }
   const app: FastifyInstance = Fastify({
     logger: false,
@@ -276,10 +284,14 @@ function createListener(
     return503OnClosing: false,
     routerOptions: { maxParamLength: maxKeyLength },
     schemaController: { compilersFactory },
-    clientErrorHandler: (error, socket) => refuseGarbage(error, socket as Socket, node.appliedIndex('store')),
+    clientErrorHandler: (error, socket) =>
+      guarded(() => refuseGarbage(error, socket as Socket, node.appliedIndex('store')), breakOff(socket))(),
     frameworkErrors: (error, request, reply) => {
-      addRaftHeaders(reply, context)
-      answerError(error, request, reply)
+      const refuse = () => {
+        addRaftHeaders(reply, context)
+        answerError(error, request, reply)
+      }
+      guarded(refuse, breakOff(reply.raw))()
     },
   })
   const sockets = boundConnections(app.server, connections, openFileLimit)
@@ -292,6 +304,9 @@ function createListener(
   // Answers to writes do not come here: answerWrite sets the same headers.
   app.addHook('onSend', (_request, reply, payload, done) => {
     addRaftHeaders(reply, context)
+    // Fastify breaks off an answer whose stream fails, but tells no one.
+    if (payload instanceof Readable && payload.listenerCount('error') === 0)
+      payload.once('error', (error) => errors.failed('A long answer', error))
     done(null, payload)
   })
   app.setErrorHandler(answerError)

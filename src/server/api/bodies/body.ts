@@ -6,6 +6,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Static, TObject } from 'typebox'
 import { validatorOf } from '../../base/schema.ts'
 import { jsonProblem } from '../../json/json.ts'
+import { guarded } from '../http/guarded.ts'
 import { Refusal } from '../http/problem.ts'
 import type { ApiContext } from '../options.ts'
 import type { BodyBudget, BodyLease } from './body-budget.ts'
@@ -38,11 +39,12 @@ export function readProposal(
     if (announcedBytes > limitBytes) throw tooLarge()
     // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which is
     // slower.
-    const isTaken = pace.take(announcedBytes, () => {
+    const begin = () => {
       const refusal = node.admit(announcedBytes)
       if (refusal === null) readBody(raw, limitBytes, tooLarge, bodies, take, reject)
       else reject(refusal)
-    })
+    }
+    const isTaken = pace.take(announcedBytes, guarded(begin, reject))
     if (!isTaken) throw new Refusal('too-many-proposals', 'Too many commands arrive at once: try again later.')
   })
 }
@@ -114,11 +116,12 @@ function readBody(
     }
   }
   request.on('data', take)
-  request.on('end', () => {
+  const end = () => {
     lease?.close()
     // Node's parser gives each chunk its own memory, so a command that lives long keeps no read buffer alive.
     resolve(chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks))
-  })
+  }
+  request.on('end', guarded(end, reject))
 }
 
 /** Lasts until the request has ended or broken off. */

@@ -5,7 +5,8 @@
 import { Readable } from 'node:stream'
 import { type Static, Type } from 'typebox'
 import type { NodeChange } from '../../node/contract.ts'
-import { eventText, heartbeat, heartbeatMs, opening, sendEvents } from '../http/event-stream.ts'
+import { eventText, heartbeat, heartbeatMs, internalErrorEvent, opening, sendEvents } from '../http/event-stream.ts'
+import { guarded } from '../http/guarded.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, eventStream } from '../http/route.ts'
 import {
@@ -17,7 +18,7 @@ import {
   SnapshotOrNone,
   WaitQuery,
 } from '../http/schemas.ts'
-import type { ApiContext, ApiOptions } from '../options.ts'
+import type { ApiContext } from '../options.ts'
 import { checksOf } from './checks.ts'
 
 const healthIntervalMs = 250
@@ -70,7 +71,7 @@ export function addEvents(route: AddRoute, context: ApiContext): void {
   )
 }
 
-type Parts = Pick<ApiOptions, 'node' | 'problems'>
+type Parts = Pick<ApiContext, 'node' | 'problems' | 'errors'>
 
 export class NodeEvents {
   readonly #parts: Parts
@@ -95,9 +96,9 @@ export class NodeEvents {
         done(error)
       },
     })
-    this.#listeners.add(stream)
-    this.#stop ??= this.#start()
     const status = this.#parts.node.status()
+    this.#stop ??= this.#start()
+    this.#listeners.add(stream)
     tell(stream, opening)
     tell(stream, textOf('leader', { leader: status.leader, term: status.term }))
     tell(stream, textOf('membership', { index: null, members: [...status.configuration.members] }))
@@ -108,18 +109,21 @@ export class NodeEvents {
 
   #start(): () => void {
     this.#health = this.#healthText()
-    const unsubscribe = this.#parts.node.subscribe((change) => {
+    const fail = (error: unknown) => this.#failAll(error)
+    const changed = (change: NodeChange) => {
       const text = changeText(change)
       if (text !== null) this.#tellAll(text)
-    })
+    }
+    const unsubscribe = this.#parts.node.subscribe(guarded(changed, fail))
     let silentMs = 0
-    const timer = setInterval(() => {
+    const tick = () => {
       this.#checkHealth()
       silentMs += healthIntervalMs
       if (silentMs < heartbeatMs) return
       silentMs = 0
       this.#tellAll(heartbeat)
-    }, healthIntervalMs)
+    }
+    const timer = setInterval(guarded(tick, fail), healthIntervalMs)
     timer.unref()
     return () => {
       clearInterval(timer)
@@ -141,6 +145,16 @@ export class NodeEvents {
 
   #tellAll(text: string): void {
     for (const stream of this.#listeners) tell(stream, text)
+  }
+
+  /** All clients share what has failed, so each may have missed an event. */
+  #failAll(error: unknown): void {
+    this.#parts.errors.failed('The stream of the events of the node', error)
+    for (const stream of this.#listeners) {
+      this.#leave(stream)
+      stream.push(internalErrorEvent)
+      stream.push(null)
+    }
   }
 
   #leave(stream: Readable): void {

@@ -69,7 +69,7 @@ export function describeStatus(
         (severity === 'critical' && !allowWrites.includes(name)) || fails.includes('leader'),
     ),
     diagnosis: summarize(status, problems),
-    problems: problems.map(({ name, severity, member, others, sinceMs, what, next, remedies }) => {
+    problems: problems.map(({ name, severity, member, others, sinceMs, what, next, remedies, parts }) => {
       return {
         name,
         severity,
@@ -79,6 +79,7 @@ export function describeStatus(
         what,
         next,
         ...(remedies && { remedies }),
+        ...(parts && { parts: [...parts] }),
       }
     }),
   }

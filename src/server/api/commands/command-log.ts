@@ -53,7 +53,7 @@ export const ReadResponse = Type.Object(
 export type ReadResponse = Static<typeof ReadResponse>
 
 export function addCommandLog(route: AddRoute, context: ApiContext): void {
-  const { node, logger, streams } = context
+  const { node, errors, streams } = context
 
   async function stream({ headers, query }: Request, reply: FastifyReply): Promise<FastifyReply> {
     if (query.limit !== undefined || query.wait !== undefined)
@@ -64,7 +64,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
       return commandsAfter(node, after, null)
     }
     const next = isAhead(node, after) ? whenConfirmed(node, open) : commandsAfter(node, after, await read(node, after))
-    return sendEvents(reply, streamOf(next, logger), context)
+    return sendEvents(reply, streamOf(next, errors), context)
   }
 
   async function page({ query }: Request, reply: FastifyReply, timeoutMs: number): Promise<FastifyReply> {

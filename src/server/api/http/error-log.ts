@@ -4,7 +4,7 @@
 import { inspect } from 'node:util'
 import type { FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
-import { type ProblemDetails, rowOf } from './problem.ts'
+import { type Code, type ProblemDetails, rowOf } from './problem.ts'
 
 const quietMs = 10_000
 const maxPathLength = 200
@@ -18,7 +18,7 @@ interface Repetition {
 
 export class ErrorLog {
   readonly #logger: Logger
-  /** By error code. */
+  /** By error code, or by what has failed. */
   readonly #repetitions = new Map<string, Repetition>()
 
   constructor(logger: Logger) {
@@ -28,21 +28,44 @@ export class ErrorLog {
   answered({ method, url }: FastifyRequest, { code }: ProblemDetails, error: unknown): void {
     const [status] = rowOf(code)
     if (status < 500) return
+    const count = this.#countOf(code)
+    if (count === null) return
+    const path = withoutSessionId(url).slice(0, maxPathLength)
+    const fields = { event: 'api-error', method, path, status, code, cause: causeOf(code, error), count }
+    this.#logger[code === 'internal-error' ? 'error' : 'warn'](
+      fields,
+      `${method} ${path} failed with ${status} ${code}`,
+    )
+  }
+
+  /** A bug has ended something that is not one answer, such as `A stream of events`. */
+  failed(what: string, error: unknown): void {
+    const code = 'internal-error'
+    const count = this.#countOf(what)
+    if (count !== null)
+      this.#logger.error({ event: 'api-error', code, cause: causeOf(code, error), count }, `${what} failed`)
+  }
+
+  /** Counts one more error. Returns the errors since the last line, or null when no line is due. */
+  #countOf(kind: string): number | null {
     const nowMs = performance.now()
-    const repetition = this.#repetitions.get(code) ?? { loggedMs: Number.NEGATIVE_INFINITY, count: 0 }
-    this.#repetitions.set(code, repetition)
+    const repetition = this.#repetitions.get(kind) ?? { loggedMs: Number.NEGATIVE_INFINITY, count: 0 }
+    this.#repetitions.set(kind, repetition)
     repetition.count++
-    if (nowMs - repetition.loggedMs < quietMs) return
+    if (nowMs - repetition.loggedMs < quietMs) return null
     const { count } = repetition
     repetition.loggedMs = nowMs
     repetition.count = 0
-    const path = withoutSessionId(url).slice(0, maxPathLength)
-    // An unexpected condition is a bug: its stack says where.
-    const isDefect = code === 'internal-error'
-    const cause = (isDefect || !(error instanceof Error) ? inspect(error) : error.message).slice(0, maxCauseLength)
-    const fields = { event: 'api-error', method, path, status, code, cause, count }
-    this.#logger[isDefect ? 'error' : 'warn'](fields, `${method} ${path} failed with ${status} ${code}`)
+    return count
   }
+}
+
+/** An unexpected condition is a bug: its stack says where. */
+function causeOf(code: Code, error: unknown): string {
+  return (code === 'internal-error' || !(error instanceof Error) ? inspect(error) : error.message).slice(
+    0,
+    maxCauseLength,
+  )
 }
 
 /** The id of a session is a secret: with it, a reader of the log could act for the session. */

@@ -5,10 +5,10 @@ import type { IncomingHttpHeaders, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 import type { FastifyReply } from 'fastify'
-import type { Logger } from 'pino'
 import { CompactedError, ReadError } from '../../base/errors.ts'
 import type { Node } from '../../node/contract.ts'
 import type { ApiContext } from '../options.ts'
+import type { ErrorLog } from './error-log.ts'
 import { compactedProblem, internalProblem, problemText } from './problem.ts'
 
 /** Proxies close connections that stay silent for longer. */
@@ -36,6 +36,9 @@ export function eventText(event: string, data: string, id: number | string | nul
   return `${id === null ? '' : `id: ${id}\n`}event: ${event}\ndata: ${data}\n\n`
 }
 
+/** The last event of a stream that a bug ends. Its client connects again. */
+export const internalErrorEvent = eventText('error', problemText(internalProblem('GET')))
+
 /** Whether the client asks for a stream of events instead of JSON. */
 export function wantsEvents({ accept }: IncomingHttpHeaders): boolean {
   return accept?.toLowerCase().includes('text/event-stream') ?? false
@@ -51,12 +54,12 @@ export type NextEvents = (signal: AbortSignal) => Promise<Buffer | string>
  * Asks for the next portion only when the connection accepts more. So a slow client costs only the memory of one
  * portion.
  */
-export function streamOf(next: NextEvents, logger: Logger): Readable {
+export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
   const left = new AbortController()
   const stream = new Readable({
     highWaterMark: portionBytes,
     read() {
-      next(left.signal).then((events) => stream.push(events), end)
+      void pushNext()
     },
     // Unlike a generator, which would first finish its wait, this gives the place to another client at once.
     destroy(error, done) {
@@ -64,12 +67,19 @@ export function streamOf(next: NextEvents, logger: Logger): Readable {
       done(error)
     },
   })
+  const pushNext = async () => {
+    try {
+      stream.push(await next(left.signal))
+    } catch (error) {
+      end(error)
+    }
+  }
   const end = (error: unknown) => {
     if (stream.destroyed) return
-    if (!(error instanceof ReadError && error.code === 'shutting-down')) {
-      const isCompacted = error instanceof CompactedError
-      if (!isCompacted) logger.error({ error }, 'A stream of events failed')
-      stream.push(eventText('error', problemText(isCompacted ? compactedProblem(error) : internalProblem('GET'))))
+    if (error instanceof CompactedError) stream.push(eventText('error', problemText(compactedProblem(error))))
+    else if (!(error instanceof ReadError && error.code === 'shutting-down')) {
+      errors.failed('A stream of events', error)
+      stream.push(internalErrorEvent)
     }
     stream.push(null)
   }

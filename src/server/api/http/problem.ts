@@ -240,8 +240,10 @@ function refusalOfFastify(error: unknown, request: FastifyRequest): Refusal | nu
   return isClientError ? new Refusal('invalid-request', 'This is not a valid HTTP request.') : null
 }
 
+/** Any other error with a status may have come after a write, so it must not count as a refusal. */
 function isFrameworkError(error: unknown): error is FrameworkError {
-  return error instanceof Error && 'code' in error && 'statusCode' in error && typeof error.statusCode === 'number'
+  const isOfFastify = error instanceof Error && 'code' in error && String(error.code).startsWith('FST_')
+  return isOfFastify && 'statusCode' in error && typeof error.statusCode === 'number'
 }
 
 function invalidQuery(error: FrameworkError, request: FastifyRequest): string {

@@ -3,12 +3,18 @@
 
 import type { Node } from '../../node/contract.ts'
 import { hasEnded, type Job } from '../../store/jobs/job.ts'
+import { guarded } from '../http/guarded.ts'
 
-/** `job` is undefined when the queue has no such job. It runs in the node's loop, so it must only take note. */
-type Ended = (job: Job | undefined) => void
+/** One of the two is called, once. That may be in the node's loop, so they must only take note. */
+interface Waiter {
+  /** `job` is undefined when the queue has no such job. */
+  readonly ended: (job: Job | undefined) => void
+  /** A bug has ended the wait. */
+  readonly failed: (error: unknown) => void
+}
 
 interface WatchedQueue {
-  readonly byId: Map<string, Set<Ended>>
+  readonly byId: Map<string, Set<Waiter>>
   readonly stop: () => void
 }
 
@@ -25,40 +31,37 @@ export class JobEnds {
     this.#node = node
   }
 
-  /** Calls `ended` once, at once if the job has ended already. Returns the function that gives up the wait. */
-  watch(queue: string, id: string, ended: Ended): () => void {
+  /** Calls `ended` at once if the job has ended already. Returns the function that gives up the wait. */
+  watch(queue: string, id: string, waiter: Waiter): () => void {
     const job = this.#jobOf(queue, id)
     if (job === undefined || hasEnded(job)) {
-      ended(job)
+      waiter.ended(job)
       return () => {}
     }
     const { byId } = this.#queues.get(queue) ?? this.#watchQueue(queue)
     const waiting = byId.get(id) ?? new Set()
-    byId.set(id, waiting.add(ended))
+    byId.set(id, waiting.add(waiter))
     return () => {
-      if (waiting.delete(ended) && waiting.size === 0) this.#forget(queue, id)
+      if (waiting.delete(waiter) && waiting.size === 0) this.#forget(queue, id)
     }
   }
 
   /** Resolves with the job when it has ended, the time is over, or the signal aborts. */
   async wait(queue: string, id: string, waitMs: number, signal: AbortSignal): Promise<Job | undefined> {
-    // If this lookup throws, no timer exists yet that could throw outside the request.
     const found = this.#jobOf(queue, id)
     if (waitMs <= 0 || signal.aborted) return found
-    return await new Promise((resolve) => {
-      const end: Ended = (job) => {
-        clearTimeout(timer)
-        signal.removeEventListener('abort', giveUp)
-        resolve(job)
-      }
-      const giveUp = () => {
-        stop()
-        end(this.#jobOf(queue, id))
-      }
-      const timer = setTimeout(giveUp, waitMs)
-      signal.addEventListener('abort', giveUp)
-      const stop = this.watch(queue, id, end)
-    })
+    const { promise, ended, failed } = newWaiter()
+    const stop = this.watch(queue, id, { ended, failed })
+    const giveUp = guarded(() => ended(this.#jobOf(queue, id)), failed)
+    const timer = setTimeout(giveUp, waitMs)
+    signal.addEventListener('abort', giveUp)
+    try {
+      return await promise
+    } finally {
+      clearTimeout(timer)
+      signal.removeEventListener('abort', giveUp)
+      stop()
+    }
   }
 
   #jobOf(queue: string, id: string): Job | undefined {
@@ -66,7 +69,7 @@ export class JobEnds {
   }
 
   #watchQueue(queue: string): WatchedQueue {
-    const stop = this.#node.watchJobs(queue, (job) => hasEnded(job) && this.#end(queue, job.id, job))
+    const stop = this.#node.watchJobs(queue, (job) => this.#endIfOver(queue, job.id, () => job))
     const watched = { byId: new Map(), stop }
     this.#queues.set(queue, watched)
     this.#timer ??= setInterval(() => this.#lookAgain(), lookAgainMs).unref()
@@ -78,19 +81,23 @@ export class JobEnds {
     if (appliedIndex === this.#lookedAtIndex) return
     this.#lookedAtIndex = appliedIndex
     for (const [queue, { byId }] of this.#queues) {
-      for (const id of byId.keys()) {
-        const job = this.#jobOf(queue, id)
-        if (job === undefined || hasEnded(job)) this.#end(queue, id, job)
-      }
+      for (const id of byId.keys()) this.#endIfOver(queue, id, () => this.#jobOf(queue, id))
     }
   }
 
-  #end(queue: string, id: string, job: Job | undefined): void {
+  /** Never throws, because the node's loop and a timer call it. */
+  #endIfOver(queue: string, id: string, find: () => Job | undefined): void {
     const waiting = this.#queues.get(queue)?.byId.get(id)
     if (waiting === undefined) return
-    this.#forget(queue, id)
-    for (const ended of waiting) ended(job)
+    try {
+      const job = find()
+      if (job !== undefined && !hasEnded(job)) return
+      for (const { ended, failed } of waiting) guarded(ended, failed)(job)
+    } catch (error) {
+      for (const { failed } of waiting) failed(error)
+    }
     waiting.clear()
+    this.#forget(queue, id)
   }
 
   #forget(queue: string, id: string): void {
@@ -102,4 +109,12 @@ export class JobEnds {
     clearInterval(this.#timer)
     this.#timer = undefined
   }
+}
+
+function newWaiter(): Waiter & { readonly promise: Promise<Job | undefined> } {
+  let waiter!: Waiter
+  const promise = new Promise<Job | undefined>((ended, failed) => {
+    waiter = { ended, failed }
+  })
+  return { ...waiter, promise }
 }

@@ -6,7 +6,9 @@ import type { Node } from '../../node/contract.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import type { JobChange, Publication } from '../../store/jobs/queues.ts'
 import type { StoreView } from '../../store/store.ts'
+import type { ErrorLog } from '../http/error-log.ts'
 import { eventText, portionBytes } from '../http/event-stream.ts'
+import { guarded } from '../http/guarded.ts'
 import { eventsOf, jobEventJson } from './job-events.ts'
 
 /** A client that connects again within this time misses nothing. */
@@ -23,6 +25,8 @@ const checkStoreMs = 500
 export class Feed {
   listeners = 0
   sizeBytes = 0
+  /** The last bug that may have cost this feed an event. It ends the streams that had joined before it. */
+  failure: { readonly error: unknown } | null = null
   /** Random, so that a position counts on no other node, in no other run, and not across a gap. */
   #name = newName()
   #dropped = 0
@@ -93,6 +97,7 @@ interface WatchedQueue {
 
 export class JobFeeds {
   readonly #node: Pick<Node, 'store' | 'watchJobs'>
+  readonly #errors: Pick<ErrorLog, 'failed'>
   readonly #queues = new Map<string, WatchedQueue>()
   /** Feeds without listeners, oldest first. */
   readonly #lingering = new Map<Feed, { readonly timer: NodeJS.Timeout; readonly close: () => void }>()
@@ -103,8 +108,9 @@ export class JobFeeds {
   /** The store whose changes the feeds hold. Null without feeds. */
   #watched: { store: StoreView; readonly timer: NodeJS.Timeout } | null = null
 
-  constructor(node: Pick<Node, 'store' | 'watchJobs'>) {
+  constructor(node: Pick<Node, 'store' | 'watchJobs'>, errors: Pick<ErrorLog, 'failed'>) {
     this.#node = node
+    this.#errors = errors
   }
 
   /** The feed has a listener until `left` aborts, which it must not have done yet. */
@@ -115,12 +121,14 @@ export class JobFeeds {
     feeds.set(job, feed)
     feed.listeners++
     this.#endLingering(feed)
-    left.addEventListener('abort', () => {
+    const fail = (error: unknown) => this.#fail([feed], error)
+    const leave = () => {
       if (--feed.listeners > 0) return
-      const close = () => this.#close(queue, job, feed)
+      const close = guarded(() => this.#close(queue, job, feed), fail)
       this.#lingering.set(feed, { timer: setTimeout(close, lingerMs).unref(), close })
       if (this.#lingering.size > maxLingering) this.#lingering.values().next().value?.close()
-    })
+    }
+    left.addEventListener('abort', guarded(leave, fail))
     return feed
   }
 
@@ -128,12 +136,27 @@ export class JobFeeds {
     const feeds: WatchedQueue['feeds'] = new Map()
     const stop = this.#node.watchJobs(
       queue,
-      (job, change) => this.#record(feeds, job, change),
-      (publication) => this.#publish(feeds.get(null), publication),
+      (job, change) => {
+        try {
+          this.#record(feeds, job, change)
+        } catch (error) {
+          this.#fail([feeds.get(null), feeds.get(job.id)], error)
+        }
+      },
+      guarded(
+        (publication) => this.#publish(feeds.get(null), publication),
+        (error) => this.#fail([feeds.get(null)], error),
+      ),
     )
     const watched = { feeds, stop }
     this.#queues.set(queue, watched)
-    this.#watched ??= { store: this.#node.store, timer: setInterval(() => this.#checkStore(), checkStoreMs).unref() }
+    this.#watched ??= {
+      store: this.#node.store,
+      timer: setInterval(
+        this.#forAll(() => this.#checkStore()),
+        checkStoreMs,
+      ).unref(),
+    }
     return watched
   }
 
@@ -172,7 +195,7 @@ export class JobFeeds {
 
   /** The event waits for the end of the entry, because a later change of it may give the queue a job. */
   #noteDrained({ queue, index }: JobChange): void {
-    if (this.#drained.size === 0) queueMicrotask(() => this.#tellDrained())
+    if (this.#drained.size === 0) queueMicrotask(this.#forAll(() => this.#tellDrained()))
     this.#drained.add(queue)
     this.#drainedAtIndex = index
   }
@@ -190,6 +213,24 @@ export class JobFeeds {
     if (this.#watched === null || this.#watched.store === this.#node.store) return
     this.#watched.store = this.#node.store
     for (const feed of this.#allFeeds()) this.#resize(feed, () => feed.restart())
+  }
+
+  /** Guards work that all feeds share. */
+  #forAll(run: () => void): () => void {
+    return guarded(run, (error) => {
+      this.#drained.clear()
+      this.#fail(this.#allFeeds(), error)
+    })
+  }
+
+  /** A client that connects again gets `reset`, because its position is forgotten. */
+  #fail(feeds: readonly (Feed | undefined)[], error: unknown): void {
+    this.#errors.failed('A feed of job events', error)
+    for (const feed of feeds) {
+      if (feed === undefined) continue
+      feed.failure = { error }
+      this.#resize(feed, () => feed.restart())
+    }
   }
 
   #close(queue: string, job: string | null, feed: Feed): void {

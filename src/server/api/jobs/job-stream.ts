@@ -36,21 +36,26 @@ const StreamQuery = Type.Object(
 )
 
 export function addJobStream(route: AddRoute, context: ApiContext): void {
-  const { node, logger } = context
-  const feeds = new JobFeeds(node)
+  const { node, errors } = context
+  const feeds = new JobFeeds(node, errors)
   const fanOut = new FanOut()
 
   function open(queue: string, job: string | null, lastId: string | null): NextEvents {
     let feed: Feed | undefined
+    let earlierFailure: Feed['failure'] = null
     let position = lastId
     return async (signal) => {
       if (signal.aborted) return heartbeat
-      feed ??= feeds.join(queue, job, signal)
+      if (feed === undefined) {
+        feed = feeds.join(queue, job, signal)
+        earlierFailure = feed.failure
+      }
       const isBehind = position !== feed.end
       if (!isBehind) await feed.changed(heartbeatMs, signal)
       if (position === feed.end) return heartbeat
       // Many listeners take turns. So does one that is behind, or a fast connection would get all portions in one turn.
       if (isBehind || feed.listeners > maxUnpacedListeners) await fanOut.turn(`${queue}/${job ?? ''}`, isBehind)
+      if (feed.failure !== earlierFailure) throw feed.failure?.error
       const portion = position === null ? null : feed.after(position)
       const reset = position === null ? '' : eventText('reset', '{}')
       position = portion?.position ?? feed.end
@@ -82,7 +87,7 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
       await beginCall(node, request)
       return sendEvents(
         reply,
-        streamOf(consistency === 'local' ? begin() : whenConfirmed(node, begin), logger),
+        streamOf(consistency === 'local' ? begin() : whenConfirmed(node, begin), errors),
         context,
       )
     },

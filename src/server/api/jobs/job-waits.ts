@@ -61,7 +61,7 @@ export function addJobWaits(route: AddRoute, context: ApiContext): void {
       refuseBody(request.headers)
       const id = randomId()
       const waits = new WaitStream(context, id)
-      const stream = streamOf(() => waits.next(), context.logger)
+      const stream = streamOf(() => waits.next(), context.errors)
       streams.set(id, waits)
       stream.once('close', () => {
         streams.delete(id)
@@ -110,6 +110,11 @@ class WaitStream {
   /** An event becomes text only when the client can take it, so that a slow client causes no copies of results. */
   #unsent: (() => string)[]
   #wake = () => {}
+  /** Ends the stream with this error. */
+  readonly #failed = (error: unknown) =>
+    this.#send(() => {
+      throw error
+    })
 
   constructor(context: ApiContext, id: string) {
     this.#context = context
@@ -125,11 +130,12 @@ class WaitStream {
     for (const { number, queue, id } of waits) {
       this.remove(number)
       let hasEnded = false
-      const stop = this.#context.jobEnds.watch(queue, id, (job) => {
+      const ended = (job: Job | undefined) => {
         hasEnded = true
         this.#stops.delete(number)
         this.#send(() => this.#endText(number, queue, job))
-      })
+      }
+      const stop = this.#context.jobEnds.watch(queue, id, { ended, failed: this.#failed })
       if (hasEnded) continue
       this.#stops.set(number, stop)
       numbers.push(number)

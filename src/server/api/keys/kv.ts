@@ -91,7 +91,7 @@ export type KvDeletePrefixResponse = Static<typeof KvDeletePrefixResponse>
 const params = { '*': 'May hold slashes, plain or as %2F; at most 1,024 bytes as UTF-8' } as const
 
 export function addKv(route: AddRoute, context: ApiContext): void {
-  const { node, logger } = context
+  const { node, errors } = context
 
   route(
     'PUT /v1/kv/*',
@@ -248,7 +248,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const isLocal = consistency === 'local'
       if (isWatch) {
         const open = () => openKeys(node, prefix, lastId)
-        return sendEvents(reply, streamOf(isLocal ? open() : whenConfirmed(node, open), logger), context)
+        return sendEvents(reply, streamOf(isLocal ? open() : whenConfirmed(node, open), errors), context)
       }
       if (isLocal) node.noteLocalRead()
       else await node.readBarrier('store', leftMs)

@@ -1,5 +1,5 @@
 // The stream of a session, which the routes of sessions, locks and jobs open. The sidecar never closes the stream of a
-// living session, however long its client reads nothing, except when it stops.
+// living session, however long its client reads nothing, except when it stops, or after a bug.
 
 import { randomBytes } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
@@ -16,6 +16,7 @@ import { addRaftHeaders } from '../http/answer.ts'
 import { eventHeaders, eventText, opening, portionBytes } from '../http/event-stream.ts'
 import { nameOf, timeText } from '../http/fields.ts'
 import { wasRevoked } from '../http/guard.ts'
+import { guarded } from '../http/guarded.ts'
 import { listPieces } from '../http/long-list.ts'
 import { beginCall } from '../http/min-index.ts'
 import type { Code } from '../http/problem.ts'
@@ -115,7 +116,7 @@ export function randomId(): string {
 const writeLength = 4 * portionBytes
 
 /** Events wait until `begin`, so that the request can still be refused. */
-export class SessionStream implements SessionListener {
+export class SessionStream {
   readonly #context: ApiContext
   readonly #request: FastifyRequest
   readonly #reply: FastifyReply
@@ -135,7 +136,23 @@ export class SessionStream implements SessionListener {
   #hasBegun = false
   #isOver = false
   #isFlushPlanned = false
+  #hasFailed = false
   #stopPinging = () => {}
+  /** Answers with `internal-error`, or breaks off a stream that has begun. Its client then continues the session. */
+  readonly #fail = (error: unknown): void => {
+    this.#hasFailed = true
+    if (this.#hasBegun || this.#reply.sent) {
+      this.#context.errors.failed('The stream of a session', error)
+      this.#response.destroy()
+    } else this.#reply.send(new Error('The stream of a session failed', { cause: error }))
+  }
+  readonly #listener: SessionListener = {
+    event: guarded((event) => {
+      if (!this.#hasFailed) this.event(event)
+      else if (event.type === 'ended' || event.type === 'replaced') this.#isOver = true
+    }, this.#fail),
+  }
+  readonly #guardedFlush = guarded(() => this.#flush(), this.#fail)
 
   constructor(context: ApiContext, request: FastifyRequest, reply: FastifyReply) {
     const { remoteAddress } = request.socket
@@ -167,21 +184,26 @@ export class SessionStream implements SessionListener {
       const result = await node.sessions.open(this.#id, label === undefined ? null : nameOf('label', label), timeoutMs)
       if (!result.ok) throw refusalOf(result.code, null)
     }
-    const stop = () => this.end()
+    const stop = guarded(() => this.end(), this.#fail)
+    // No guard: if the node cannot let go of a session, only its stop frees the locks of that session.
     const closed = () => {
       closing.removeEventListener('abort', stop)
       this.#stopPinging()
       // A client that never learned the id holds nothing that it knows of, so its session need not wait for pings.
-      if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this, false)
-      // The client of a revoked token may not have noticed yet, so its locks last as if it had stopped sending pings.
-      else if (wasRevoked(this.#response) && !this.#isOver) node.sessions.attach(this.#id, this, true)
+      if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this.#listener, false)
+      // After a revoked token or a bug, the client may not have noticed yet. Its locks last as if its pings had stopped.
+      else if ((wasRevoked(this.#response) || this.#hasFailed) && !this.#isOver)
+        node.sessions.attach(this.#id, this.#listener, true)
       // A restart of the sidecar ends no session.
-      if (!closing.aborted) node.sessions.detach(this.#id, this)
+      if (!closing.aborted) node.sessions.detach(this.#id, this.#listener)
     }
-    node.sessions.attach(this.#id, this, this.#mustPing)
+    node.sessions.attach(this.#id, this.#listener, this.#mustPing)
     if (this.#mustPing) {
       // The client cannot ping before it knows the id.
-      const timer = setInterval(() => node.sessions.ping(this.#id, 0), 1000)
+      const timer = setInterval(
+        guarded(() => node.sessions.ping(this.#id, 0), this.#fail),
+        1000,
+      )
       this.#stopPinging = () => clearInterval(timer)
     }
     closing.addEventListener('abort', stop)
@@ -192,9 +214,14 @@ export class SessionStream implements SessionListener {
 
   /** Sends the headers, and the events so far. */
   begin(): void {
+    // Fastify ignores what a handler throws after it has taken over the reply.
+    if (!this.#hasFailed) guarded(() => this.#begin(), this.#fail)()
+  }
+
+  #begin(): void {
     this.#stopPinging()
-    this.#hasBegun = true
     addRaftHeaders(this.#reply, this.#context)
+    this.#hasBegun = true
     this.#reply.headers(eventHeaders).hijack()
     this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
     // In this order, an error only makes locks end earlier.
@@ -214,7 +241,7 @@ export class SessionStream implements SessionListener {
     else if (!this.#isFlushPlanned) {
       // The events of one turn share one write.
       this.#isFlushPlanned = true
-      queueMicrotask(() => this.#flush())
+      queueMicrotask(this.#guardedFlush)
     }
   }
 
@@ -251,7 +278,7 @@ export class SessionStream implements SessionListener {
   #flushLater(): void {
     if (this.#isFlushPlanned || !this.#isBehind) return
     this.#isFlushPlanned = true
-    setImmediate(() => this.#flush())
+    setImmediate(this.#guardedFlush)
   }
 
   #nextPiece(): string {
