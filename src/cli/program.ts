@@ -164,7 +164,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
 
   command(
     'status',
-    'show whether writes succeed, what is wrong, and the members; exit code 1 when a problem is critical',
+    'show whether writes succeed, what is wrong, and the members; exit code 1 when a problem is critical, or a bug breaks the status',
   )
     .option('--watch', 'update the screen until you interrupt it')
     .option(

@@ -280,6 +280,17 @@ export const problemNames = [
    */
   'calls-failing',
   /**
+   * A bug in raft-sidecar breaks a part that only watches: a part of the status, the metrics or the logging. The node
+   * continues, and its data is not affected. A broken part of the status is empty, so other problems may be missing.
+   * `status` then exits with 1. `/readyz` and `--safe-to-stop` say no only if they need that part.
+   *
+   * Report the bug, with the lines `part-broken` from the node's log. They hold the stack. If the report to the other
+   * members is broken, those members get none, and may blame the connection.
+   *
+   * The warning ends when the part works again, but at least five seconds after its last failure.
+   */
+  'part-broken',
+  /**
    * A member is down, or two members cannot reach each other. Writes continue while a majority of the voters runs.
    * `status` says how many more failures the cluster survives.
    *

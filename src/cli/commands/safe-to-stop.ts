@@ -12,6 +12,7 @@ interface Verdict {
    * `too-few-voters`: all voters are well, but one or two never have a majority without one of them.
    * `last-instance`: a majority remains, but no other instance of the application would answer commands.
    * `certificate-expired`: the remaining majority would depend on connections that cannot be opened again.
+   * `part-broken`: a bug breaks a part of the status that the verdict needs.
    */
   readonly reason:
     | 'no-vote'
@@ -21,8 +22,12 @@ interface Verdict {
     | 'voters-unwell'
     | 'last-instance'
     | 'certificate-expired'
+    | 'part-broken'
   readonly detail: string
 }
+
+/** Other broken parts do not count, because they would block the upgrade that fixes them. */
+const neededParts = ['status', 'status.members', 'status.application', 'report']
 
 export async function showSafeToStop(client: Client): Promise<Printed> {
   const status = await client.status()
@@ -36,6 +41,9 @@ export async function showSafeToStop(client: Client): Promise<Printed> {
 }
 
 export function judgeStop(status: Status): Verdict {
+  const broken = status.problems.find(({ parts }) => parts?.some((part) => neededParts.includes(part)))
+  if (broken !== undefined)
+    return { safeToStop: false, reason: 'part-broken', detail: `${status.id} cannot tell. ${broken.what}` }
   const verdict = judgeVotes(status)
   return (verdict.safeToStop && judgeInstances(status)) || verdict
 }

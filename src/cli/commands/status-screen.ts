@@ -107,8 +107,10 @@ function text(lines: readonly string[]): string {
   return printable(`${lines.join('\n')}\n`)
 }
 
+/** A broken part of the status may hide a critical problem, so it counts as one. */
 export function isCritical({ acceptsWrites, problems }: Status): boolean {
-  return !acceptsWrites || problems.some(({ severity }) => severity === 'critical')
+  const isIncomplete = problems.some(({ parts }) => parts?.some((part) => part.startsWith('status')))
+  return !acceptsWrites || isIncomplete || problems.some(({ severity }) => severity === 'critical')
 }
 
 function headline({ cluster, id, acceptsWrites, problems, store }: Status): string {

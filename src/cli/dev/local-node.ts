@@ -86,11 +86,12 @@ export class LocalNode {
   }
 
   #show(line: string): void | Promise<void> {
-    const { level, event, role, peer, outcome, msg } = Object(parseInput(line))
+    const { level, event, role, peer, outcome, stack, msg } = Object(parseInput(line))
     if (typeof msg !== 'string') return this.#log.write(this.id, printable(line))
     if (event === 'started') this.#isListening = true
     if (outcome === 'replay-differs' && this.onChangedReplay()) return
-    const text = printable(level === 'info' ? msg : `${level}: ${msg}`)
+    const frames = typeof stack === 'string' ? stack.replace(/^.*/, '') : ''
+    const text = printable(level === 'info' ? msg : `${level}: ${msg}${frames}`)
     if (this.#isVerbose) return this.#log.write(this.id, text)
     // Each start and each kill causes a dozen lines about connections, which would hide those of the application.
     if (event === 'peer' || peer !== undefined) return

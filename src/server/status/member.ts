@@ -109,6 +109,9 @@ export const MemberReport = Type.Object({
   restarts: Type.Optional(
     Type.Integer({ description: 'Present while it restarts too often to end the sessions of former clients' }),
   ),
+  brokenParts: Type.Optional(
+    arrayOf(Type.String(), 'Present while a bug breaks parts of its status, metrics or logging'),
+  ),
   snapshotTurn: Type.Optional(
     Type.Object(
       { isTaking: Type.Boolean(), newestIndex: Type.Integer() },

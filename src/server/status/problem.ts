@@ -22,5 +22,8 @@ export const ShownProblem = Type.Object({
   others: Type.Optional(
     Type.Array(Type.String(), { description: 'More members without a vote that have the same problem' }),
   ),
+  parts: Type.Optional(
+    arrayOf(Type.String(), 'With `part-broken` on this node: the parts, such as `status.queues` or `metrics`'),
+  ),
   since: Type.String({ format: 'date-time', description: 'When the problem began, or when this node first saw it' }),
 })

@@ -55,11 +55,12 @@ export function applicationMetrics(): ApplicationMetrics {
   for (const kind of kinds) differences.inc({ kind }, 0)
 
   return {
-    async render({ id, machine, members }) {
-      if (machine === undefined) return ''
+    // Not `async`, so that the guard of its caller sees what a reading throws.
+    render({ id, machine, members }) {
+      if (machine === undefined) return Promise.resolve('')
       const own = members.find(({ self }) => self)?.report?.instance
       for (const [gauge, read] of gauges) gauge.set(read({ id, machine, own }))
-      return `\n${await registry.metrics()}`
+      return registry.metrics().then((text) => `\n${text}`)
     },
     observe({ outcome }) {
       if (outcome !== 'equal' && outcome !== 'failed') differences.inc({ kind: outcome })

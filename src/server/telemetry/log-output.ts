@@ -17,7 +17,7 @@ export class LogOutput {
   #isWriting = false
 
   constructor() {
-    process.once('exit', () => this.#writeLastLines())
+    process.once('exit', () => this.flush())
   }
 
   write(line: string): void {
@@ -44,7 +44,8 @@ export class LogOutput {
     })
   }
 
-  #writeLastLines(): void {
+  /** Writes the last lines of a process that ends. It blocks. */
+  flush(): void {
     const endMs = performance.now() + lastLinesMs
     for (let bytes = this.#take(); bytes.length > 0; bytes = this.#take()) {
       try {

@@ -8,8 +8,9 @@ export type { Logger }
 
 export interface LoggerOptions {
   readonly level: Level | 'silent'
-  readonly cluster: string
-  readonly node: string
+  /** Both are missing when the settings cannot be read. */
+  readonly cluster?: string
+  readonly node?: string
   /**
    * Whether the journal reads the log. Then each line begins with a priority, so that `journalctl -p warning` finds it.
    */
@@ -49,11 +50,12 @@ export function createLogger(options: LoggerOptions): Logger {
   )
 }
 
-function withPriorities(stream: DestinationStream): DestinationStream {
+function withPriorities(stream: DestinationStream & { flush?(): void }): DestinationStream {
   return {
     // Asks pino to set `lastLevel` before each write.
     [Symbol.for('pino.metadata')]: true,
     lastLevel: 30,
+    flush: () => stream.flush?.(),
     write(line: string) {
       stream.write(`<${priorities[this.lastLevel]}>${line}`)
     },

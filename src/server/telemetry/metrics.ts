@@ -4,6 +4,7 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { MemberStatus, Node, NodeStatus, ProposalCounters } from '../node/contract.ts'
 import type { DeliveryOutcome, NodeEvent } from '../node/ports.ts'
+import { type BrokenParts, unguarded } from '../node/shared/broken-parts.ts'
 import type { Problem } from '../node/status/diagnosis.ts'
 import type { ApiUsage } from '../node/status/problems/limits.ts'
 import type { LostLeader } from '../raft/work.ts'
@@ -27,6 +28,8 @@ export interface MetricsOptions {
   readonly apiUsage?: () => ApiUsage
   readonly certificates?: () => readonly DatedCertificate[]
   readonly version: string
+  /** Default: `unguarded`. */
+  readonly brokenParts?: BrokenParts
 }
 
 const roles: readonly NodeStatus['role'][] = ['follower', 'precandidate', 'candidate', 'leader', 'learner']
@@ -126,7 +129,8 @@ const memberGauges: readonly (readonly [name: string, help: string, read: Member
   ],
 ]
 
-export function createMetrics({ node, problems, apiUsage, certificates, version }: MetricsOptions): Metrics {
+export function createMetrics(options: MetricsOptions): Metrics {
+  const { node, problems, apiUsage, certificates, version, brokenParts = unguarded } = options
   const registry = new Registry()
   const registers = [registry]
   const measureProcess = processMetrics(registry)
@@ -140,7 +144,8 @@ export function createMetrics({ node, problems, apiUsage, certificates, version 
       help,
       registers,
       collect() {
-        if (status !== null) this.set(read(status))
+        const current = status
+        if (current !== null) this.set(brokenParts.run('metrics', () => read(current), name) ?? Number.NaN)
       },
     })
   }
@@ -152,8 +157,10 @@ export function createMetrics({ node, problems, apiUsage, certificates, version 
       registers,
       collect() {
         this.reset()
-        for (const member of status === null ? [] : membersWithSeries(status)) {
-          const value = status && read(member, status)
+        const current = status
+        if (current === null) return
+        for (const member of membersWithSeries(current)) {
+          const value = brokenParts.run('metrics', () => read(member, current), name) ?? null
           if (value !== null) this.set({ member: member.id }, value)
         }
       },
@@ -266,17 +273,19 @@ export function createMetrics({ node, problems, apiUsage, certificates, version 
 
   return {
     async render() {
-      measureProcess()
-      status = node().status()
+      const current = node().status()
+      status = current
       counters = node().counters()
-      const parts = await Promise.all([
-        registry.metrics(),
-        storeMetrics(status.store),
-        limitMetrics(status, apiUsage?.()),
-        workflows.render(status.store.queues),
-        application.render(status),
-        certificateMetrics(certificates?.() ?? []),
-      ])
+      brokenParts.run('metrics', measureProcess, 'process')
+      // A broken group is left out. The rest still shows the problem, which raises an alert.
+      const groups = Object.entries({
+        store: () => storeMetrics(current.store),
+        limits: () => limitMetrics(current, apiUsage?.()),
+        workflows: () => workflows.render(current.store.queues),
+        application: () => application.render(current),
+        certificates: () => certificateMetrics(certificates?.() ?? []),
+      }).map(([step, render]) => brokenParts.run<string | Promise<string>>('metrics', render, step) ?? '')
+      const parts = await Promise.all([registry.metrics(), ...groups])
       return { contentType: registry.contentType, body: parts.join('') }
     },
 

@@ -1,6 +1,7 @@
 // Logs the events of a node and updates its metrics: one line per event, and none for what happens per command.
 
 import type { NodeEvent, NodeObserver, SnapshotFile } from '../node/ports.ts'
+import { type BrokenParts, unguarded } from '../node/shared/broken-parts.ts'
 import { type Configuration, nodeName } from '../raft/configuration.ts'
 import type { LostLeader, RoleName } from '../raft/work.ts'
 import type { AuditLine } from '../store/audit/audit.ts'
@@ -16,9 +17,12 @@ export interface ObserverOptions {
   readonly metrics: Pick<Metrics, 'observe'>
   readonly activity: Pick<Activity, 'observe' | 'tell'>
   readonly audit: (lines: readonly AuditLine[]) => void
+  /** Default: `unguarded`. */
+  readonly brokenParts?: BrokenParts
 }
 
-export function createObserver({ logger, metrics, activity, audit }: ObserverOptions): NodeObserver {
+export function createObserver(options: ObserverOptions): NodeObserver {
+  const { logger, metrics, activity, audit, brokenParts = unguarded } = options
   const connected = new Map<string, boolean>()
   let configuration: Configuration | null = null
   let lastRole: RoleName = 'follower'
@@ -54,73 +58,77 @@ export function createObserver({ logger, metrics, activity, audit }: ObserverOpt
     else tell('info', event, sentence)
   }
 
+  function log(event: NodeEvent): void {
+    switch (event.type) {
+      case 'role': {
+        // A node that is cut off asks for pre-votes until it is connected again. The loss of the leader was already
+        // logged.
+        const asking = isAsking(lastRole) && isAsking(event.role)
+        lastRole = event.role
+        const sentence = `Became ${event.role} in term ${event.term}: ${event.reason}`
+        if (asking) logger.debug(fields(event), sentence)
+        else tell('info', event, sentence)
+        return
+      }
+      case 'leader':
+        if (event.leader === null) tell('warn', event, `No leader is known in term ${event.term}${whyLost(event)}`)
+        else tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${whyLost(event)}`)
+        return
+      case 'configuration':
+        membersChanged(event)
+        return
+      case 'peer':
+        connectionChanged(event)
+        return
+      case 'snapshotTaken':
+        tell('info', event, `Took a snapshot through ${entryOf(event.file)}`)
+        return
+      case 'snapshotSkipped':
+        tell('warn', event, event.reason)
+        return
+      case 'snapshotSent':
+        tell('info', event, `Sent ${nodeName(event.to)} the snapshot through ${entryOf(event.file)}`)
+        return
+      case 'snapshotInstalled':
+        tell('info', event, `Installed the snapshot of ${nodeName(event.from)} through ${entryOf(event.file)}`)
+        return
+      case 'storage':
+        if (event.isFull || event.isStalled) tell('error', event, storageSentence(event))
+        else tell('info', event, 'The disk works again, and has free space')
+        return
+      case 'storesCompared':
+        tell(event.outcome === 'equal' ? 'info' : 'error', event, event.sentence)
+        return
+      case 'instancesCompared':
+        tell(
+          event.outcome === 'equal' ? 'info' : event.outcome === 'may-differ' ? 'warn' : 'error',
+          event,
+          event.sentence,
+        )
+        return
+      case 'audit':
+        audit(event.lines)
+        return
+      case 'compacted':
+        logger.debug(fields(event), `The log begins with entry ${event.firstIndex}`)
+        return
+      case 'saved':
+      case 'committed':
+      case 'applied':
+      case 'answered':
+      case 'read':
+      case 'workflow':
+        return
+      default:
+        event satisfies never
+    }
+  }
+
   return {
     event(event) {
-      metrics.observe(event)
-      activity.observe(event)
-      switch (event.type) {
-        case 'role': {
-          // A node that is cut off asks for pre-votes until it is connected again. The loss of the leader was already
-          // logged.
-          const asking = isAsking(lastRole) && isAsking(event.role)
-          lastRole = event.role
-          const sentence = `Became ${event.role} in term ${event.term}: ${event.reason}`
-          if (asking) logger.debug(fields(event), sentence)
-          else tell('info', event, sentence)
-          return
-        }
-        case 'leader':
-          if (event.leader === null) tell('warn', event, `No leader is known in term ${event.term}${whyLost(event)}`)
-          else tell('info', event, `${nodeName(event.leader)} leads in term ${event.term}${whyLost(event)}`)
-          return
-        case 'configuration':
-          membersChanged(event)
-          return
-        case 'peer':
-          connectionChanged(event)
-          return
-        case 'snapshotTaken':
-          tell('info', event, `Took a snapshot through ${entryOf(event.file)}`)
-          return
-        case 'snapshotSkipped':
-          tell('warn', event, event.reason)
-          return
-        case 'snapshotSent':
-          tell('info', event, `Sent ${nodeName(event.to)} the snapshot through ${entryOf(event.file)}`)
-          return
-        case 'snapshotInstalled':
-          tell('info', event, `Installed the snapshot of ${nodeName(event.from)} through ${entryOf(event.file)}`)
-          return
-        case 'storage':
-          if (event.isFull || event.isStalled) tell('error', event, storageSentence(event))
-          else tell('info', event, 'The disk works again, and has free space')
-          return
-        case 'storesCompared':
-          tell(event.outcome === 'equal' ? 'info' : 'error', event, event.sentence)
-          return
-        case 'instancesCompared':
-          tell(
-            event.outcome === 'equal' ? 'info' : event.outcome === 'may-differ' ? 'warn' : 'error',
-            event,
-            event.sentence,
-          )
-          return
-        case 'audit':
-          audit(event.lines)
-          return
-        case 'compacted':
-          logger.debug(fields(event), `The log begins with entry ${event.firstIndex}`)
-          return
-        case 'saved':
-        case 'committed':
-        case 'applied':
-        case 'answered':
-        case 'read':
-        case 'workflow':
-          return
-        default:
-          return event satisfies never
-      }
+      brokenParts.run('metrics', () => metrics.observe(event), event.type)
+      brokenParts.run('history', () => activity.observe(event), event.type)
+      brokenParts.run(event.type === 'audit' ? 'audit' : 'events', () => log(event), event.type)
     },
   }
 }

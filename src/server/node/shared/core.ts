@@ -29,6 +29,7 @@ import type {
   Storage,
   Transport,
 } from '../ports.ts'
+import { type BrokenParts, unguarded } from './broken-parts.ts'
 import { Clocks } from './clocks.ts'
 import { Gate } from './gate.ts'
 import { ListenerDelays } from './listener-delays.ts'
@@ -55,6 +56,8 @@ interface Ports {
   /** Returns a number in [0, 1). */
   readonly random: () => number
   readonly observer: NodeObserver
+  /** Default: `unguarded`. */
+  readonly brokenParts?: BrokenParts
   /** Called once, when the node has stopped because of a fatal error. */
   readonly onFatal: (error: FatalError) => void
 }
@@ -141,6 +144,8 @@ export class Core {
   readonly origin: number
   readonly raft: Raft
   readonly clocks: Clocks
+  /** Guards code that only watches. All other code runs under `guard`. */
+  readonly brokenParts: BrokenParts
   readonly beginning: Beginning
   /** The hooks or the listener of this node. */
   readonly receiver: Receiver | null
@@ -169,6 +174,7 @@ export class Core {
     const { recovered, found: saved } = storage
     this.raft = new Raft({ id, encodeEntry, random, recovered, saved, ...options.raft }, this.startedMs)
     this.clocks = new Clocks(options)
+    this.brokenParts = options.brokenParts ?? unguarded
     this.beginning = options.beginning ?? { index: 0, isEmpty: true }
     this.receiver = options.delivery ?? options.listener ?? null
     this.store = new Store(options.digest, null)

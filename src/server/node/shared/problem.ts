@@ -63,6 +63,8 @@ export interface Problem {
   readonly next: string | null
   /** The steps of `next` as data. Absent when it has none that a program can take. */
   readonly remedies?: readonly Remedy[]
+  /** Only for `part-broken` on this node. */
+  readonly parts?: readonly string[]
   /** Checks that fail because of the problem. */
   readonly fails: readonly ReadyCheck[]
 }

@@ -3,9 +3,11 @@
 
 import { problemNames } from '../../../common/problem-names.ts'
 import type { NodeStatus } from '../contract.ts'
+import { type BrokenParts, unguarded, type WatchingPart } from '../shared/broken-parts.ts'
 import { type FoundProblem, type Problem, sentence, warning } from '../shared/problem.ts'
 import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
+import { brokenPartsOfOthers, ownBrokenParts } from './problems/broken-parts.ts'
 import { certificateProblems } from './problems/certificates.ts'
 import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { differingInstances } from './problems/differing-instances.ts'
@@ -42,6 +44,8 @@ export interface DiagnosisSettings {
   /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
   readonly tokenFile: { readonly problem: string | null } | null
   readonly apiUsage?: () => ApiUsage
+  /** Default: `unguarded`. */
+  readonly brokenParts?: BrokenParts
 }
 
 /** Remembers since when each problem exists. */
@@ -85,28 +89,41 @@ function keyOf({ name, member }: Problem): string {
 
 /** The worst problems come first. */
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
-  const { id, leader, members, commitIndex, disk, application, machine } = status
+  const { brokenParts = unguarded } = settings
+  const found = brokenParts.run('status', () => problemsOfParts(status, settings, brokenParts)) ?? []
+  return [...found, ...ownBrokenParts(status, brokenParts.names)].sort((a, b) => rankOf(a) - rankOf(b))
+}
+
+function problemsOfParts(
+  status: NodeStatus,
+  settings: DiagnosisSettings,
+  brokenParts: BrokenParts,
+): readonly FoundProblem[] {
+  const { id, leader, members, commitIndex, disk, application, machine, listener } = status
+  const of = (part: WatchingPart, find: () => readonly FoundProblem[]) => brokenParts.run(part, find) ?? []
   if (!members.some((member) => member.self)) return withFork(status, [notAMember(status)])
   const view = { commitIndex, url: settings.appUrl, waitingProposals: status.pendingProposals }
   const problems = [
-    ...clusterProblems(status),
-    ...diskProblems(id, disk, leader === null || leader.self),
-    ...logProblems(status),
-    ...(application === null ? [] : applicationProblems('The application', application, view)),
-    ...(machine === undefined ? [] : [...differingInstances(status, machine), ...versionProblems(status, machine)]),
-    ...machineProblems(status),
-    ...(status.listener === undefined ? [] : listenerProblems('The listener', status.listener, status)),
-    ...memberProblems(status),
-    ...certificateProblems(status),
-    ...storeProblems(status, settings.heapLimitBytes, settings.apiUsage?.()),
-    ...queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0),
+    ...of('status.cluster', () => clusterProblems(status)),
+    ...of('status.disk', () => diskProblems(id, disk, leader === null || leader.self)),
+    ...of('status.log', () => logProblems(status)),
+    ...of('status.application', () => [
+      ...(application === null ? [] : applicationProblems('The application', application, view)),
+      ...(machine === undefined ? [] : [...differingInstances(status, machine), ...versionProblems(status, machine)]),
+      ...machineProblems(status),
+    ]),
+    ...of('status.listener', () => (listener === undefined ? [] : listenerProblems('The listener', listener, status))),
+    ...of('status.members', () => [...memberProblems(status), ...certificateProblems(status)]),
+    ...brokenPartsOfOthers(status),
+    ...of('status.store', () => storeProblems(status, settings.heapLimitBytes, settings.apiUsage?.())),
+    ...of('status.queues', () => queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0)),
   ]
   if (settings.tokenFile?.problem) {
     const what = `${id} keeps its previous tokens, and would not start again. ${sentence(settings.tokenFile.problem)}`
     problems.push(warning('token-file-unusable', what, 'Correct the file. `raft-sidecar tokens FILE` checks it.'))
   }
   const known = withoutConsequences(withFork(status, problems), id)
-  return [...known, ...failingCalls(status, known)].sort((a, b) => rankOf(a) - rankOf(b))
+  return [...known, ...of('status.members', () => failingCalls(status, known))]
 }
 
 /** An instance that is stopped or outdated is also blocked and behind. Those problems would only give wrong advice. */

@@ -42,7 +42,9 @@ export class Reporter implements Duty {
   tell(ids: readonly NodeId[]): void {
     const { raft, options } = this.#core
     const { id: from, clock, transport } = options
-    const said = { unixMs: Math.max(clock.unixMs(), 0), ...this.#status.ownReport(clock.monotonicMs()) }
+    const own = this.#status.ownReport(clock.monotonicMs())
+    if (own === undefined) return
+    const said = { unixMs: Math.max(clock.unixMs(), 0), ...own }
     for (const to of ids) transport.send({ type: 'MemberReport', from, to, term: raft.currentTerm, ...said })
   }
 
@@ -70,10 +72,11 @@ export class Reporter implements Duty {
     if (news === this.#relayed.news && nowMs - this.#relayed.atMs < everyMs) return
     this.#relayed = { atMs: nowMs, news }
     const { id, clock, appUrl } = options
-    const own = { id, ageMs: 0, unixMs: Math.max(clock.unixMs(), 0), appUrl, ...this.#status.ownReport(nowMs) }
+    const said = this.#status.ownReport(nowMs)
+    const own = said === undefined ? [] : [{ id, ageMs: 0, unixMs: Math.max(clock.unixMs(), 0), appUrl, ...said }]
     const present = members.filter(({ lostAtMs }) => lostAtMs === undefined)
     const others = present.flatMap((member) => this.#reports.toRelay(member.id, nowMs) ?? [])
-    this.#send(served, [own, ...others])
+    this.#send(served, [...own, ...others])
     const followers = voters.filter((voter) => voter !== id && voter !== raft.leader)
     this.#send(
       followers,

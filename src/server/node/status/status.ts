@@ -46,6 +46,7 @@ import { restartsInSession, unmetVoters } from './recent-start.ts'
 
 type Uses = CoreWith<
   | 'beginning'
+  | 'brokenParts'
   | 'clocks'
   | 'firstIndex'
   | 'holdsQuorum'
@@ -72,6 +73,8 @@ const starvingForMs = 30_000
 /** A proposal from the time of a replay times out within this time, by default. */
 const afterReplayMs = 5000
 const unknownProgress: MemberProgress = { matchIndex: null, lag: null, lagMs: null, snapshotPercent: null }
+const unknownSchedules = { overdue: null, unreadable: null, skipped: null, ambiguous: null }
+const unknownBackups = { newest: null, lastFailure: null, failing: [], maxAgeMs: null, earliestRestore: null }
 
 interface Neighbours {
   readonly proposals: Proposals
@@ -111,16 +114,18 @@ export class Status implements Duty {
     this.#roleSinceMs = core.startedMs
   }
 
+  /** A part that throws is left empty, and the diagnosis names it. */
   describe(nowMs: number): NodeStatus {
     const { readers, lags, snapshotTaker, diskWatch, proposals, rivals } = this.#neighbours
-    const { raft, store, members, options } = this.#core
+    const { raft, store, members, brokenParts, options } = this.#core
     const { newestSnapshot } = options.storage
-    const listener = this.#neighbours.listeners.describe(nowMs)
-    const machine = this.#neighbours.instances.describe(nowMs)
+    const listener = brokenParts.run('status.listener', () => this.#neighbours.listeners.describe(nowMs)) ?? null
+    const machine = brokenParts.run('status.application', () => this.#neighbours.instances.describe(nowMs)) ?? null
     const peers = new Map(options.transport.peers().map((peer) => [peer.id, peer]))
     const forks = this.#neighbours.forks.status
-    const unmet = this.#unmetVoters(nowMs)
-    const departures = describeDepartures(this.#core)
+    const unmet = brokenParts.run('status.log', () => this.#unmetVoters(nowMs)) ?? []
+    const departures = brokenParts.run('status.members', () => describeDepartures(this.#core)) ?? null
+    const holders = () => snapshotTaker.compactionBlocked ?? this.#neighbours.listeners.holders(nowMs)
     const { departed = [] } = raft.log.configuration.configuration
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
     return {
@@ -128,27 +133,32 @@ export class Status implements Duty {
       role: isLearner ? 'learner' : raft.role.name,
       term: raft.currentTerm,
       clusterVersion: store.version,
-      upgradeWaitsFor: this.#upgradeWaitsFor(),
+      upgradeWaitsFor: brokenParts.run('status.members', () => this.#upgradeWaitsFor()) ?? [],
       leader: this.#core.leader(),
       holdsQuorum: this.#core.holdsQuorum(),
       commitIndex: raft.commitIndex,
       storeIndex: store.appliedIndex,
       storeLagMs: readers.isCaughtUp ? lags.ofStore(store.appliedIndex, nowMs) : null,
       store: this.#store(nowMs),
-      application: this.#application(nowMs),
+      application: brokenParts.run('status.application', () => this.#application(nowMs)) ?? null,
       ...(machine !== null && { machine }),
       ...(listener !== null && { listener }),
       lastIndex: raft.log.lastIndex,
       durableIndex: raft.log.durableIndex,
       firstIndex: this.#core.firstIndex,
-      members: members.map((member) => this.#member(member, peers.get(member.id), nowMs)),
+      members: members.map((member) => {
+        const peer = peers.get(member.id)
+        return (
+          brokenParts.run('status.members', () => this.#member(member, peer, nowMs)) ?? this.#bareMember(member, peer)
+        )
+      }),
       configuration: withNames(raft.log.configuration.configuration),
       maxVoters: raft.log.configuration.configuration.maxVoters ?? null,
       mayReturn:
         hasDeparted(raft.log.configuration.configuration, raft.id) ||
         raft.log.configuration.index < options.joinedIndex,
       snapshot: newestSnapshot === null ? null : viewOf(newestSnapshot),
-      compactionBlocked: snapshotTaker.compactionBlocked ?? this.#neighbours.listeners.holders(nowMs),
+      compactionBlocked: brokenParts.run('status.listener', holders) ?? null,
       disk: diskWatch.status,
       pendingProposals: proposals.size,
       otherCluster: rivals.status,
@@ -161,14 +171,16 @@ export class Status implements Duty {
   }
 
   tick(nowMs: number): void {
-    this.#unmetVoters(nowMs)
+    this.#core.brokenParts.run('status.log', () => this.#unmetVoters(nowMs))
     const isLeader = this.#core.raft.role.name === 'leader'
     if (this.#isLeader !== isLeader) this.#roleSinceMs = nowMs
     this.#isLeader = isLeader
   }
 
-  ownReport(nowMs: number): Pick<MemberReportMessage, 'report' | 'progress'> {
-    return { report: this.#ownReport(nowMs), progress: this.#ownProgress(nowMs) }
+  /** Undefined when any part of it is broken. Members decide by reports, so a wrong one does more harm than none. */
+  ownReport(nowMs: number): Pick<MemberReportMessage, 'report' | 'progress'> | undefined {
+    const build = () => ({ report: this.#ownReport(nowMs), progress: this.#ownProgress(nowMs) })
+    return this.#core.brokenParts.run('report', build)
   }
 
   /** Changes when a member that fetches the log should report without delay. */
@@ -180,7 +192,7 @@ export class Status implements Duty {
   /** Changes when any member should report without delay. */
   get instanceNews(): string {
     const { instances, snapshotTaker } = this.#neighbours
-    return `${instances.news} ${snapshotTaker.turn?.isTaking}`
+    return this.#core.brokenParts.run('report', () => `${instances.news} ${snapshotTaker.turn?.isTaking}`, 'news') ?? ''
   }
 
   /** Once the node has been ready, a lost connection is only a warning. */
@@ -194,29 +206,35 @@ export class Status implements Duty {
   }
 
   #store(nowMs: number): StoreStatus {
-    const { store } = this.#core
+    const { store, beginning, brokenParts } = this.#core
     const { size, sizeBytes, maxBytes, now, sessions, locks, schedules, queues } = store
     const unixMs = this.#core.unixMs()
+    const described = brokenParts.run('status.schedules', () =>
+      this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
+    )
+    const circumstances = { unixMs, beginningIndex: beginning.index }
     return {
       keys: size,
       sizeBytes,
       maxBytes: maxBytes === Number.MAX_SAFE_INTEGER ? null : maxBytes,
       bytes: store.bytesOf,
       isBeyondReserve: store.version >= since.reserve && store.isBeyondReserve,
-      ...describeRoom(queues.room, unixMs),
-      ...describeLargestMeta(queues.all()),
-      shortKeyWindowMs: shortKeyWindowMs(store, unixMs),
+      ...(brokenParts.run('status.store', () => describeRoom(queues.room, unixMs)) ?? {
+        evictedAttempts: queues.room.evictions,
+      }),
+      ...brokenParts.run('status.store', () => describeLargestMeta(queues.all())),
+      shortKeyWindowMs: brokenParts.run('status.store', () => shortKeyWindowMs(store, unixMs)) ?? null,
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),
       sessions: sessions.size,
       locks: { held: locks.heldCount, awaited: locks.size - locks.heldCount },
-      schedules: this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
+      schedules: described ?? { count: schedules.size, ...unknownSchedules },
       comparison: this.#neighbours.storeComparer.status,
-      backups: describeBackups(this.#core, unixMs),
+      backups: brokenParts.run('status.backups', () => describeBackups(this.#core, unixMs)) ?? unknownBackups,
       pausedByRestore: {
         queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
         schedules: schedules.pausedCount,
       },
-      queues: describeQueues(queues.all(), sessions, { unixMs, beginningIndex: this.#core.beginning.index }),
+      queues: brokenParts.run('status.queues', () => describeQueues(queues.all(), sessions, circumstances)) ?? [],
     }
   }
 
@@ -250,6 +268,7 @@ export class Status implements Duty {
     const { report: erasure } = this.#neighbours.eraser
     const failing = this.#neighbours.symptoms.describe(nowMs)
     const dueCertificates = options.dueCertificates?.()
+    const { names: brokenParts } = this.#core.brokenParts
     // While the store replays the log, it passes sessions that have ended long ago.
     const restarts = this.#neighbours.readers.isCaughtUp ? restartsInSession(this.#core, nowMs) : null
     return {
@@ -279,6 +298,7 @@ export class Status implements Duty {
       ...(dueCertificates !== undefined && { dueCertificates }),
       ...(failing !== null && { failing }),
       ...(restarts !== null && { restarts }),
+      ...(brokenParts.length > 0 && { brokenParts }),
     }
   }
 
@@ -312,7 +332,7 @@ export class Status implements Duty {
     // Voters do not report to the other members.
     const isSilent = this.#core.isManaged && !voters.includes(raft.id)
     const progress = this.#progressOf(id, nowMs) ?? reports.progressOf(id) ?? unknownProgress
-    const report = self ? this.#ownReport(nowMs) : reports.of(id)
+    const report = self ? (this.#core.brokenParts.run('report', () => this.#ownReport(nowMs)) ?? null) : reports.of(id)
     return {
       peerAddress,
       role,
@@ -332,6 +352,16 @@ export class Status implements Duty {
       refusal: peer?.refusal ?? null,
       report: reachable ? report : null,
     }
+  }
+
+  /** What the configuration and the connection alone say about a member. */
+  #bareMember({ id, peerAddress, role, lostAtMs }: Member, peer: Peer | undefined): MemberStatus {
+    const { raft } = this.#core
+    const self = id === raft.id
+    const reachable = self || peer?.connected === true
+    const known = { id: nodeName(id), peerAddress, role, self, leader: raft.leader === id, lostAtMs: lostAtMs ?? null }
+    const unknown = { zone: null, sinceMs: null, appUrl: null, clockAheadMs: null, refusal: null, report: null }
+    return { ...known, reachable, reachesBack: reachable, ...unknown, ...unknownProgress }
   }
 
   /**

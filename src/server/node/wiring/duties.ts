@@ -12,7 +12,8 @@ import type { Parts } from './parts.ts'
 import { Unrest } from './unrest.ts'
 
 export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
-  const { raft, options } = core
+  const { raft, brokenParts, options } = core
+  const symptomKeeper = new SymptomKeeper(options, parts.symptoms)
   return [
     new Unrest(core),
     { runsOn: 'every node', tick: () => options.transport.checkLinks?.() },
@@ -45,7 +46,10 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.relay,
     parts.contacts,
     parts.status,
-    new SymptomKeeper(options, parts.symptoms),
+    {
+      runsOn: 'every node',
+      tick: (nowMs) => brokenParts.run('status.members', () => symptomKeeper.tick(nowMs), 'calls'),
+    },
     parts.storeComparer,
     ...(options.delivery === null ? [] : [parts.resultComparer, parts.repairs]),
     // The report includes what the duties above have found.

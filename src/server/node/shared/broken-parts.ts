@@ -1,0 +1,71 @@
+// The guard around code that only watches: the status, the metrics and the log's events. All nodes have the same store,
+// so a bug there would otherwise stop them all, although their data is right. The status names each part that throws.
+
+/** The words for each part, by its name in the status and in the reports of the members. */
+export const watchingParts = {
+  status: 'the status',
+  'status.cluster': 'the status of the cluster',
+  'status.disk': 'the status of the disk',
+  'status.log': 'the status of the log',
+  'status.application': 'the status of the application',
+  'status.listener': 'the status of the listener',
+  'status.members': 'the status of the members',
+  'status.store': 'the status of the store',
+  'status.queues': 'the status of the queues',
+  'status.schedules': 'the status of the schedules',
+  'status.backups': 'the status of the backups',
+  report: 'the report to the other members',
+  metrics: 'the metrics',
+  events: 'the logging of events',
+  audit: 'the logging of who did what',
+  history: 'the history of activity and jobs',
+} as const
+export type WatchingPart = keyof typeof watchingParts
+
+/** A part that fails only now and then stays broken between its failures. The status is sampled more often than this. */
+export const brokenForMs = 5000
+
+export class BrokenParts {
+  readonly #monotonicMs: () => number
+  readonly #report: (part: WatchingPart, error: unknown) => void
+  /** By part and step. */
+  readonly #failures = new Map<string, { readonly part: WatchingPart; readonly atMs: number }>()
+
+  constructor(monotonicMs: () => number, report: (part: WatchingPart, error: unknown) => void) {
+    this.#monotonicMs = monotonicMs
+    this.#report = report
+  }
+
+  get names(): readonly WatchingPart[] {
+    return [...new Set([...this.#failures.values()].map(({ part }) => part))]
+  }
+
+  /**
+   * Returns undefined when `work` throws. The part is then broken until the same step works again. So the metric of one
+   * kind of event does not count as fixed when that of another kind works.
+   */
+  run<Result>(part: WatchingPart, work: () => Result, step = ''): Result | undefined {
+    try {
+      const result = work()
+      if (this.#failures.size > 0) this.#worked(`${part} ${step}`)
+      return result
+    } catch (error) {
+      this.#report(part, error)
+      this.#failures.set(`${part} ${step}`, { part, atMs: this.#monotonicMs() })
+      return undefined
+    }
+  }
+
+  #worked(key: string): void {
+    const failure = this.#failures.get(key)
+    if (failure !== undefined && this.#monotonicMs() - failure.atMs >= brokenForMs) this.#failures.delete(key)
+  }
+}
+
+/** Lets every error pass. It is the default, so that the guard hides nothing from the simulator, the fuzzer or a test. */
+export const unguarded = new BrokenParts(
+  () => 0,
+  (_part, error) => {
+    throw error
+  },
+)

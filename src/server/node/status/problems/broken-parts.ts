@@ -1,0 +1,47 @@
+// Parts of the status, the metrics or the logging that a bug breaks, here or on another member.
+
+import type { NodeStatus } from '../../contract.ts'
+import { type WatchingPart, watchingParts } from '../../shared/broken-parts.ts'
+import { type FoundProblem, list, type ReadyCheck, warning } from '../../shared/problem.ts'
+import { oneOfEachKind } from './members.ts'
+
+/**
+ * The checks of /readyz that cannot be made without a part. No other part fails one, because the same bug is on every
+ * node, and load balancers would turn away from all of them.
+ */
+const checksOf: { readonly [Part in WatchingPart]?: readonly ReadyCheck[] } = {
+  status: ['storage', 'caught-up', 'application'],
+  'status.disk': ['storage'],
+  'status.log': ['caught-up'],
+  'status.application': ['application'],
+  'status.listener': ['application'],
+}
+
+const next = 'Report the bug, with the lines `part-broken` from the log of that node.'
+
+export function ownBrokenParts(status: NodeStatus, parts: readonly WatchingPart[]): readonly FoundProblem[] {
+  if (parts.length === 0) return []
+  const { id, leader, holdsQuorum } = status
+  const isLeaderless = leader === null || (leader.self && !holdsQuorum)
+  const fails = parts.flatMap((part) => checksOf[part] ?? [])
+  // A failed check of the leader also means that writes fail, so it is never a guess.
+  if (isLeaderless && (parts.includes('status') || parts.includes('status.cluster'))) fails.push('leader')
+  return [{ ...warning('part-broken', describe(id, parts), next, fails), parts }]
+}
+
+export function brokenPartsOfOthers({ members }: NodeStatus): readonly FoundProblem[] {
+  return oneOfEachKind(
+    members.flatMap(({ id, self, report }) =>
+      self || report?.brokenParts === undefined
+        ? []
+        : [{ ...warning('part-broken', describe(id, report.brokenParts), next), member: id }],
+    ),
+  )
+}
+
+/** A later release may report a part that this one does not know. */
+function describe(id: string, parts: readonly string[]): string {
+  const words = parts.map((part) => (Object.hasOwn(watchingParts, part) ? watchingParts[part as WatchingPart] : part))
+  const doubt = parts.some((part) => part.startsWith('status')) ? ' So its status may miss problems.' : ''
+  return `On ${id}, a bug in raft-sidecar breaks ${list(words)}.${doubt}`
+}
