@@ -7,6 +7,8 @@ import { isOlder, neededNode } from './common/package.ts'
 import { exitCodes, FatalError } from './server/base/errors.ts'
 import { goesToJournal } from './server/config/service-manager.ts'
 
+const isNode = process.argv[2] === 'run' && process.argv.length === 3
+
 async function main(): Promise<void> {
   const { node } = process.versions
   if (isOlder(node, neededNode)) {
@@ -16,7 +18,7 @@ async function main(): Promise<void> {
       `Node.js ${neededNode} or later is needed, and this is ${node}. ${advice}`,
     )
   }
-  if (process.argv[2] === 'run' && process.argv.length === 3) {
+  if (isNode) {
     const { runSidecar } = await import('./server/sidecar/sidecar.ts')
     await runSidecar()
     return
@@ -40,5 +42,9 @@ main().catch((error: unknown) => {
   const text = isExpected ? `raft-sidecar: ${error.message}` : inspect(error)
   // The journal stores each line with its own priority; 3 is an error.
   console.error(goesToJournal(2) ? text.replace(/^/gm, '<3>') : text)
-  process.exit(isExpected ? error.exitCode : 70)
+  const exitCode = isExpected ? error.exitCode : exitCodes.software
+  // A node comes here only if its code cannot be loaded. server/sidecar/ending.ts handles its later failures.
+  if (isNode && !process.stdout.isTTY)
+    console.log(JSON.stringify({ level: 'fatal', time: new Date(), event: 'fatal', exitCode, msg: text }))
+  process.exit(exitCode)
 })

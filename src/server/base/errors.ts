@@ -177,6 +177,24 @@ export class FatalError extends Error {
   }
 }
 
+/** An entry of the log, without its data. `op` is the operation of the store, if the entry has one that can be read. */
+export interface FailedEntry {
+  readonly index: number
+  readonly term: number
+  readonly kind: string
+  readonly op: string | null
+}
+
+/** The store has thrown while it applied this entry. The message of the cause may quote users' data. */
+export class ApplyError extends FatalError {
+  readonly entry: FailedEntry
+
+  constructor(entry: FailedEntry, cause: unknown) {
+    super(exitCodes.software, `The store cannot apply entry ${entry.index}: ${messageOf(cause)}`, { cause })
+    this.entry = entry
+  }
+}
+
 /** Codes of sysexits.h, which systemd shows by name. */
 export const exitCodes = {
   /** The data directory is damaged, or belongs to another version or cluster. */

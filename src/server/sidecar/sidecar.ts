@@ -2,12 +2,12 @@
 // in the opposite order, and exits immediately after a fatal error.
 
 import { randomBytes } from 'node:crypto'
-import { constants, uptime } from 'node:os'
+import { uptime } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { getHeapStatistics } from 'node:v8'
 import { version } from '../../common/package.ts'
 import { type Api, createApi } from '../api/server.ts'
-import { exitCodes, FatalError } from '../base/errors.ts'
+import { FatalError } from '../base/errors.ts'
 import { allowsInsecurePeers, type Config, formatAddress, loadConfig } from '../config/config.ts'
 import { nodeOptions } from '../config/environment.ts'
 import { withReachableListeners } from '../config/own-name.ts'
@@ -17,6 +17,7 @@ import type { Application } from '../delivery/application.ts'
 import { answerAsMember } from '../founding/member.ts'
 import { createNode, type RaftNode } from '../node/node.ts'
 import type { Newcomer } from '../node/peer-messages.ts'
+import { BrokenParts } from '../node/shared/broken-parts.ts'
 import type { Discovery } from '../node/shared/core.ts'
 import { defaultStoreBytes, heapShortage, memoryShortage, usableHeapBytes } from '../node/shared/heap.ts'
 import { Diagnosis, summarize } from '../node/status/diagnosis.ts'
@@ -36,12 +37,14 @@ import { openSmallCaches } from '../storage/small-files/small-caches.ts'
 import { type DurableStorage, openStorage } from '../storage/storage.ts'
 import { Activity, sampleEveryMs } from '../telemetry/activity.ts'
 import { openAuditJournal } from '../telemetry/audit-journal.ts'
+import { brokenPartLog } from '../telemetry/bug-report.ts'
 import { createLogger, type Logger } from '../telemetry/logger.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import { createObserver } from '../telemetry/observer.ts'
 import { createServiceNotifier, type ServiceNotifier } from '../telemetry/systemd-notify.ts'
 import { bootPauseMs } from './boot-pause.ts'
 import { describeDataDisk } from './data-disk.ts'
+import { Ending } from './ending.ts'
 import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { awaitOwnNames } from './late-names.ts'
@@ -50,7 +53,6 @@ import { CredentialFiles, readCredentials } from './peer-credentials.ts'
 import { cacheFileOptions, loadDelivery, openReceivers } from './receivers.ts'
 import { TokenFile } from './token-file.ts'
 
-const stopSignals = ['SIGTERM', 'SIGINT'] as const
 const mebibyte = 1024 * 1024
 const wholeHeapBytes = getHeapStatistics().heap_size_limit
 const heapLimitBytes = usableHeapBytes(wholeHeapBytes, nodeOptions())
@@ -73,6 +75,7 @@ interface Sidecar {
   readonly node: RaftNode
   readonly api: Api
   readonly diagnosis: Diagnosis
+  readonly brokenParts: BrokenParts
   /** Null without APP_URL. */
   readonly application: Application | null
   readonly knownPeers: KnownPeersFile
@@ -81,18 +84,17 @@ interface Sidecar {
   readonly sample: () => string
 }
 
-/**
- * Resolves when the sidecar serves requests. Rejects with FatalError when it cannot start. A later fatal error ends the
- * process.
- */
+/** Resolves when the sidecar serves requests. Every failure, now or later, ends the process through `Ending`. */
 export async function runSidecar(): Promise<void> {
-  // The kernel drops a signal to the first process of a container, unless that process handles it. A start may wait
-  // for days, and can be ended at any moment.
-  const endStart = (signal: NodeJS.Signals) => process.exit(128 + constants.signals[signal])
-  if (process.pid === 1) for (const signal of stopSignals) process.on(signal, endStart)
+  const ending = new Ending()
+  await start(ending).catch((error: unknown) => ending.failStart(error))
+}
+
+async function start(ending: Ending): Promise<void> {
   const given = loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes))
   const { cluster, nodeId: node, logLevel: level, serviceManager } = given
   const logger = createLogger({ level, cluster, node, journal: serviceManager.logsToJournal })
+  ending.logger = logger
   await awaitOwnNames(given, logger)
   const config = await withReachableListeners(given)
   for (const warning of config.warnings) logger.warn({ event: 'settings' }, warning)
@@ -101,32 +103,15 @@ export async function runSidecar(): Promise<void> {
   const overdraft = memoryShortage(node, wholeHeapBytes, process.constrainedMemory())
   if (overdraft !== null) logger.warn({ event: 'memory-small', heapLimitBytes }, overdraft)
   const notifier = createServiceNotifier({ ...serviceManager, logger })
-  let answerClients = async () => {}
-  const onFatal = (error: FatalError) => {
-    logger.fatal({ event: 'fatal', exitCode: error.exitCode, cause: String(error.cause ?? '') }, error.message)
-    // Exit immediately: nothing this process sends after a fatal error can be trusted.
-    if (error.exitCode !== exitCodes.removed) process.exit(error.exitCode)
-    // A removed node is healthy, so its clients get their answers.
-    void answerClients().finally(() => process.exit(error.exitCode))
-  }
-  // An unhandled rejection is a bug. The process stops, because its state can no longer be trusted.
-  process.on('unhandledRejection', (cause) => {
-    onFatal(
-      new FatalError(
-        exitCodes.software,
-        `Stopped because of a bug: ${cause instanceof Error ? cause.stack : String(cause)}`,
-      ),
-    )
-  })
   const starting = `${node} of ${cluster} is starting: it reads ${config.dataDir}`
   const slowStart = setTimeout(() => notifier.status(starting), 1000)
-  const sidecar = await assemble(config, logger, notifier, onFatal).catch((error: unknown) => {
+  const sidecar = await assemble(config, logger, notifier, ending.fail).catch((error: unknown) => {
     if (error instanceof FatalError) error.message = withPlaces(error.message, config.places)
     throw error
   })
   clearTimeout(slowStart)
   setEngineFlags()
-  answerClients = () => sidecar.api.close()
+  ending.answerClients = () => sidecar.api.close()
 
   const { apiListen, peerListen } = config
   const api = apiListen.kind === 'unix' ? `unix:${apiListen.path}` : formatAddress(apiListen)
@@ -140,21 +125,14 @@ export async function runSidecar(): Promise<void> {
     const doing = sidecar.node.leader()?.self ? 'transferring leadership and stopping' : 'stopping'
     logger.info({ event: 'stopping', signal }, `${signal}: ${doing}`)
     await notifier.stopping()
-    await drain(config, sidecar.node, logger)
+    await drain(config, sidecar, logger)
     if (config.leaveOnStop) await leave(config, sidecar.node, logger)
     await stop(config, sidecar)
     notifier.close()
-    logger.info({ event: 'stopped' }, 'Stopped')
+    logger.info({ event: 'stopped', exitCode: 0 }, 'Stopped')
     process.exit(0)
   }
-  let isStopping = false
-  for (const signal of stopSignals) {
-    process.on(signal, () => {
-      if (!isStopping) void shutDown(signal)
-      isStopping = true
-    })
-    process.off(signal, endStart)
-  }
+  ending.onStopSignal(shutDown)
   let told = sidecar.sample()
   setInterval(() => {
     const summary = sidecar.sample()
@@ -199,15 +177,17 @@ async function assemble(
     })
     credentials?.follow((renewed) => transport.renewCredentials(renewed))
     const activity = new Activity()
+    const brokenParts = new BrokenParts(systemClock.monotonicMs, brokenPartLog(logger, systemClock.monotonicMs))
     const { appUrl } = config
     const tokenFile: TokenFile | null =
       apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
     const apiUsage = () => api.usage()
-    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage }
+    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage, brokenParts }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({
       version,
       node: () => node,
+      brokenParts,
       problems: () => diagnosis.problems(),
       apiUsage,
       certificates: () => credentials?.dates?.all(systemClock.unixMs()) ?? [],
@@ -231,7 +211,8 @@ async function assemble(
       clock: systemClock,
       random: Math.random,
       encodeEntry,
-      observer: createObserver({ logger, metrics, activity, audit }),
+      observer: createObserver({ logger, metrics, activity, audit, brokenParts }),
+      brokenParts,
       raft: {
         ...config,
         ...bounds,
@@ -275,12 +256,16 @@ async function assemble(
       dataDisk: () => describeDataDisk(config.dataDir),
     })
     await tokenFile?.follow()
-    const sample = () => {
+    const summary = () => {
       const status = node.status()
-      activity.sample(status)
-      return `${config.nodeId} of ${config.cluster}, ${status.role}. ${summarize(status, diagnosis.problems(status))}`
+      brokenParts.run('history', () => activity.sample(status), 'sample')
+      return `${status.role}. ${summarize(status, diagnosis.problems(status))}`
     }
-    const sidecar = { node, api, diagnosis, application, knownPeers, unlock, sample }
+    const broken =
+      'running. A bug in raft-sidecar breaks the status. Report it, with the lines `part-broken` from the log.'
+    const sample = () =>
+      `${config.nodeId} of ${config.cluster}, ${brokenParts.run('status', summary, 'sample') ?? broken}`
+    const sidecar = { node, api, diagnosis, brokenParts, application, knownPeers, unlock, sample }
     node.subscribe((change) => {
       if (change.type === 'leadership') application?.leadershipChanged(change.leadership)
     })
@@ -314,24 +299,27 @@ async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: L
 }
 
 /** Transfers leadership, and still serves load balancers until they notice it, and workers that stop as well. */
-async function drain(config: Config, node: RaftNode, logger: Logger): Promise<void> {
+async function drain(config: Config, { node, brokenParts }: Sidecar, logger: Logger): Promise<void> {
   const { statusListen, electionTimeoutMaxMs, stopGraceMs } = config
   const endMs = performance.now() + stopGraceMs
   const hasWorkers = stopGraceMs > 0 && node.announceStop()
   if (statusListen === null && !hasWorkers) return
-  const hasSuccessor = await handOver(node, electionTimeoutMaxMs)
+  const isWorthTrying = brokenParts.run('status', () => mayHandOver(node), 'sample') ?? true
+  const hasSuccessor = isWorthTrying && (await handOver(node, electionTimeoutMaxMs))
   await Promise.all([
     hasSuccessor && statusListen !== null && delay(drainMs),
     hasWorkers && waitForWorkers(node, endMs - performance.now(), logger),
   ])
 }
 
+/** Without another voter there is nothing to wait for. */
+function mayHandOver(node: RaftNode): boolean {
+  const { role, members } = node.status()
+  return role === 'leader' && members.some(({ role, self, reachable }) => role === 'voter' && !self && reachable)
+}
+
 /** Resolves with whether another node has taken over leadership from this one. */
 async function handOver(node: RaftNode, timeoutMs: number): Promise<boolean> {
-  const { role, members } = node.status()
-  // Without another voter there is nothing to wait for.
-  if (role !== 'leader' || !members.some(({ role, self, reachable }) => role === 'voter' && !self && reachable))
-    return false
   return await node.transferLeadership(null, timeoutMs).then(
     () => true,
     () => false,

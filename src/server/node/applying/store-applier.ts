@@ -1,12 +1,13 @@
 // Applies committed entries to the store, at commit and after a start. A snapshot provides the state from before the
 // log. Reads, delivery and the leader's appends wait for the store. Votes and acknowledgements do not.
 
-import { exitCodes, FatalError, InvalidSnapshotError } from '../../base/errors.ts'
+import { ApplyError, exitCodes, FatalError, InvalidSnapshotError } from '../../base/errors.ts'
 import { assert } from '../../raft/assert.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
+import { parseStoreCommand } from '../../store/command.ts'
 import { decodeStore } from '../../store/snapshot.ts'
-import { Store } from '../../store/store.ts'
+import { Store, type StoreResult } from '../../store/store.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Service } from '../shared/service.ts'
 import type { Readers } from './readers.ts'
@@ -189,7 +190,7 @@ export class StoreApplier {
     for (const service of services) service.beforeApply?.(entries)
     const before = store.appliedIndex
     const applyOne = (entry: Entry) => {
-      const result = store.apply(entry)
+      const result = applyTo(store, entry)
       digests.applied(entry, result)
       if (result !== null && 'skippedIndex' in result) ownResults.skipped(result.skippedIndex)
       return result
@@ -201,6 +202,25 @@ export class StoreApplier {
       for (const service of services) service.afterApply(entries)
       readers.storeApplied(entries, results)
     })
+  }
+}
+
+function applyTo(store: Store, entry: Entry): StoreResult | null {
+  try {
+    return store.apply(entry)
+  } catch (error) {
+    const { index, term, kind } = entry
+    throw new ApplyError({ index, term, kind, op: operationOf(entry) }, error)
+  }
+}
+
+/** The parser accepts only known operations, so the result is never text of a user. */
+function operationOf({ kind, payload }: Entry): string | null {
+  try {
+    return kind === 'store' ? (parseStoreCommand(payload)?.op ?? null) : null
+  } catch {
+    // The parser itself may be what has failed.
+    return null
   }
 }
 

@@ -1,0 +1,83 @@
+// The ways in which a node's process ends early: a failed start, a fatal error, an error that nothing has caught, or a
+// signal. Each writes a last line of JSON, and has an exit code that docs/operate/troubleshooting.md lists.
+
+import { constants } from 'node:os'
+import { exitCodes } from '../base/errors.ts'
+import { goesToJournal } from '../config/service-manager.ts'
+import { createLogger, type Logger } from '../telemetry/logger.ts'
+import { type LastLine, lastLineOf } from './last-line.ts'
+
+const stopSignals = ['SIGTERM', 'SIGINT'] as const
+
+export class Ending {
+  /** Null until the settings are read. */
+  logger: Logger | null = null
+  answerClients = async () => {}
+
+  constructor() {
+    // Neither comes from a guarded zone, so the node's state can no longer be trusted.
+    process.on('uncaughtException', this.fail)
+    process.on('unhandledRejection', this.fail)
+    for (const signal of stopSignals) process.on(signal, this.#endStart)
+  }
+
+  /** From now on, the first signal calls `stop`, and later ones do nothing. */
+  onStopSignal(stop: (signal: string) => Promise<void>): void {
+    let isStopping = false
+    for (const signal of stopSignals) {
+      process.on(signal, () => {
+        if (!isStopping) stop(signal).catch(this.fail)
+        isStopping = true
+      })
+      process.off(signal, this.#endStart)
+    }
+  }
+
+  readonly fail = (error: unknown): void => {
+    const line = lastLineOf(error)
+    const { exitCode } = line.fields
+    // Exit immediately: nothing this process sends after a fatal error can be trusted.
+    if (exitCode !== exitCodes.removed) this.#exit(line)
+    // A removed node is healthy, so its clients get their answers.
+    else void this.answerClients().finally(() => this.#exit(line))
+  }
+
+  /** A person may have started the node, so the message also goes to standard error as plain text. */
+  failStart(error: unknown): never {
+    const line = lastLineOf(error)
+    const text = `raft-sidecar: ${line.message}`
+    // The journal stores each line with its own priority; 3 is an error.
+    console.error(goesToJournal(2) ? text.replace(/^/gm, '<3>') : text)
+    // On a terminal, the JSON would only repeat the message.
+    if (process.stdout.isTTY && line.fields.stack === undefined) process.exit(line.fields.exitCode)
+    this.#exit(line)
+  }
+
+  #exit({ fields, message }: LastLine): never {
+    try {
+      const logger = this.#anyLogger()
+      // LOG_LEVEL=silent must not hide why the node is gone.
+      logger.level = 'fatal'
+      logger.fatal(fields, message)
+    } finally {
+      process.exit(fields.exitCode)
+    }
+  }
+
+  /** A start may wait for days, and can be ended at any moment. */
+  readonly #endStart = (signal: NodeJS.Signals): void => {
+    const exitCode = 128 + constants.signals[signal]
+    const logger = this.#anyLogger()
+    logger.info({ event: 'stopped', signal, exitCode }, `${signal}: stopped during the start`)
+    // The kernel drops a signal to the first process of a container, unless that process handles it.
+    if (process.pid === 1) process.exit(exitCode)
+    // To systemd, a death by this signal is no failure, but the same number as an exit code is.
+    logger.flush()
+    process.off(signal, this.#endStart)
+    process.kill(process.pid, signal)
+  }
+
+  #anyLogger(): Logger {
+    return this.logger ?? createLogger({ level: 'info', journal: goesToJournal(1) })
+  }
+}

@@ -1,0 +1,35 @@
+// The last line of a node that fails: JSON with the exit code, and with the stack unless the cause is a setting or
+// another process. It holds no data of users, because it is sent with reports of bugs.
+
+import { ApplyError, type ExitCode, exitCodes, FatalError } from '../base/errors.ts'
+import { InvariantError } from '../raft/assert.ts'
+import { describeBug } from '../telemetry/bug-report.ts'
+
+export interface LastLine {
+  readonly message: string
+  readonly fields: { readonly event: 'fatal'; readonly exitCode: ExitCode; readonly stack?: string } & Record<
+    string,
+    unknown
+  >
+}
+
+export function lastLineOf(error: unknown): LastLine {
+  if (error instanceof FatalError && (error.exitCode !== exitCodes.software || error.cause === undefined))
+    return lineOfCondition(error)
+  const cause = error instanceof FatalError ? error.cause : error
+  const entry = error instanceof ApplyError ? error.entry : null
+  // Outside the store, invariants speak only of indexes, terms and members.
+  const { summary, stack } = describeBug(cause, entry === null && cause instanceof InvariantError)
+  const fields = { event: 'fatal', exitCode: exitCodes.software, cause: summary, stack } as const
+  if (entry === null) return { fields, message: `Stopped because of a bug. Report it with this line. ${summary}` }
+  const what = `the store cannot apply entry ${entry.index} (${entry.op ?? entry.kind})`
+  const advice = 'A restart meets the same entry again. Keep the data directory, and report the bug with this line'
+  return { fields: { ...fields, entry }, message: `Stopped because of a bug: ${what}. ${advice}. ${summary}` }
+}
+
+function lineOfCondition(error: FatalError): LastLine {
+  const { exitCode, message, cause } = error
+  const hasStack = exitCode === exitCodes.software || exitCode === exitCodes.ioError || exitCode === exitCodes.dataError
+  const stack = hasStack ? { stack: describeBug(error, true).stack } : {}
+  return { fields: { event: 'fatal', exitCode, cause: String(cause ?? ''), ...stack }, message }
+}
