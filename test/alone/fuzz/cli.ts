@@ -2,8 +2,11 @@
 // memory is reported with the command that replays it.
 
 import { fork } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import { parseArgs } from 'node:util'
 import { compiledPath } from '../../../scripts/build/compile.ts'
+import { isGuardedError } from '../../../scripts/harness/guarded-errors.ts'
 import type { ProgressReport } from './runner.ts'
 import { targets } from './targets.ts'
 
@@ -58,6 +61,12 @@ function run(name: string, inputs: string, seed: string): Promise<Outcome> {
   return new Promise((resolve) => {
     const child = fork(compiledPath('test/alone/fuzz/main.ts'), [name, inputs, seed], {
       execArgv: ['--enable-source-maps'],
+      stdio: ['inherit', 'pipe', 'inherit', 'ipc'],
+    })
+    let hasMetBug = false
+    createInterface({ input: child.stdout as Readable }).on('line', (line) => {
+      console.log(line)
+      hasMetBug ||= isGuardedError(line)
     })
     const reports: ProgressReport[] = []
     let hangs = false
@@ -69,12 +78,13 @@ function run(name: string, inputs: string, seed: string): Promise<Outcome> {
       reports.push(report)
       silence.refresh()
     })
-    child.on('exit', (code, signal) => {
+    child.on('close', (code, signal) => {
       clearTimeout(silence)
       const done = reports.at(-1)?.done ?? 0
       const memory = `memory ${megabytes(reports[0])} MB, then ${megabytes(reports.at(-1))} MB`
       const problem = () => {
         if (hangs) return `it hung after ${done} inputs`
+        if (hasMetBug) return 'its node has logged a bug'
         if (code !== 0) return `its process ended with ${code ?? signal} after ${done} inputs`
         return done < Number(inputs) ? `its process ended after ${done} of ${inputs} inputs` : null
       }

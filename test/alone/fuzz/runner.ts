@@ -22,6 +22,12 @@ export async function runTarget([name, inputs, seed]: readonly string[]): Promis
   }
   // A target may leave servers open, and the command line may have been stopped. Both must end this process.
   process.once('disconnect', () => process.exit())
-  await target.run({ inputs: Number(inputs), seed: Number(seed), progress })
+  try {
+    await target.run({ inputs: Number(inputs), seed: Number(seed), progress })
+  } catch (error) {
+    // A node in this process would take the error for its own, and leave out the message with the seed.
+    console.error(error)
+    process.exit(1)
+  }
   process.disconnect()
 }
