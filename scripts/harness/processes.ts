@@ -5,8 +5,10 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import type { StatusResponse } from '../../src/server/api/cluster/status.ts'
 import { sidecarProgram } from '../build/compile.ts'
+import { isGuardedError } from './guarded-errors.ts'
 import { freePorts } from './ports.ts'
 import { until } from './until.ts'
 
@@ -50,6 +52,8 @@ export class ClusterProcesses {
   readonly sidecars: readonly SidecarProcess[]
   /** Exits that the test did not cause. */
   readonly surprises: string[] = []
+  /** Lines of the logs about bugs that a node has survived. `close` rejects unless the test has taken them out. */
+  readonly guardedErrors: string[] = []
   readonly #program: string
   readonly #doomed = new WeakSet<ChildProcess>()
   #isClosed = false
@@ -130,6 +134,9 @@ export class ClusterProcesses {
     }
     child.stdout?.on('data', keep)
     child.stderr?.on('data', keep)
+    createInterface({ input: child.stdout }).on('line', (line) => {
+      if (isGuardedError(line)) this.guardedErrors.push(line)
+    })
     child.once('exit', (code, end) => {
       if (sidecar.child === child) sidecar.child = null
       if (!this.#doomed.has(child)) this.surprises.push(`the sidecar ${id} ended with ${end ?? `exit code ${code}`}`)
@@ -228,5 +235,7 @@ export class ClusterProcesses {
   async close(): Promise<void> {
     await this.end()
     await rm(this.directory, { recursive: true, force: true })
+    if (this.guardedErrors.length > 0)
+      throw new Error(`A node has met a bug:\n${this.guardedErrors.splice(0).join('\n')}`)
   }
 }

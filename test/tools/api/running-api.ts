@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { pino } from 'pino'
 import { Pool } from 'undici'
+import { isGuardedError } from '../../../scripts/harness/guarded-errors.ts'
 import type { ApiOptions, ListenTarget } from '../../../src/server/api/options.ts'
 import { type Api, createApi } from '../../../src/server/api/server.ts'
 import { assertDescribed } from './described.ts'
@@ -32,6 +33,15 @@ export interface RunningApi {
 
 export const jsonType = { 'content-type': 'application/json' }
 
+/** For a test that causes an internal error on purpose. */
+export const expectingBugs = { logger: pino({ level: 'silent' }) }
+
+/** Throws outside the API, where no guard catches it. */
+function failOnBug(line: string): void {
+  if (!isGuardedError(line)) return
+  process.nextTick(() => assert.fail(`The API has met a bug: ${line}`))
+}
+
 export function apiOptions(node: ApiOptions['node'], overrides: Partial<ApiOptions> = {}): ApiOptions {
   return {
     node,
@@ -47,7 +57,7 @@ export function apiOptions(node: ApiOptions['node'], overrides: Partial<ApiOptio
     activity: () => ({ sampleEveryMs: 2_000, samples: [], events: [] }),
     metrics: async () => ({ contentType: 'text/plain; version=0.0.4', body: 'up 1\n' }),
     dataDisk: async () => ({ fileSystem: null, pastBytes: 0 }),
-    logger: pino({ level: 'silent' }),
+    logger: pino({ level: 'error' }, { write: failOnBug }),
     openFileLimit: () => 1_024,
     closeTimeoutMs: 1_000,
     ...overrides,

@@ -4,9 +4,15 @@ import assert from 'node:assert/strict'
 import type { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { NodeEvents } from '../../../../src/server/api/cluster/events.ts'
+import { ErrorLog } from '../../../../src/server/api/http/error-log.ts'
 import { FakeNode } from '../../../tools/api/fake-node.ts'
 import { fullDisk } from '../../../tools/api/problems.ts'
 import { apiOptions } from '../../../tools/api/running-api.ts'
+
+function eventsOf(...given: Parameters<typeof apiOptions>): NodeEvents {
+  const options = apiOptions(...given)
+  return new NodeEvents({ ...options, errors: new ErrorLog(options.logger) })
+}
 
 /** Everything that the stream has now. Node 26 returns one chunk for each call. */
 function textOf(stream: Readable): string {
@@ -24,7 +30,7 @@ test('the health checks run four times per second while a client is connected, a
     return ok ? [] : [fullDisk]
   }
   const node = new FakeNode()
-  const events = new NodeEvents(apiOptions(node, { problems }))
+  const events = eventsOf(node, { problems })
   t.mock.timers.tick(10_000)
   assert.equal(made, 0)
   const stream = events.open()
@@ -46,7 +52,7 @@ test('the health checks run four times per second while a client is connected, a
 
 test('a comment every 15 s keeps the connection alive', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })
-  const stream = new NodeEvents(apiOptions(new FakeNode())).open()
+  const stream = eventsOf(new FakeNode()).open()
   textOf(stream)
   t.mock.timers.tick(14_750)
   assert.equal(textOf(stream), '')
@@ -60,7 +66,7 @@ test('a comment every 15 s keeps the connection alive', (t) => {
 test('a client that connects later gets the current state', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })
   const node = new FakeNode()
-  const events = new NodeEvents(apiOptions(node))
+  const events = eventsOf(node)
   const first = events.open()
   node.leaderView = null
   const second = events.open()

@@ -7,7 +7,7 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { ReadError } from '../../../../src/server/base/errors.ts'
 import { assertFits, readDocument } from '../../../tools/api/described.ts'
 import { openEvents } from '../../../tools/api/event-source.ts'
-import { type RunningApi, startApi } from '../../../tools/api/running-api.ts'
+import { expectingBugs, type RunningApi, startApi } from '../../../tools/api/running-api.ts'
 
 const timestamp = '2026-11-23T05:00:00.123Z'
 const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
@@ -217,7 +217,7 @@ test('a stream ends without an error event when the node stops, and with an erro
     [new ReadError('shutting-down', 'Stopping.'), undefined],
     [new Error('secret'), 'error'],
   ] as const) {
-    const { node, port } = await startWith(t, 2)
+    const { node, port } = await startWith(t, 2, expectingBugs)
     node.waitCommitted = () => Promise.reject(error)
     const stream = await openEvents(t, port, '/v1/commands?after=2')
     await until('the stream ends', stream.ended)

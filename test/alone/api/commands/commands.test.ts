@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { ProposalError, type ProposalErrorCode } from '../../../../src/server/base/errors.ts'
 import { maxJsonDepth } from '../../../../src/server/json/json.ts'
 import { appliedAt } from '../../../tools/api/fake-node.ts'
-import { jsonType, type Reply, startApi } from '../../../tools/api/running-api.ts'
+import { expectingBugs, jsonType, type Reply, startApi } from '../../../tools/api/running-api.ts'
 
 const octets = { 'content-type': 'application/octet-stream' }
 
@@ -217,8 +217,13 @@ for (const [code, outcome, status, retryAfter] of rows) {
 }
 
 test('an internal error is answered with the outcome unknown, and without its message or stack', async (t) => {
-  const { node, send } = await startApi(t)
-  for (const bug of [() => Promise.reject(new Error('secret')), () => Promise.reject(Object.create(null))]) {
+  const { node, send } = await startApi(t, expectingBugs)
+  const withStatus = Object.assign(new Error('secret'), { code: 'OTHER', statusCode: 400 })
+  for (const bug of [
+    () => Promise.reject(withStatus),
+    () => Promise.reject(new Error('secret')),
+    () => Promise.reject(Object.create(null)),
+  ]) {
     node.onPropose = bug
     const reply = await send('POST', '/v1/commands', { headers: jsonType, body: '1' })
     assertProblem(reply, 500, 'internal-error', 'unknown')

@@ -133,7 +133,7 @@ function feedsOf(t: TestContext) {
     const next = jobWith({ ...identity, state: 'done', atMs: 1, runs: noRuns, json, details: noDetails })
     watchers.get(queue)?.(next, { queue, index: 1, old: null, next, isIdle: false })
   }
-  return { node, watchers, record, feeds: new JobFeeds(node) }
+  return { node, watchers, record, feeds: new JobFeeds(node, { failed: (_what, error) => assert.ifError(error) }) }
 }
 
 test('a queue is watched only while it has listeners, and for a minute after the last one', (t) => {

@@ -6,7 +6,7 @@ import { ReadError } from '../../../../src/server/base/errors.ts'
 import { maxDeletedKeys, parseStoreCommand } from '../../../../src/server/store/command.ts'
 import { openEvents } from '../../../tools/api/event-source.ts'
 import { appliedAt, type FakeNode } from '../../../tools/api/fake-node.ts'
-import { jsonType, type RunningApi, startApi } from '../../../tools/api/running-api.ts'
+import { expectingBugs, jsonType, type RunningApi, startApi } from '../../../tools/api/running-api.ts'
 
 /** The store holds `a/k`, created at 42 and modified at 43. */
 async function startWithKey(t: TestContext): Promise<RunningApi> {
@@ -293,7 +293,7 @@ test('a repeated request with the same Idempotency-Key gets the first answer, ev
 })
 
 test('a key-value write with an impossible result is answered with 500', async (t) => {
-  const { node, send } = await startApi(t)
+  const { node, send } = await startApi(t, expectingBugs)
   node.onPropose = async () => appliedAt(42, { result: { ok: false, code: 'invalid-command' } })
   const reply = await send('PUT', '/v1/kv/k', { headers: jsonType, body: '1' })
   assert.deepEqual([reply.status, reply.json.outcome], [500, 'unknown'])

@@ -4,6 +4,7 @@
 import { type ChildProcess, type Serializable, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
+import { isGuardedError } from '../../../../scripts/harness/guarded-errors.ts'
 import type { HistoryFile } from '../history.ts'
 
 export interface ServiceOptions {
@@ -17,7 +18,7 @@ export interface ServiceOptions {
 
 const restartAfterMs = 1000
 /** A node cannot start on a full disk after its reserve was taken, too. A running node must survive that. */
-const refusedStart = /^raft-sidecar: Cannot lock the data directory .*ENOSPC/
+const refusedStart = /(?:^raft-sidecar: |"msg":")Cannot lock the data directory .*ENOSPC/
 
 export class Service {
   /** Exit codes that a fault explains. After one of them, the program stays down until the next `start`. */
@@ -98,6 +99,9 @@ export class Service {
       createInterface({ input }).on('line', (line) => {
         this.#lastLine = line
         this.#options.log(line)
+        if (!isGuardedError(line)) return
+        const { history, node, name } = this.#options
+        history.record('crash', node, { what: `The ${name} of ${node} has met a bug: ${line}` })
       })
     }
     child.once('exit', (code, signal) => this.#ended(child, code, signal))
