@@ -4,12 +4,12 @@ import { bug, type PlantedBug } from '../bug.ts'
 
 /** Each takes a problem out of the status, or keeps one for too long. */
 export const untrueStatuses: readonly PlantedBug[] = [
-  bug('failing calls not reported', 'server/node/status/diagnosis.ts', ', ...failingCalls(status, known)]', ']'),
+  bug('failing calls not reported', 'server/node/status/diagnosis.ts', 'failingCalls(status, known)', '[]'),
   bug(
     'stuck queues not reported',
     'server/node/status/diagnosis.ts',
-    '...queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0),',
-    '',
+    'queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0)',
+    '[]',
   ),
   bug('other members not reported', 'server/node/status/diagnosis.ts', '...memberProblems(status),', ''),
   bug(
@@ -21,8 +21,8 @@ export const untrueStatuses: readonly PlantedBug[] = [
   bug(
     'failing calls forgotten at a restart',
     'server/node/wiring/duties.ts',
-    'new SymptomKeeper(options, parts.symptoms),',
-    '',
+    'new SymptomKeeper(options, parts.symptoms)',
+    '{ tick() {} }',
   ),
 ].map((each) => ({ ...each, directed: 'test/sim/status/long/truth.test.ts: the status shows' }))
 
