@@ -9,7 +9,7 @@ import { type LastLine, lastLineOf } from './last-line.ts'
 
 const stopSignals = ['SIGTERM', 'SIGINT'] as const
 
-export class Ending {
+export class ProcessEnding {
   /** Null until the settings are read. */
   logger: Logger | null = null
   answerClients = async () => {}

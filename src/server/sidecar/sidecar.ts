@@ -44,7 +44,7 @@ import { createObserver } from '../telemetry/observer.ts'
 import { createServiceNotifier, type ServiceNotifier } from '../telemetry/systemd-notify.ts'
 import { bootPauseMs } from './boot-pause.ts'
 import { describeDataDisk } from './data-disk.ts'
-import { Ending } from './ending.ts'
+import { ProcessEnding } from './ending.ts'
 import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { awaitOwnNames } from './late-names.ts'
@@ -84,13 +84,13 @@ interface Sidecar {
   readonly sample: () => string
 }
 
-/** Resolves when the sidecar serves requests. Every failure, now or later, ends the process through `Ending`. */
+/** Resolves when the sidecar serves requests. Every failure, now or later, ends the process (ending.ts). */
 export async function runSidecar(): Promise<void> {
-  const ending = new Ending()
+  const ending = new ProcessEnding()
   await start(ending).catch((error: unknown) => ending.failStart(error))
 }
 
-async function start(ending: Ending): Promise<void> {
+async function start(ending: ProcessEnding): Promise<void> {
   const given = loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes))
   const { cluster, nodeId: node, logLevel: level, serviceManager } = given
   const logger = createLogger({ level, cluster, node, journal: serviceManager.logsToJournal })

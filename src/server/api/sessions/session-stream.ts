@@ -191,7 +191,7 @@ export class SessionStream {
       this.#stopPinging()
       // A client that never learned the id holds nothing that it knows of, so its session need not wait for pings.
       if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this.#listener, false)
-      // After a revoked token or a bug, the client may not have noticed yet. Its locks last as if its pings had stopped.
+      // After a revoked token or a bug, the client may not know yet. Its locks last as if its pings had stopped.
       else if ((wasRevoked(this.#response) || this.#hasFailed) && !this.#isOver)
         node.sessions.attach(this.#id, this.#listener, true)
       // A restart of the sidecar ends no session.

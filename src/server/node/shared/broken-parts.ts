@@ -22,7 +22,7 @@ export const watchingParts = {
 } as const
 export type WatchingPart = keyof typeof watchingParts
 
-/** A part that fails only now and then stays broken between its failures. The status is sampled more often than this. */
+/** A part that fails only now and then stays broken between its failures. The status is sampled more often. */
 export const brokenForMs = 5000
 
 export class BrokenParts {
@@ -62,7 +62,7 @@ export class BrokenParts {
   }
 }
 
-/** Lets every error pass. It is the default, so that the guard hides nothing from the simulator, the fuzzer or a test. */
+/** Lets every error pass. It is the default, so that the guard hides nothing from the simulator or a test. */
 export const unguarded = new BrokenParts(
   () => 0,
   (_part, error) => {
