@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import type { Logger } from 'pino'
+import type { ErrorLog } from '../../../../src/server/api/http/error-log.ts'
 import { opening, streamOf } from '../../../../src/server/api/http/event-stream.ts'
 import { ReadError } from '../../../../src/server/base/errors.ts'
 
 test('a stream whose node has too many waiting reads ends without an error, so that the client reconnects', async () => {
-  const logger = { error: () => assert.fail('The node has logged a bug') } as unknown as Logger
+  const errors = { failed: () => assert.fail('The node has logged a bug') } as unknown as ErrorLog
   const refusal = new ReadError('read-timeout', 'Cannot take another read')
-  assert.equal(await text(streamOf(() => Promise.reject(refusal), logger)), opening)
+  assert.equal(await text(streamOf(() => Promise.reject(refusal), errors)), opening)
 })
