@@ -11,6 +11,7 @@ import { ScheduleWatch } from '../../../../../src/server/node/services/schedules
 import { defaultStoreBytes, derivedHeapMiB, usableHeapBytes } from '../../../../../src/server/node/shared/heap.ts'
 import { findProblems, sentencesOf } from '../../../../../src/server/node/status/diagnosis.ts'
 import type { Timing } from '../../../../../src/server/store/commands/schedule-commands.ts'
+import { QueueNames } from '../../../../../src/server/store/jobs/queue-names.ts'
 import type { SomeQueueSettings } from '../../../../../src/server/store/jobs/settings.ts'
 import { Schedules } from '../../../../../src/server/store/schedules.ts'
 import { heapPerCountedByte } from '../../../../../src/server/store/size.ts'
@@ -321,7 +322,7 @@ test('the status says when jobs wait because the clocks were set back', () => {
 const hourly = { kind: 'cron', cron: '0 * * * *', timezone: 'Europe/Berlin' } as const
 
 function schedulesOf(...timings: readonly Timing[]): Schedules {
-  const schedules = new Schedules()
+  const schedules = new Schedules(new QueueNames())
   for (const [at, timing] of timings.entries())
     schedules.define({ name: `s${at}`, timing, missed: 'run-once', job: null, json: '1' }, now)
   return schedules

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../../../src/common/cluster-version.ts'
 import { findProblems, sentencesOf } from '../../../../../src/server/node/status/diagnosis.ts'
 import { spokenVersions } from '../../../../../src/server/peers/handshake/protocol-version.ts'
 import { encodeStoreCommand } from '../../../../../src/server/store/command.ts'
@@ -21,8 +22,8 @@ function cron(expression: string): Definition['timing'] {
 }
 
 /** The schedules are named s0, s1, and so on. */
-async function leaderWith(definitions: readonly Definition[]) {
-  const kit = await leader({ voters: ['n1'], version: spokenVersions.newest, hasApplication: false }, [])
+async function leaderWith(definitions: readonly Definition[], version = spokenVersions.newest) {
+  const kit = await leader({ voters: ['n1'], version, hasApplication: false }, [])
   kit.clock.wallMs = startMs
   await kit.advance(tickMs)
   for (let from = 0; from < definitions.length; from += 50) {
@@ -80,7 +81,8 @@ test('the jobs of one tick do not exceed the limit on queues, and the status nam
   const all = Array.from({ length: limits.queues + 5 }, (_, at) => {
     return { timing: cron('0 3 * * *'), missed: 'run-once', job: { queue: `q${at}` } } as const
   })
-  const { at, problems, countRun } = await leaderWith(all)
+  // A later cluster version refuses the last schedules.
+  const { at, problems, countRun } = await leaderWith(all, since.resultLimits - 1)
   await at(180 * minuteMs)
   assert.equal(countRun(), limits.queues)
   await at(182 * minuteMs)
