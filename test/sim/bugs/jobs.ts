@@ -11,7 +11,7 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   ),
   bug('steps: not taken from the snapshot', 'server/store/snapshot-rows.ts', 'this.#meta.push([head, json])', 'void 0'),
   bug('steps: copy of a saved step accepted', 'server/store/jobs/editing.ts', 'lacksMeta !== undefined &&', 'false &&'),
-  bug('steps: kept with new data', 'server/store/jobs/editing.ts', 'withoutSteps(meta, store.version)', 'details.meta'),
+  bug('steps: kept with new data', 'server/store/jobs/editing.ts', 'withoutSteps(meta, version)', 'details.meta'),
   bug('steps: sleeper stays in its group', 'server/store/jobs/attempts.ts', '{ ...details, isAway: true }', 'details'),
 
   bug(

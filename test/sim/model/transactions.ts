@@ -5,6 +5,7 @@ import type { JobCondition, SendMessage } from '../../../src/server/store/comman
 import type { Condition, Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import type { TakeResult } from '../../../src/server/store/jobs/takes.ts'
 import type { ChangeResult, TransactionResult } from '../../../src/server/store/transactions.ts'
+import { ModelDraft } from './draft.ts'
 import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update, withData } from './jobs/editing.ts'
 import { extraBytes, isOpen, type Job } from './jobs/job.ts'
@@ -121,23 +122,25 @@ function holds(model: Model, condition: JobCondition): boolean {
 function refusedChange(model: Model, transaction: Transaction): Refusal | null {
   const attempts = attemptsOf(transaction)
   const growths = new Map<string, Growth>()
+  const draft = model.version >= since.resultLimits ? new ModelDraft(model) : null
   let bytes = 0
   for (const [at, change] of transaction.changes.entries()) {
     if (change.op === 'send' && followsItsAdd(transaction, change)) {
-      bytes += 256 + jsonBytes(change.json, model)
+      bytes += draft?.growthOf(change).bytes ?? 256 + jsonBytes(change.json, model)
       continue
     }
     const code = obstacleOf(model, change, attempts)
     if (code !== null) return { code, at }
     if (change.op !== 'add') {
-      bytes += growthOf(model, change)
+      bytes += draft?.growthOf(change).bytes ?? growthOf(model, change)
       continue
     }
     const queue = model.queue(change.queue)
     const isFreed = transaction.changes
       .slice(0, at)
       .some((one) => one.op === 'delete-job' && one.queue === change.queue && one.id === change.id)
-    const own = growthOfAdd(queue, model.families, isFreed ? { ...change, id: undefined } : change)
+    const own =
+      draft?.growthOf(change) ?? growthOfAdd(queue, model.families, isFreed ? { ...change, id: undefined } : change)
     const before = growths.get(queue.name) ?? { jobs: 0, bytes: 0 }
     const growth = { jobs: before.jobs + own.jobs, bytes: before.bytes + own.bytes }
     growths.set(queue.name, growth)

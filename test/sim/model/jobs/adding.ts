@@ -3,7 +3,7 @@
 
 import { since } from '../../../../src/common/cluster-version.ts'
 import type { AddJob } from '../../../../src/server/store/commands/job-changes.ts'
-import { jsonBytes } from '../texts.ts'
+import { jsonBytes, nameBytes } from '../texts.ts'
 import { expiresMsOf } from './expiry.ts'
 import type { ModelFamilies } from './families.ts'
 import { bytesOf, type Extras, extraBytes, isOpen, type Job, patched, wishOf } from './job.ts'
@@ -22,12 +22,27 @@ export function growthOfAdd(queue: ModelQueue, families: ModelFamilies, added: A
   if (takenId(queue, families, added) !== undefined) return { jobs: 0, bytes: 0 }
   const bytes = jsonBytes(added.json, queue.around)
   const twin = unstartedTwin(queue, added)
+  const ofName = (name?: string | null) =>
+    queue.around.version >= since.resultLimits ? nameBytes(name ?? '', queue.around) : 0
   if (twin !== undefined) {
-    const more =
-      queue.around.version >= since.replacingOptions ? extraBytes(replacedExtras(twin, added)) - extraBytes(twin) : 0
+    const ofGroup = ofName(added.group ?? twin.group) - ofName(twin.group)
+    const ofExtras = extraBytes(replacedExtras(twin, added)) - extraBytes(twin)
+    const more = queue.around.version >= since.replacingOptions ? ofGroup + ofExtras : 0
     return { jobs: 0, bytes: added.replace ? bytes - jsonBytes(twin.json, queue.around) + more : 0 }
   }
-  return { jobs: 1, bytes: 256 + bytes + extraBytes(extrasOf(added)) }
+  return { jobs: 1, bytes: 256 + bytes + ofName(added.id) + ofName(added.group) + extraBytes(extrasOf(added)) }
+}
+
+/** Gives the copy of a queue only as much of the job as the growth of a later change depends on. */
+export function draftAdd(copy: ModelQueue, families: ModelFamilies, added: Added): void {
+  if (takenId(copy, families, added) !== undefined) return
+  const twin = unstartedTwin(copy, added)
+  const { json, group = twin?.group ?? null } = added
+  if (twin === undefined) {
+    const id = added.id ?? (added.numbered ? nextNumber(copy, families) : `draft ${copy.jobs.size}`)
+    const job: Partial<Job> = { ...extrasOf(added), id, json, group, state: 'queued', hasStarted: false, waits: [] }
+    copy.jobs.set(id, job as Job)
+  } else if (added.replace) copy.jobs.set(twin.id, { ...twin, ...replacedExtras(twin, added), json, group } as Job)
 }
 
 /** The limit of the queue that this growth would exceed. */

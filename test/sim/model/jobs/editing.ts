@@ -93,7 +93,7 @@ function withMovedWait({ around, findings }: ModelQueue, job: Job, change: Updat
   return { ...change, delayMs: undefined, atMs: wakeMs }
 }
 
-function metaAfter({ meta: before, fates = {} }: Job, change: UpdateJob, version: number): Meta {
+export function metaAfter({ meta: before, fates = {} }: Job, change: UpdateJob, version: number): Meta {
   const meta = { ...before }
   for (const name in restarts(change) && version >= since.unreadMessages ? fates : {})
     if (fates[name] === 'received')

@@ -53,6 +53,6 @@ function waitFor({ waits }: Job, name: string): Wait | undefined {
   return waits.find((wait) => wait.kind === 'message' && wait.name === name && wait.messages === undefined)
 }
 
-function metaWith({ around }: ModelQueue, { meta }: Job, { name, json }: SendMessage): Meta {
+export function metaWith({ around }: ModelQueue, { meta }: Job, { name, json }: SendMessage): Meta {
   return { ...meta, [`sent!${name}`]: `{"sentMs":${around.now.timestampMs},"value":${json}}` }
 }

@@ -324,7 +324,8 @@ export class ModelQueue {
     const { around } = this
     const job = this.jobs.get(id) as Job
     const growth = metaBytes(patched(job.meta, meta)) - metaBytes(job.meta)
-    const waits = waitsAfter(job, finish, around.now.timestampMs)
+    const waiter = around.version >= since.resultLimits ? { ...job, meta: patched(job.meta, meta) } : job
+    const waits = waitsAfter(waiter, finish, around.now.timestampMs)
     if (waits !== null) return growth + extraBytes({ ...job, waits }) - extraBytes(job)
     if (!around.isFair || outcome !== 'done') return growth
     return (deletes && !job.isPinned ? 0 : growth + jsonBytes(json, around)) - 256 - jsonBytes(job.json, around)
