@@ -2,7 +2,7 @@
 
 import { maxJobResultBytes } from '../../src/cli/programs/job-handlers.ts'
 import { machineLimits } from '../../src/common/machine-limits.ts'
-import { maxAwaitedMessages } from '../../src/common/workflow.ts'
+import { maxAwaitedMessages, maxHoldReasonLength, maxStepNameLength, maxWaits } from '../../src/common/workflow.ts'
 import { maxEventChars } from '../../src/js/client/calls/event-stream.ts'
 import { maxDepth } from '../../src/js/machine/flaws.ts'
 import { maxJobBytes } from '../../src/js/machine/job-text.ts'
@@ -54,26 +54,31 @@ export function limitsPage(): string {
     ...section('Names', [
       ['A key', `${number(maxKeyBytes)} bytes`],
       ['The id, name, group or unique key of a job', characters(limits.nameLength)],
+      ['The name of a step, a wait or a message', characters(maxStepNameLength)],
+      ['The name of an entry of the meta', characters(limits.nameLength)],
       ['The name of a lock', characters(limits.nameLength)],
       ['The name of a queue or a schedule', `${characters(maxPlainNameLength)}: ASCII letters, digits and \`_ . : -\``],
     ]),
     ...section('Jobs', [
       [
-        'The meta of one job, including its saved steps',
+        'The meta of one job, including its saved steps, messages and open waits',
         `${number(limits.metaEntries)} entries and ${size(limits.metaBytes)}`,
       ],
       ['Entries of the meta that one change sets or deletes', number(limits.patchEntries)],
       ['Children in one step', number(limits.children)],
       ['Attempts of a job', number(limits.count)],
+      ['Open waits of one job', number(maxWaits)],
       ['Messages that one `waitForAny` lists', number(maxAwaitedMessages)],
       ['Attempts in the history of a job', `the last ${maxHistory}`],
       [
         'Error of a failed attempt',
         `${characters(limits.errorLength)} of the message, and ${number(limits.stackLength)} of the stack`,
       ],
+      ['Reason of a held job', `${characters(maxHoldReasonLength)}. A longer one is truncated.`],
       ['Priority', `from -${number(limits.count)} to ${number(limits.count)}`],
       ['A rate limit', `${number(limits.rate)} jobs per period`],
       ['[Slots](../concepts.md#slot) of one worker', number(limits.slots)],
+      ['Jobs that one `takeJobs` asks for', number(limits.itemsPerEntry)],
       [
         'Running jobs in one session of the TypeScript client',
         `about ${number(runningJobs)}, if they have the longest ids`,
@@ -84,7 +89,7 @@ export function limitsPage(): string {
       ['Members', number(maxMembers)],
       ['Founding members, in `MEMBERS`', number(maxFounders)],
       ['Voters', number(Math.max(...voterLimits))],
-      ['Queues', number(limits.queues)],
+      ['Queues, including those that a schedule, `onFailure` or `onUnread` names', number(limits.queues)],
       ['Schedules', number(limits.schedules)],
       ['[Sessions](../concepts.md#session)', number(limits.sessions)],
       ['Holders of locks and their waiters, together', number(limits.claims)],

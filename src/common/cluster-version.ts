@@ -175,7 +175,7 @@ export const since = {
   comparedRepeats: 12,
 
   // Version 13, release 0.9.0.
-  /** The limits of a job hold for the result of a transaction, and not only for each change alone. */
+  /** The limits hold for the result of a transaction, and for what the store later writes because of it. */
   resultLimits: 13,
 } as const
 

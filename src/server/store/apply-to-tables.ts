@@ -15,6 +15,7 @@ import type { JobPlace, JobTable } from './jobs/job-table.ts'
 import type { Queue } from './jobs/queue.ts'
 import { unreadLoopOf } from './jobs/unread.ts'
 import { pauseAll, resumeAfterRestore } from './restore-pause.ts'
+import { queuesOf } from './schedules.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'
 
@@ -107,6 +108,8 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       return done
     case 'configure':
       if (!queues.hasRoomFor(command.queue)) return 'too-many-queues'
+      if (!queues.mayName([command.queue, command.settings.onFailure?.queue, command.settings.onUnread?.queue]))
+        return 'too-many-queues'
       if (tables.version >= since.unreadMessages && unreadLoopOf(queues, command.queue, command.settings) !== null)
         return 'unread-loop'
       queues.change(command.queue).configure(command.settings)
@@ -169,6 +172,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     case 'schedule': {
       const old = schedules.get(command.name)
       if (old === undefined && schedules.size >= limits.schedules) return 'too-many-schedules'
+      if (!queues.mayName(queuesOf(command.job))) return 'too-many-queues'
       if (!tables.hasRoom(schedules.growthOf(command, tables.version))) return 'store-full'
       schedules.define(command, now, tables.version)
       return { ok: true, existed: old !== undefined }

@@ -11,14 +11,26 @@ import { memoryOf } from './size.ts'
 interface Growths {
   /** Of the whole transaction. */
   readonly growthBytes: number
-  growthOfFinish(finish: FinishJob): number
+  /** See `lastingBytesOfSuccess`. */
+  lastingBytesOf(job: Job, finish: FinishJob): number
+}
+
+/** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
+export function growthOfSuccess(job: Job, { json = '', deletes }: FinishJob, growthOfMeta: number): number {
+  const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growthOfMeta + memoryOf(json)
+  return addedBytes - memoryOf(job.json) - jobOverheadBytes
+}
+
+/** What a job that is done adds to `lastingBytes`. Its `growth` counts the job as deleted, and its result as kept. */
+export function lastingBytesOfSuccess(job: Job, growth: number): number {
+  return job.details.parent?.isPinned ? jobOverheadBytes : -growth - bytesOf(job)
 }
 
 /** For a transaction that nothing else refuses. */
 export function writeOf(
   queues: Queues,
   { conditions = [], changes }: Transaction,
-  { growthBytes, growthOfFinish }: Growths,
+  { growthBytes, lastingBytesOf }: Growths,
 ): ReserveWrite {
   const find = ({ queue, id }: { readonly queue: string; readonly id: string }): readonly QueuedJob[] => {
     const job = queues.get(queue)?.jobs.get(id)
@@ -28,14 +40,12 @@ export function writeOf(
   const receivers: QueuedJob[] = []
   let lastingBytes = growthBytes
   for (const change of changes) {
-    if (change.op === 'add' && change.parent !== undefined) writers.push(...find(change.parent))
-    if (change.op === 'send') receivers.push(...find(change))
+    if (change.op === 'add' && change.parent !== undefined) for (const one of find(change.parent)) writers.push(one)
+    if (change.op === 'send') for (const one of find(change)) receivers.push(one)
     if (change.op !== 'finish') continue
     const { queue, job } = queues.findRunning(change) as { queue: Queue; job: Job }
     writers.push({ queue: queue.name, job })
-    if (change.outcome !== 'done') continue
-    // The growth of the finish counts the job as deleted, and its result as kept.
-    lastingBytes += job.details.parent?.isPinned ? jobOverheadBytes : -growthOfFinish(change) - bytesOf(job)
+    if (change.outcome === 'done') lastingBytes += lastingBytesOf(job, change)
   }
   // All children of one transaction name the same parent.
   const distinct = [...new Map(writers.map((writer) => [writer.job, writer])).values()]

@@ -7,6 +7,7 @@ import type { Proposal } from '../raft/entry.ts'
 import { unixMs } from './commands/fields.ts'
 import { scheduleFields } from './commands/schedule-commands.ts'
 import type { Now } from './entry-context.ts'
+import type { QueueNames } from './jobs/queue-names.ts'
 import { object, oneOf, optional, orNull, type ValueOf } from './shape.ts'
 import { Size } from './size.ts'
 
@@ -39,6 +40,11 @@ export class Schedules {
   readonly memory = new Size()
   #changeCount = 0
   readonly #paused = new Set<string>()
+  readonly #queueNames: QueueNames
+
+  constructor(queueNames: QueueNames) {
+    this.#queueNames = queueNames
+  }
 
   get size(): number {
     return this.#byName.size
@@ -96,8 +102,8 @@ export class Schedules {
   }
 
   put(schedule: Schedule): void {
-    count(this.memory, this.get(schedule.name), -1)
-    count(this.memory, schedule, 1)
+    this.#count(this.get(schedule.name), -1)
+    this.#count(schedule, 1)
     this.#byName.set(schedule.name, schedule)
     if (schedule.isPaused) this.#paused.add(schedule.name)
     else this.#paused.delete(schedule.name)
@@ -105,11 +111,21 @@ export class Schedules {
   }
 
   delete(name: string): boolean {
-    count(this.memory, this.get(name), -1)
+    this.#count(this.get(name), -1)
     this.#changeCount++
     this.#paused.delete(name)
     return this.#byName.delete(name)
   }
+
+  #count(schedule: Schedule | undefined, sign: number): void {
+    count(this.memory, schedule, sign)
+    for (const name of queuesOf(schedule?.job)) this.#queueNames.count(name, sign)
+  }
+}
+
+/** The queues to which the job of a schedule may lead. */
+export function queuesOf(job: Schedule['job'] | undefined): readonly (string | undefined)[] {
+  return [job?.queue, job?.settings?.onFailure?.queue]
 }
 
 function count(size: Size, schedule: Pick<Schedule, 'json'> | undefined, sign: number): void {

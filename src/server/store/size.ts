@@ -5,6 +5,7 @@
 // needs that. Version 10 has added what outlasts its job.
 
 import { since } from '../../common/cluster-version.ts'
+import { stringJson } from '../json/json.ts'
 
 /**
  * The heap that the store takes is at most this multiple of its count. test/alone/store/long/heap.test.ts measures it.
@@ -57,7 +58,13 @@ export class Size {
   }
 }
 
-/** Never less than the text takes in memory, or in a snapshot. */
+/** Never less than the text takes in memory, or as UTF-8. */
 export function memoryOf(text: string, utf8Bytes = Buffer.byteLength(text)): number {
   return utf8Bytes === text.length ? utf8Bytes : Math.max(utf8Bytes, 2 * text.length)
+}
+
+/** What a name takes beyond `memoryOf` as a JSON string, as in a snapshot. A control character takes six bytes there. */
+export function escapeBytesOf(text: string): number {
+  const json = stringJson(text)
+  return json.length === text.length + 2 ? 0 : Math.max(memoryOf(json.slice(1, -1)) - memoryOf(text), 0)
 }

@@ -38,7 +38,7 @@ export class Tables {
   readonly sessions = new Sessions()
   readonly locks = new Locks(this.sessions)
   readonly queues = new Queues(this)
-  readonly schedules = new Schedules()
+  readonly schedules = new Schedules(this.queues.names)
   readonly audit = new Audit()
   readonly changes: Changes
   readonly now: { -readonly [Name in keyof Now]: Now[Name] }

@@ -1,8 +1,8 @@
 // A transaction takes effect completely or not at all. So everything that could refuse it is checked before its first
-// change.
+// change. A change must suit the state before the transaction, and the limits must hold for its result (draft.ts).
 
 import { since } from '../../common/cluster-version.ts'
-import type { AddJob, FinishJob, UpdateJob } from './commands/job-changes.ts'
+import type { AddJob, FinishJob, SendMessage, UpdateJob } from './commands/job-changes.ts'
 import type { RefusalCode } from './commands/refusals.ts'
 import {
   type Condition,
@@ -13,9 +13,10 @@ import {
   type TransactionChange,
   withKnownFields,
 } from './commands/transaction.ts'
+import { type Draft, draftFor } from './draft.ts'
 import type { Budget, Now } from './entry-context.ts'
 import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
-import { growthOfMeta, growthOfUpdate, holds, update, withKeptData } from './jobs/editing.ts'
+import { growthOfMeta, growthOfUpdate, holds, refusalOfUpdate, update, withKeptData } from './jobs/editing.ts'
 import { hasEnded, type Job, jobOverheadBytes } from './jobs/job.ts'
 import { growthOfSend, type SendResult, send } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
@@ -23,7 +24,7 @@ import type { Queue } from './jobs/queue.ts'
 import type { TakeResult } from './jobs/takes.ts'
 import { deleteAfter, deletesJobs } from './jobs/trimming.ts'
 import { growthOfSuspension, suspends } from './jobs/waits.ts'
-import { writeOf } from './reserve.ts'
+import { growthOfSuccess, lastingBytesOfSuccess, writeOf } from './reserve.ts'
 import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
@@ -92,13 +93,16 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   const { queues, version } = tables
   // What an attempt does must not stop halfway, so the limits of queues do not hold for it, and it has a reserve.
   const isOfAttempt = version >= since.reserve && isInAttempt(transaction)
+  const draft = draftFor(tables, transaction.changes)
   let growthBytes = 0
   let added: Map<Queue, { jobs: number; bytes: number }> | undefined
   for (const [at, change] of transaction.changes.entries()) {
+    if (draft !== null) draft.at = at
     const growth =
       change.op === 'add'
-        ? growthOfAdd(queues, replacesJob(transaction.changes, at) ? { ...change, id: undefined } : change, version)
-        : growthOf(tables, change, transaction)
+        ? (draft?.add(change) ??
+          growthOfAdd(queues, replacesJob(transaction.changes, at) ? { ...change, id: undefined } : change, version))
+        : growthOf(tables, change, transaction, draft)
     if (typeof growth === 'string') return { code: growth, at }
     if (change.op === 'update-job' && change.retry && losesKey(tables, transaction, at))
       return { code: 'unique-in-use', at }
@@ -111,19 +115,22 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
     if (!queue.hasRoomFor(sum.jobs, sum.bytes)) return { code: 'queue-full', at }
     added.set(queue, sum)
   }
+  const outgrownAt = draft?.outgrownAt
+  if (outgrownAt !== undefined) return { code: 'meta-too-large', at: outgrownAt }
   // A message lets a begun job go on, so it has the reserve too.
   const isOfBegunJob = isOfAttempt || transaction.changes.every(({ op }) => op === 'send')
-  const hasRoom = isOfBegunJob ? fitsReserve(tables, transaction, growthBytes) : tables.hasRoom(growthBytes)
+  const hasRoom = isOfBegunJob ? fitsReserve(tables, transaction, growthBytes, draft) : tables.hasRoom(growthBytes)
   return hasRoom ? null : { code: 'store-full', at: 0 }
 }
 
-function fitsReserve(tables: Tables, transaction: Transaction, growthBytes: number): boolean {
+function fitsReserve(tables: Tables, transaction: Transaction, growthBytes: number, draft: Draft | null): boolean {
   const { queues, version } = tables
   if (version < since.roomRules) return growthBytes <= 0 || !tables.isBeyondReserve
   // Each change may finish a child, which stays although its growth counts it as deleted.
   if (queues.room.hasPlentyFor(growthBytes + jobOverheadBytes * transaction.changes.length)) return true
-  const growthOfFinish = (finish: FinishJob) => growthOf(tables, finish, transaction) as number
-  return queues.room.admits(writeOf(queues, transaction, { growthBytes, growthOfFinish }))
+  const lastingBytesOf = (job: Job, finish: FinishJob) =>
+    draft?.lastingBytesOf(finish) ?? lastingBytesOfSuccess(job, growthOfFinish(job, finish, tables.now) as number)
+  return queues.room.admits(writeOf(queues, transaction, { growthBytes, lastingBytesOf }))
 }
 
 /** Whether an earlier change gives another job the unique key of the job that the change at this position retries. */
@@ -137,24 +144,28 @@ function losesKey({ queues }: Tables, { changes }: Transaction, at: number): boo
   return own !== null && keys.includes(own)
 }
 
-/** The bytes that the change adds to the store, or why it is impossible. */
+/** The bytes that the change adds to the store, or why it is impossible. Without a draft, it is measured alone. */
 function growthOf(
   tables: Tables,
   change: Exclude<TransactionChange, AddJob>,
   { conditions = [], changes }: Transaction,
+  draft: Draft | null,
 ): number | RefusalCode {
   const { values, sessions, queues, version } = tables
   switch (change.op) {
     case 'set':
-      if (change.session !== undefined && !sessions.isOpen(change.session)) return 'session-ended'
-      return values.growthOf(change.key, change.json, version)
-    case 'delete':
-      return values.growthOf(change.key, null, version)
+    case 'delete': {
+      if (change.op === 'set' && change.session !== undefined && !sessions.isOpen(change.session))
+        return 'session-ended'
+      const bytes = values.growthOf(change.key, change.op === 'set' ? change.json : null, version)
+      return draft?.changeKey(change.key, bytes) ?? bytes
+    }
     case 'extend':
       return tables.get(change.key) === null ? 'key-not-found' : 0
     case 'finish': {
       const found = queues.findRunning(change)
       if (typeof found === 'string') return found
+      if (draft !== null) return draft.finish(found.queue.name, change)
       if (tables.version >= since.reserve) return growthOfFinish(found.job, change, tables.now)
       const grows = (change.json?.length ?? 0) > found.job.json.length + jobOverheadBytes
       return grows && tables.sizeBytes > tables.maxBytes + earlierReserveBytes ? 'store-full' : 0
@@ -164,20 +175,30 @@ function growthOf(
       const job = queue?.jobs.get(change.id)
       if (queue === undefined || job === undefined) return 'job-not-found'
       const isOwn = conditions.some((one) => hasToken(one) && one.queue === change.queue && one.id === change.id)
-      return growthOfUpdate(queue, job, change, isOwn)
+      return refusalOfUpdate(queue, job, change, isOwn) ?? draft?.update(change) ?? growthOfUpdate(job, change, version)
     }
     case 'send': {
-      const before = changes.slice(0, changes.indexOf(change))
-      const isNew = before.some((one) => one.op === 'add' && one.queue === change.queue && one.id === change.id)
-      return isNew ? jobOverheadBytes + memoryOf(change.json) : growthOfSend(queues, change, tables.now)
+      if (followsItsAdd(changes, change)) return draft?.send(change) ?? jobOverheadBytes + memoryOf(change.json)
+      const queue = queues.get(change.queue)
+      const job = queue?.jobs.get(change.id)
+      // A job of which only the id is kept counts as unknown. The message may be a repeat of one that the job has used,
+      // and `late` could make its sender refund a shipped order.
+      if (queue === undefined || job === undefined) return 'job-not-found'
+      return draft?.send(change) ?? growthOfSend(queue, job, change)
     }
     case 'take':
       if (!sessions.isOpen(change.session)) return 'session-ended'
-      return (change.count === 0 && !change.waits) || queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
+      if (change.count === 0 && !change.waits) return 0
+      return (draft?.nameQueue(change.queue) ?? queues.hasRoomFor(change.queue)) ? 0 : 'too-many-queues'
     case 'draw-number':
-      return queues.hasRoomFor(change.queue) ? 0 : 'too-many-queues'
+      draft?.drawNumber(change.queue)
+      return (draft?.nameQueue(change.queue) ?? queues.hasRoomFor(change.queue)) ? 0 : 'too-many-queues'
     case 'cancel-job':
+      draft?.cancel(change.queue, change.id)
+      return 0
     case 'delete-job':
+      draft?.delete(change.queue, change.id)
+      return 0
     case 'publish':
       return 0
     default:
@@ -185,17 +206,19 @@ function growthOf(
   }
 }
 
-/** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
+function followsItsAdd(changes: readonly TransactionChange[], message: SendMessage): boolean {
+  const before = changes.slice(0, changes.indexOf(message))
+  return before.some((one) => one.op === 'add' && one.queue === message.queue && one.id === message.id)
+}
+
 function growthOfFinish(job: Job, finish: FinishJob, now: Now): number | RefusalCode {
-  const { outcome, json = '', meta, deletes } = finish
+  const { outcome, meta } = finish
   const growth = meta === undefined ? 0 : growthOfMeta(job, patched(job.details.meta, meta))
   if (typeof growth === 'number' && suspends(finish)) {
     const bytes = growthOfSuspension(job, finish, now.timestampMs)
     return typeof bytes === 'string' ? bytes : growth + bytes
   }
-  if (typeof growth === 'string' || outcome !== 'done') return growth
-  const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growth + memoryOf(json)
-  return addedBytes - memoryOf(job.json) - jobOverheadBytes
+  return typeof growth === 'string' || outcome !== 'done' ? growth : growthOfSuccess(job, finish, growth)
 }
 
 function carryOutAll(tables: Tables, changes: readonly TransactionChange[], budget: Budget): readonly ChangeResult[] {

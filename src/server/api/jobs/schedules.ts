@@ -108,7 +108,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
           Type.Object({ name: Type.String(), ...Existed.properties, next: ScheduleResponse.properties.next }),
         ),
       },
-      problems: [...changeProblems, 'store-full', 'too-many-schedules'],
+      problems: [...changeProblems, 'store-full', 'too-many-schedules', 'too-many-queues'],
     },
     async (request) => {
       const name = plainNameOf('name', request.params.name)

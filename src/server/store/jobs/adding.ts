@@ -1,5 +1,5 @@
 // Adds a job, unless it matches one that exists: by its id, by its place among the children of its parent, or by its
-// unique key. A transaction first asks `growthOfAdd` for each of its adds, and calls `addJob` only if all can pass.
+// unique key. A transaction first measures each of its adds, and calls `addJob` only if all can pass.
 
 import { since } from '../../../common/cluster-version.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
@@ -11,7 +11,7 @@ import { dueMsOf } from './editing.ts'
 import { expiresFromMs } from './expiry.ts'
 import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
 import { blockedWith } from './life.ts'
-import { hasSignals, isTooLarge, patched, receivedOf } from './meta.ts'
+import { hasSignals, isTooLarge, replacedWith } from './meta.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { awaitingWith } from './signals.ts'
@@ -32,7 +32,7 @@ interface Match {
   readonly replaced?: Job
 }
 
-/** What the add would put into its queue, or why it is impossible. */
+/** What the add alone would put into its queue, or why it is impossible. ../draft.ts does this for several changes. */
 export function growthOfAdd(queues: Queues, given: Added, version: number): Growth | RefusalCode {
   const added = asKnown(given, version)
   const { json, parent } = added
@@ -41,10 +41,15 @@ export function growthOfAdd(queues: Queues, given: Added, version: number): Grow
   const match = matchOf(queues, added)
   if (match?.replaced !== undefined) return growthOfReplace(match.replaced, added, version)
   if (match !== null) return { jobs: 0, bytes: 0 }
-  const bytes = jobOverheadBytes + (version >= since.wideCharacters ? memoryOf(json) : Buffer.byteLength(json))
+  let bytes = jobOverheadBytes + (version >= since.wideCharacters ? memoryOf(json) : Buffer.byteLength(json))
+  if (version >= since.resultLimits) bytes += namesBytes(added)
   if (isPlain(added)) return { jobs: 1, bytes }
   const details = detailsOf(added, 0)
   return isTooLarge(details.meta) ? 'meta-too-large' : { jobs: 1, bytes: bytes + detailsBytes(details) }
+}
+
+export function namesBytes({ id, group }: Added): number {
+  return (id === undefined ? 0 : memoryOf(id)) + (group === undefined ? 0 : memoryOf(group))
 }
 
 /** `isNamed` is false for the id of a schedule's job, which need not stay in use. */
@@ -139,7 +144,7 @@ function replace(queues: Queues, job: Job, { added, version, now }: { added: Add
   else life.reschedule(job, fromMs ?? Math.min(job.atMs, timestampMs), edit)
 }
 
-function replacedDetails({ group, details }: Job, added: Added, version: number): Details {
+export function replacedDetails({ group, details }: Job, added: Added, version: number): Details {
   const edits = (details.edits ?? 0) + 1
   if (version < since.replacingOptions) return { ...details, edits }
   const given = detailsOf(added, null)
@@ -154,7 +159,7 @@ function replacedDetails({ group, details }: Job, added: Added, version: number)
       : given.settings,
     // The jobs of a group keep their order.
     place: (added.group ?? group) === null ? (given.place ?? details.place) : undefined,
-    meta: added.meta === undefined ? details.meta : patched(given.meta, receivedOf(details.meta)),
+    meta: added.meta === undefined ? details.meta : replacedWith(details.meta, given.meta, version),
   }
 }
 

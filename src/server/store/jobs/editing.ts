@@ -39,8 +39,8 @@ export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
   return job?.state === 'done' && update.json === undefined ? { ...update, json: jobs?.keptData.of(job) } : update
 }
 
-/** The bytes that the update adds, or why it is impossible. `isOwn`: the transaction has the token of the job. */
-export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): number | RefusalCode {
+/** Why the state of the job forbids the update. `isOwn`: the transaction has the token of the job. */
+export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): RefusalCode | null {
   const { json, priority, retry } = update
   const { state } = job
   if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
@@ -54,8 +54,13 @@ export function growthOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn:
     state === 'waiting' ||
     state === 'delayed' ||
     (phaseOf(job) === 'awaiting-signals' && !job.details.awaiting?.forChildren)
-  if (hasDueTime(update) && !getsDueTime) return 'job-not-waiting'
-  const growth = growthOfMeta(job, metaAfter(queue, job, update))
+  return hasDueTime(update) && !getsDueTime ? 'job-not-waiting' : null
+}
+
+/** Before `since.resultLimits`: the bytes that the update alone adds, or why it is impossible. */
+export function growthOfUpdate(job: Job, update: UpdateJob, version: number): number | RefusalCode {
+  const { json } = update
+  const growth = growthOfMeta(job, metaAfter(job, update, version))
   return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
 }
 
@@ -67,7 +72,7 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const { json = job.json, priority = job.priority } = change
   // Children and waits belong to the old data, like saved steps.
   const restarted = restarts(change) ? { family: undefined, failedStep: undefined, waits: undefined } : {}
-  const meta = metaAfter(queue, job, change)
+  const meta = metaAfter(job, change, queue.store.version)
   const edited = { ...job.details, ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }
   const { now, version } = queue.store
   const endsBackoffs = change.endsBackoffs && version >= since.endingBackoffs
@@ -141,8 +146,8 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
   return (delayMs ?? atMs) !== undefined
 }
 
-function metaAfter({ store }: Queue, { details }: Job, change: UpdateJob): Meta | null {
+export function metaAfter({ details }: Job, change: UpdateJob, version: number): Meta | null {
   if (!restarts(change)) return patched(details.meta, change.meta)
-  const meta = store.version >= since.unreadMessages ? withReadMarks(details.meta) : details.meta
-  return patched(withoutSteps(meta, store.version), change.meta)
+  const meta = version >= since.unreadMessages ? withReadMarks(details.meta) : details.meta
+  return patched(withoutSteps(meta, version), change.meta)
 }

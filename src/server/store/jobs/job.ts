@@ -311,7 +311,7 @@ export function detailsBytes({ name, settings, unique, parent, place, waits, met
 }
 
 /** A wait counts for more than the record that it leaves in the meta, so the start of its job needs no room for it. */
-function waitsBytes({ open }: Waits): number {
+export function waitsBytes({ open }: Waits): number {
   let bytes = partOverheadBytes.waits
   for (const { name, anyOf } of open) {
     bytes += partOverheadBytes.wait + memoryOf(name)

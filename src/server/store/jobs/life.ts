@@ -14,6 +14,7 @@ import { type Awaiting, type Details, hasStarted, isPausing, type Job, jobWith, 
 import type { JobTable } from './job-table.ts'
 import { withoutFailures } from './meta.ts'
 import { placed } from './places.ts'
+import type { QueueNames } from './queue-names.ts'
 import { canRead } from './unread.ts'
 import { withEndedWaits } from './waits.ts'
 
@@ -170,6 +171,7 @@ interface QueueOfJobs {
 /** queues.ts describes these. */
 export interface AllQueues {
   readonly families: Families
+  readonly names: QueueNames
   sequence: number
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void
   reportUnread(queue: string, job: Job, messages: readonly KeptMessage[]): void
@@ -311,6 +313,7 @@ export class Life {
   load(job: Job): void {
     this.#queue.jobs.replace(null, job)
     this.#queues.families.follow(null, job)
+    this.#queues.names.follow(null, job)
   }
 
   get #nowMs(): number {

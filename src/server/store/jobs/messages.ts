@@ -23,14 +23,15 @@ export interface SendResult {
   readonly unread?: true
 }
 
-/**
- * The bytes that the message adds, or why it is impossible. A job of which only the id is kept counts as unknown. The
- * message may be a repeat of one that the job has used, and `late` could make its sender refund a shipped order.
- */
-export function growthOfSend(queues: Queues, message: SendMessage, now: Now): number | RefusalCode {
-  const queue = queues.get(message.queue)
-  const job = queue?.jobs.get(message.id)
-  if (queue === undefined || job === undefined) return 'job-not-found'
+/** What decides whether a message is in time. */
+interface Receiver {
+  readonly isPausedByRestore: boolean
+  readonly store: { readonly now: Now; readonly version: number }
+}
+
+/** Before `since.resultLimits`: the bytes that the message alone adds, or why it is impossible. */
+export function growthOfSend(queue: Queue, job: Job, message: SendMessage): number | RefusalCode {
+  const { now } = queue.store
   return statusOf(queue, job, message.name) === 'accepted' ? growthOfMeta(job, metaWith(job, message, now)) : 0
 }
 
@@ -53,7 +54,7 @@ export function send(queues: Queues, message: SendMessage, now: Now): SendResult
   return { id, status }
 }
 
-function statusOf(queue: Queue, job: Job, name: string): MessageStatus {
+export function statusOf(queue: Receiver, job: Job, name: string): MessageStatus {
   const entries = job.details.meta?.entries
   if (entries?.has(prefixes.message + name)) return 'duplicate'
   if (job.state === 'done' || job.state === 'cancelled' || entries?.has(prefixes.waitEnd + name)) return 'late'
@@ -64,7 +65,9 @@ function statusOf(queue: Queue, job: Job, name: string): MessageStatus {
 }
 
 function waitsFor({ details: { waits, meta } }: Job, name: string): readonly Wait[] {
-  return waits?.open.filter((wait) => awaitedNamesOf(wait).includes(name) && lacksMessage(wait, meta)) ?? []
+  // The search in the text spares most waits the split into names.
+  const lists = (wait: Wait) => wait.anyOf?.includes(name) !== false && awaitedNamesOf(wait).includes(name)
+  return waits?.open.filter((wait) => lists(wait) && lacksMessage(wait, meta)) ?? []
 }
 
 function withWon(details: Details, won: ReadonlySet<Wait>, atMs: number): Details {
@@ -74,12 +77,12 @@ function withWon(details: Details, won: ReadonlySet<Wait>, atMs: number): Detail
   )
 }
 
-function isInTime(queue: Queue, { untilMs }: Wait): boolean {
+function isInTime(queue: Receiver, { untilMs }: Wait): boolean {
   return (untilMs ?? Number.POSITIVE_INFINITY) > queue.store.now.timestampMs || takesLostMessages(queue)
 }
 
 /** A restore loses the messages that came after its backup. An operator sends them again, long after their time. */
-function takesLostMessages({ isPausedByRestore, store }: Queue): boolean {
+function takesLostMessages({ isPausedByRestore, store }: Receiver): boolean {
   return isPausedByRestore && store.version >= since.messagesAfterRestore
 }
 
@@ -91,6 +94,6 @@ function arrivalMsOf(queue: Queue, { details: { waits, meta } }: Job): number {
   return Math.min(nowMs, Math.max(deadlineMs - 1, 0))
 }
 
-function metaWith({ details }: Job, { name, json }: SendMessage, now: Now): Meta | null {
+export function metaWith({ details }: Job, { name, json }: SendMessage, now: Now): Meta | null {
   return patched(details.meta, [[prefixes.message + name, messageJson(json, now.timestampMs)]])
 }

@@ -6,7 +6,7 @@ import { pinnedVersionOf, prefixes } from '../../../common/workflow.ts'
 import { parseJson } from '../../json/json.ts'
 import type { MetaPatch } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
-import { memoryOf } from '../size.ts'
+import { escapeBytesOf, memoryOf } from '../size.ts'
 import { entryOverheadBytes, type MetaEntries, namesOf, withPatch } from './meta-entries.ts'
 
 export interface Meta {
@@ -20,6 +20,8 @@ export interface Meta {
   readonly pinnedVersion: number | undefined
   /** Approximate memory. */
   readonly bytes: number
+  /** What counts against the limit of the meta in addition to `bytes`. See `surplusOf`. */
+  readonly surplusBytes: number
 }
 
 /** These records belong to the data of the job, so new data deletes them. */
@@ -29,14 +31,17 @@ const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
 )
 /** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
 export const signalPrefix = 'awaits:'
-const overheadBytes = 256
+export const metaOverheadBytes = 256
+/** The longest record of a message that has moved to a job of `onUnread`. See inbox.ts. */
+const movedMessageBytes = `{"sentMs":${limits.unixMs},"movedToOnUnread":true}`.length
 /** Entries that are gone may stay in memory, up to this share of the counted bytes. */
 const staleShare = 1 / 8
 
 /** Null is a job without entries. */
 export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta | null {
   if (patch === undefined || patch.length === 0) return meta
-  let bytes = meta?.bytes ?? overheadBytes
+  let bytes = meta?.bytes ?? metaOverheadBytes
+  let surplusBytes = meta?.surplusBytes ?? 0
   let signals = meta?.signals ?? 0
   let messages = meta?.messages ?? 0
   let records = meta?.records ?? 0
@@ -45,6 +50,7 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
   for (const [name, json] of patch.length === 1 ? patch : new Map(patch)) {
     const before = meta?.entries.get(name) ?? null
     bytes += bytesOf(name, json) - bytesOf(name, before)
+    surplusBytes += surplusOf(name, json) - surplusOf(name, before)
     const added = Number(json !== null) - Number(before !== null)
     if (name.startsWith(signalPrefix)) signals += added
     else if (name.startsWith(prefixes.message)) messages += added
@@ -52,7 +58,7 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
     else if (added !== 0 && stepPrefixes.some((prefix) => name.startsWith(prefix))) records += added
   }
   const entries = withPatch(meta?.entries, patch, staleShare * bytes)
-  return entries.size === 0 ? null : { entries, signals, messages, records, pinnedVersion, bytes }
+  return entries.size === 0 ? null : { entries, signals, messages, records, pinnedVersion, bytes, surplusBytes }
 }
 
 export function withoutSteps(meta: Meta | null, version: number): Meta | null {
@@ -67,9 +73,25 @@ export function withoutFailures(meta: Meta | null, failedStep: string | undefine
   return without(meta, [...namesWith(meta, [prefixes.tries]), ...outcomes])
 }
 
-/** The signals and messages, which other calls have given to the job. An add with `replace` must not undo them. */
-export function receivedOf(meta: Meta | null): MetaPatch {
-  return namesWith(meta, [signalPrefix, prefixes.message]).map((name) => [name, meta?.entries.get(name) ?? null])
+/** The entries that the last `replacedWith` has given to a large meta, so that a repeat need not search for them. */
+const givenNames = new WeakMap<Meta, readonly string[]>()
+
+/**
+ * The meta after an add with `replace`: the given entries, and the signals and messages, which other calls have given.
+ * One entry may hold 1,000 such adds, so a large meta is patched and not copied. That gives its entries another order.
+ */
+export function replacedWith(meta: Meta | null, given: Meta | null, version: number): Meta | null {
+  if (meta === null) return given
+  const isReceived = (name: string) => name.startsWith(signalPrefix) || name.startsWith(prefixes.message)
+  if (version < since.resultLimits || meta.entries.size <= limits.patchEntries) {
+    const received = [...meta.entries].filter(([name]) => isReceived(name))
+    return patched(given, received)
+  }
+  const gone = (givenNames.get(meta) ?? [...namesOf(meta.entries)]).filter((name) => !isReceived(name))
+  const added = [...(given?.entries ?? [])].filter(([name]) => !isReceived(name) || !meta.entries.has(name))
+  const next = patched(meta, [...gone.map((name) => [name, null] as const), ...added])
+  if (next !== null && next.entries.size > limits.patchEntries) givenNames.set(next, [...namesOf(given?.entries)])
+  return next
 }
 
 function namesWith(meta: Meta | null, starts: readonly string[]): readonly string[] {
@@ -87,6 +109,7 @@ export function hasSignals(meta: Meta | null): boolean {
   return meta !== null && meta.signals > 0
 }
 
+/** The rule before `since.resultLimits`. job-limits.ts has the later one. */
 export function isTooLarge(meta: Meta | null): boolean {
   return meta !== null && (meta.bytes > limits.metaBytes || meta.entries.size > limits.metaEntries)
 }
@@ -98,4 +121,10 @@ export function isLarge({ bytes, entries }: Meta): boolean {
 
 function bytesOf(name: string, json: string | null): number {
   return json === null ? 0 : entryOverheadBytes + memoryOf(name) + memoryOf(json)
+}
+
+/** A snapshot escapes the name, and the end of the job may replace a short message with a longer record. */
+function surplusOf(name: string, json: string | null): number {
+  if (json === null) return 0
+  return escapeBytesOf(name) + (name.startsWith(prefixes.message) ? Math.max(movedMessageBytes - json.length, 0) : 0)
 }

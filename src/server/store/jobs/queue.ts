@@ -57,7 +57,7 @@ export interface QueueCopy {
 const never = Number.POSITIVE_INFINITY
 /** Results are deleted this much later than they could be, so that one entry deletes many. */
 const lazyMs = 1000
-/** See `nextNumber`. These tries pass a run of 80 million ids. */
+/** See `numberAfter`. These tries pass a run of 80 million ids. */
 const numberSearch = { singleSteps: 100, tries: 200, longestLeap: 2 ** 20 }
 
 export class Queue implements OpenQueue {
@@ -111,6 +111,10 @@ export class Queue implements OpenQueue {
     return this.#settings
   }
 
+  get lastNumber(): number {
+    return this.#lastNumber
+  }
+
   get isBeingDeleted(): boolean {
     return this.jobs.deletedThrough > 0
   }
@@ -151,7 +155,9 @@ export class Queue implements OpenQueue {
 
   configure(changed: SomeQueueSettings): void {
     const before = ofGroups(this.#settings)
+    this.#countTargets(-1)
     this.#settings = { ...this.#settings, ...knownSettings(changed, this.#store.version) } as QueueSettings
+    this.#countTargets(1)
     if (changed.paused !== undefined) this.isPausedByRestore = false
     if (this.#settings.rate === null) this.#startsMs = []
     if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
@@ -159,22 +165,20 @@ export class Queue implements OpenQueue {
     if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
   }
 
+  #countTargets(sign: number): void {
+    this.#shared.names.count(this.#settings.onFailure?.queue, sign)
+    this.#shared.names.count(this.#settings.onUnread?.queue, sign)
+  }
+
   pauseFor(durationMs: number): void {
     this.#pausedUntilMs = this.#store.now.clusterTimeMs + durationMs
   }
 
-  /**
-   * Skips the numbers that clients have chosen as ids. Trying a million of them would block every node, so from
-   * `since.leapingNumbers` on, it leaps over a long run of them. Undefined when even that finds no free number.
-   */
+  /** Undefined when it finds no free number. */
   nextNumber(): string | undefined {
-    const isBounded = this.#store.version >= since.leapingNumbers
-    for (let tries = 0; !isBounded || tries < numberSearch.tries; tries++) {
-      const doublings = isBounded ? Math.max(tries - numberSearch.singleSteps, 0) : 0
-      this.#lastNumber += doubled(1, doublings, numberSearch.longestLeap)
-      if (!this.usesId(String(this.#lastNumber))) return String(this.#lastNumber)
-    }
-    return undefined
+    const { number, isFree } = numberAfter(this.#lastNumber, (id) => this.usesId(id), this.#store.version)
+    this.#lastNumber = number
+    return isFree ? String(number) : undefined
   }
 
   /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */
@@ -191,11 +195,10 @@ export class Queue implements OpenQueue {
     this.keptIds = new KeptIds(this.#shared.memory)
   }
 
-  /** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */
   usesId(id: string): boolean {
     const job = this.jobs.get(id)
     if (job === undefined) return this.keptIds.stateOf(id) !== undefined
-    return !hasEnded(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > this.#store.now.clusterTimeMs
+    return holdsId(job, this.#store.now.clusterTimeMs)
   }
 
   /** A job with a unique key must not return beside another job with that key, or beside its handler. */
@@ -443,6 +446,26 @@ export class Queue implements OpenQueue {
     this.life.load(job)
     if (job.runs.session !== null) this.attempts.giveToWorker(job)
   }
+}
+
+/** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */
+export function holdsId(job: Job, clusterTimeMs: number): boolean {
+  return !hasEnded(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > clusterTimeMs
+}
+
+/**
+ * Skips the numbers that clients have chosen as ids. Trying a million of them would block every node, so from
+ * `since.leapingNumbers` on, it leaps over a long run of them. Even that may end at a number that is not free.
+ */
+export function numberAfter(last: number, usesId: (id: string) => boolean, version: number) {
+  const isBounded = version >= since.leapingNumbers
+  let number = last
+  for (let tries = 0; !isBounded || tries < numberSearch.tries; tries++) {
+    const doublings = isBounded ? Math.max(tries - numberSearch.singleSteps, 0) : 0
+    number += doubled(1, doublings, numberSearch.longestLeap)
+    if (!usesId(String(number))) return { number, isFree: true }
+  }
+  return { number, isFree: false }
 }
 
 function ofGroups({ fair, groupConcurrency, groupRate }: QueueSettings): string {

@@ -17,6 +17,7 @@ import type { Transition } from './life.ts'
 import { addFailureJob } from './on-failure.ts'
 import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
+import { QueueNames } from './queue-names.ts'
 import { Room } from './room.ts'
 import { unreadJobOf } from './unread.ts'
 
@@ -51,6 +52,7 @@ export class Queues implements Shared {
   sequence = 0
   readonly memory = new Size()
   readonly families = new Families(this.memory)
+  readonly names = new QueueNames()
   readonly room: Room
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
@@ -77,7 +79,13 @@ export class Queues implements Shared {
   }
 
   hasRoomFor(name: string): boolean {
+    if (this.#store.version >= since.resultLimits) return this.names.hasRoomFor(name)
     return this.#byName.size < limits.queues || this.#byName.has(name)
+  }
+
+  /** For the queues that a command names together. Earlier cluster versions count a queue only when it exists. */
+  mayName(names: readonly (string | undefined)[]): boolean {
+    return this.#store.version < since.resultLimits || this.names.hasRoomForAll(names)
   }
 
   /** Returns the queue for a change by the current entry, and creates it if necessary. */
@@ -86,6 +94,7 @@ export class Queues implements Shared {
     if (queue === undefined) {
       queue = new Queue(name, this.#store, this)
       this.#byName.set(name, queue)
+      this.names.count(name, 1)
       this.#sorted = [...this.#sorted, queue].sort((a, b) => compareTexts(a.name, b.name))
     }
     this.#changed.add(queue)
@@ -99,6 +108,7 @@ export class Queues implements Shared {
       queue.advance(budget)
       if (!queue.isUnused) continue
       this.#byName.delete(queue.name)
+      this.names.count(queue.name, -1)
       this.#sorted = this.#sorted.filter((other) => other !== queue)
     }
     this.endChanges()
@@ -110,6 +120,7 @@ export class Queues implements Shared {
 
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
+    this.names.follow(old, next)
     this.room.follow(queue, old, next)
     const parent = old?.details.parent
     if (

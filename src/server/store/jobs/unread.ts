@@ -7,6 +7,7 @@ import { isoTextOf, type UnreadMessage } from '../../../common/workflow.ts'
 import type { Added } from './added.ts'
 import { hasMoved, type KeptMessage, unreceivedOf } from './inbox.ts'
 import type { Job } from './job.ts'
+import { isLarge, type Meta } from './meta.ts'
 import type { SomeQueueSettings } from './settings.ts'
 
 /** A failed job still can, after a retry. */
@@ -14,10 +15,15 @@ export function canRead({ state }: Job): boolean {
   return state !== 'done' && state !== 'cancelled'
 }
 
+/** The names of the unread messages of large metas. One transaction may repeat a message 128 times. */
+const unreadNames = new WeakMap<Meta, ReadonlySet<string>>()
+
 /** Returns a function that tells whether the job's message with a name is unread. */
 export function unreadTestOf(job: Job): (name: string) => boolean {
   const { meta } = job.details
-  const names = new Set(canRead(job) ? [] : unreceivedOf(meta).map(({ name }) => name))
+  if (meta === null || canRead(job)) return (name) => hasMoved(meta, name)
+  const names = unreadNames.get(meta) ?? new Set(unreceivedOf(meta).map(({ name }) => name))
+  if (isLarge(meta)) unreadNames.set(meta, names)
   return (name) => names.has(name) || hasMoved(meta, name)
 }
 

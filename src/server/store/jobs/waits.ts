@@ -39,7 +39,7 @@ export function wasSleptByWorker({ kind, name }: Wait, meta: Meta | null): boole
   return kind === 'sleep' && meta !== null && meta.entries.has(prefixes.success + name)
 }
 
-/** Each wait will leave a record, so it must fit into the meta now. */
+/** Before `since.resultLimits`. Each wait will leave a record, so it must fit into the meta now. */
 export function growthOfSuspension({ details }: Job, finish: FinishJob, nowMs: number): number | RefusalCode {
   const waiting = withWaits(details, finish, nowMs)
   const count = waiting.waits?.open.length ?? 0

@@ -1,0 +1,269 @@
+// The keys and jobs of one transaction, as its changes so far would leave them. From `since.resultLimits` on, the store
+// measures each change against this draft, and judges the limits of a job by the result. The tables stay untouched.
+//
+// For example, two updates each add 2,000 entries to a meta of 97,000. Each fits alone, but the draft has 101,000.
+//
+// A draft follows only what takes room. Where it is not exact, it counts too much: a job that is cancelled or deleted
+// frees nothing, because `onUnread` may keep its messages.
+
+import { since } from '../../common/cluster-version.ts'
+import type { AddJob, FinishJob, SendMessage, UpdateJob } from './commands/job-changes.ts'
+import type { RefusalCode } from './commands/refusals.ts'
+import { restarts, type TransactionChange } from './commands/transaction.ts'
+import { detailsOf } from './jobs/added.ts'
+import { type Growth, namesBytes, replacedDetails } from './jobs/adding.ts'
+import { metaAfter } from './jobs/editing.ts'
+import { unreceivedOf, withMoved } from './jobs/inbox.ts'
+import {
+  type Details,
+  detailsBytes,
+  hasEnded,
+  type Job,
+  jobOverheadBytes,
+  jobWith,
+  noDetails,
+  noRuns,
+} from './jobs/job.ts'
+import { outgrowsLimits } from './jobs/job-limits.ts'
+import { metaWith, statusOf } from './jobs/messages.ts'
+import { patched } from './jobs/meta.ts'
+import { holdsId, numberAfter } from './jobs/queue.ts'
+import { suspends, withWaits } from './jobs/waits.ts'
+import { growthOfSuccess, lastingBytesOfSuccess } from './reserve.ts'
+import { memoryOf } from './size.ts'
+import type { Tables } from './tables.ts'
+
+interface Drafted {
+  readonly queue: string
+  /** The details before the transaction. */
+  readonly before: Details
+  /** Undefined when it is deleted. */
+  job: Job | undefined
+  /** The last change that has made it grow. */
+  at: number
+  /** The transaction has ended it. Its room may count as free already, so later changes free no more. */
+  isClosed: boolean
+}
+
+const noGrowth: Growth = { jobs: 0, bytes: 0 }
+
+/** One change needs no draft, unless it can touch a limit of its job, or names two queues. Most transactions are so. */
+export function draftFor(tables: Tables, changes: readonly TransactionChange[]): Draft | null {
+  const [only] = changes
+  const isSimple = only === undefined || (changes.length === 1 && !touchesJobLimits(only))
+  return isSimple || tables.version < since.resultLimits ? null : new Draft(tables)
+}
+
+function touchesJobLimits(change: TransactionChange): boolean {
+  if (change.op === 'add') return (change.meta ?? change.replace ?? change.settings?.onFailure) !== undefined
+  if (change.op === 'finish') return (change.meta ?? change.waits) !== undefined
+  return change.op === 'update-job' || change.op === 'send'
+}
+
+/** Each method for a change returns the bytes that it adds to the store. */
+export class Draft {
+  /** Position of the change that is drafted now. */
+  at = 0
+  readonly #tables: Tables
+  readonly #jobs: Drafted[] = []
+  /** By `queue/id`. */
+  readonly #byId = new Map<string, Drafted>()
+  readonly #queueNames: (string | undefined)[] = []
+  /** The next four are rarely needed. This one has the new jobs by `queue/unique`. */
+  #byUnique: Map<string, Drafted> | undefined
+  /** The growth of each key so far. */
+  #keyBytes: Map<string, number> | undefined
+  #lastNumbers: Map<string, number> | undefined
+  #successes: Map<FinishJob, { readonly job: Job; readonly growth: number }> | undefined
+
+  constructor(tables: Tables) {
+    this.#tables = tables
+  }
+
+  /** Position of the change that leaves a job over a limit. */
+  get outgrownAt(): number | undefined {
+    return this.#jobs.find(({ before, job }) => job !== undefined && outgrowsLimits(before, job.details))?.at
+  }
+
+  /** For a finish with the outcome `done`. */
+  lastingBytesOf(finish: FinishJob): number {
+    const success = this.#successes?.get(finish)
+    return success === undefined ? 0 : lastingBytesOfSuccess(success.job, success.growth)
+  }
+
+  /** `bytes` is the growth of the key since the start of the transaction. */
+  changeKey(key: string, bytes: number): number {
+    this.#keyBytes ??= new Map()
+    const before = this.#keyBytes.get(key) ?? 0
+    this.#keyBytes.set(key, bytes)
+    return bytes - before
+  }
+
+  /** Returns whether the limit of queues allows this name too. */
+  nameQueue(name: string | undefined): boolean {
+    if (name === undefined || this.#queueNames.includes(name)) return true
+    this.#queueNames.push(name)
+    return this.#tables.queues.names.hasRoomForAll(this.#queueNames)
+  }
+
+  drawNumber(queue: string): string | undefined {
+    this.#lastNumbers ??= new Map()
+    const last = this.#lastNumbers.get(queue) ?? this.#tables.queues.get(queue)?.lastNumber ?? 0
+    const { number, isFree } = numberAfter(last, (id) => this.#usesId(queue, id), this.#tables.version)
+    this.#lastNumbers.set(queue, number)
+    return isFree ? String(number) : undefined
+  }
+
+  /** See `addJob` in jobs/adding.ts. */
+  add(added: AddJob): Growth | RefusalCode {
+    const { queues } = this.#tables
+    const { queue, parent, unique, json, group = null } = added
+    if (!this.nameQueue(queue) || !this.nameQueue(added.settings?.onFailure?.queue)) return 'too-many-queues'
+    if (parent !== undefined && !queues.isRunning(parent)) return 'job-passed-on'
+    if (added.id !== undefined && this.#usesId(queue, added.id)) return noGrowth
+    const family = parent && this.#find(parent.queue, parent.id)?.job?.details.family
+    if (parent !== undefined && family !== undefined && queues.families.linkAt({ ...parent, family })) return noGrowth
+    const twin = unique === undefined ? undefined : this.#unstartedWith(queue, unique)
+    if (twin !== undefined) return added.replace ? { jobs: 0, bytes: this.#replace(twin, added) } : noGrowth
+    const id = added.id ?? (added.numbered ? this.drawNumber(queue) : undefined)
+    const details = detailsOf(added, 0)
+    const drafted = this.#begin(queue, noDetails, jobWith(newJob, { json, group, details }))
+    if (id !== undefined) this.#byId.set(`${queue}/${id}`, drafted)
+    if (unique !== undefined) this.#byUnique = (this.#byUnique ?? new Map()).set(`${queue}/${unique}`, drafted)
+    return { jobs: 1, bytes: jobOverheadBytes + memoryOf(json) + namesBytes(added) + detailsBytes(details) }
+  }
+
+  finish(queue: string, finish: FinishJob): number {
+    const drafted = this.#find(queue, finish.id)
+    if (drafted?.job?.state !== 'running') return 0
+    const { job } = drafted
+    const meta = patched(job.details.meta, finish.meta)
+    const edited = { ...job.details, meta }
+    const details = suspends(finish) ? withWaits(edited, finish, this.#tables.now.timestampMs) : edited
+    const ofWaits =
+      details === edited ? 0 : detailsBytes({ ...details, meta: job.details.meta }) - detailsBytes(job.details)
+    // Any state will do in which the job keeps its id, and receives messages.
+    const bytes = this.#change(drafted, { state: 'waiting', details }, ofWaits)
+    if (finish.outcome !== 'done') return bytes
+    this.#close(drafted, 'done', finish.json ?? 'null')
+    const growth = growthOfSuccess(job, finish, bytes)
+    this.#successes = (this.#successes ?? new Map()).set(finish, { job, growth })
+    return growth
+  }
+
+  update(update: UpdateJob): number {
+    const drafted = this.#find(update.queue, update.id)
+    if (drafted?.job === undefined) return 0
+    const { job } = drafted
+    const meta = metaAfter(job, update, this.#tables.version)
+    const details = restarts(update)
+      ? { ...job.details, meta, family: undefined, waits: undefined }
+      : { ...job.details, meta }
+    const state = update.retry && job.state !== 'cancelled' && hasEnded(job) ? 'waiting' : job.state
+    return this.#change(drafted, { state, details, json: state === 'done' ? job.json : (update.json ?? job.json) })
+  }
+
+  send(message: SendMessage): number {
+    const { queues, now, version } = this.#tables
+    const drafted = this.#find(message.queue, message.id)
+    if (drafted?.job === undefined) return 0
+    const { job } = drafted
+    const queue = queues.get(message.queue) ?? { isPausedByRestore: false, store: { now, version } }
+    if (statusOf(queue, job, message.name) !== 'accepted') return 0
+    return this.#change(drafted, { details: { ...job.details, meta: metaWith(job, message, now) } })
+  }
+
+  cancel(queue: string, id: string): void {
+    const drafted = this.#find(queue, id)
+    if (drafted?.job !== undefined && !hasEnded(drafted.job)) this.#close(drafted, 'cancelled', 'null')
+  }
+
+  /** It also frees an id that is only kept. */
+  delete(queue: string, id: string): void {
+    const drafted = this.#find(queue, id) ?? this.#begin(queue, noDetails, undefined)
+    drafted.job = undefined
+    this.#byId.set(`${queue}/${id}`, drafted)
+  }
+
+  #replace(drafted: Drafted, added: AddJob): number {
+    const job = drafted.job as Job
+    const { json, group = job.group } = added
+    const details = replacedDetails(job, added, this.#tables.version)
+    const ofOptions =
+      detailsBytes(details) - detailsBytes(job.details) - (bytesOfMeta(details) - bytesOfMeta(job.details))
+    return this.#change(
+      drafted,
+      { json, group, details },
+      ofOptions + memoryOf(group ?? '') - memoryOf(job.group ?? ''),
+    )
+  }
+
+  /** `otherBytes` is the growth apart from the data and the meta. */
+  #change(drafted: Drafted, changes: Partial<Job>, otherBytes = 0): number {
+    const job = drafted.job as Job
+    const next = jobWith(job, changes)
+    const ofData = next.json === job.json ? 0 : memoryOf(next.json) - memoryOf(job.json)
+    const ofDetails = otherBytes + bytesOfMeta(next.details) - bytesOfMeta(job.details)
+    if (ofDetails > 0) drafted.at = this.at
+    drafted.job = next
+    return drafted.isClosed ? Math.max(ofData + ofDetails, 0) : ofData + ofDetails
+  }
+
+  /** See `#close` in jobs/life.ts. */
+  #close(drafted: Drafted, state: 'done' | 'cancelled', json: string): void {
+    const { queues, now } = this.#tables
+    const job = drafted.job as Job
+    const { meta } = job.details
+    const moves = queues.get(drafted.queue)?.settings.onUnread
+    const details = moves ? { ...job.details, meta: withMoved(meta, unreceivedOf(meta)) } : job.details
+    drafted.job = jobWith(job, { state, json, details, runs: { ...job.runs, clusterTimeMs: now.clusterTimeMs } })
+    drafted.isClosed = true
+  }
+
+  #usesId(queue: string, id: string): boolean {
+    const drafted = this.#byId.get(`${queue}/${id}`)
+    if (drafted === undefined) return this.#tables.queues.get(queue)?.usesId(id) ?? false
+    return drafted.job !== undefined && holdsId(drafted.job, this.#tables.now.clusterTimeMs)
+  }
+
+  #unstartedWith(queue: string, unique: string): Drafted | undefined {
+    const stored = this.#tables.queues.get(queue)?.jobs.uniqueKeys.unstartedOf(unique)
+    const drafted = this.#byUnique?.get(`${queue}/${unique}`) ?? (stored && this.#find(queue, stored.id))
+    return drafted?.job?.details.unique === unique && !hasEnded(drafted.job) ? drafted : undefined
+  }
+
+  #find(queue: string, id: string): Drafted | undefined {
+    const key = `${queue}/${id}`
+    const known = this.#byId.get(key)
+    if (known !== undefined) return known
+    const job = this.#tables.queues.get(queue)?.jobs.get(id)
+    if (job === undefined) return undefined
+    const drafted = this.#begin(queue, job.details, job)
+    this.#byId.set(key, drafted)
+    return drafted
+  }
+
+  #begin(queue: string, before: Details, job: Job | undefined): Drafted {
+    const drafted = { queue, before, job, at: this.at, isClosed: false }
+    this.#jobs.push(drafted)
+    return drafted
+  }
+}
+
+/** A draft reads neither the id nor the place of a job. */
+const newJob: Job = {
+  id: '',
+  isNamed: false,
+  sequence: 0,
+  group: null,
+  priority: 0,
+  state: 'waiting',
+  atMs: 0,
+  runs: noRuns,
+  json: '',
+  details: noDetails,
+}
+
+function bytesOfMeta({ meta }: Details): number {
+  return meta?.bytes ?? 0
+}

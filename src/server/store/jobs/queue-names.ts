@@ -1,0 +1,37 @@
+// The names that count against the limit of queues, from `since.resultLimits` on. The store never refuses the job of a
+// schedule, of `onFailure` or of `onUnread`. So the queue of such a job counts from the moment at which it is named.
+// The counts follow from the queues, jobs and schedules, so a snapshot does not hold them.
+
+import { limits } from '../commands/limits.ts'
+import type { Job } from './job.ts'
+
+export class QueueNames {
+  readonly #uses = new Map<string, number>()
+
+  /** `sign` is 1 for a new use of the name, and -1 when that use ends. */
+  count(name: string | undefined, sign: number): void {
+    if (name === undefined) return
+    const uses = (this.#uses.get(name) ?? 0) + sign
+    if (uses === 0) this.#uses.delete(name)
+    else this.#uses.set(name, uses)
+  }
+
+  /** Call it for each change of a job. See JobTable.replace. */
+  follow(old: Job | null, next: Job | null): void {
+    const before = old?.details.settings
+    const after = next?.details.settings
+    if (before === after) return
+    this.count(after?.onFailure?.queue, 1)
+    this.count(before?.onFailure?.queue, -1)
+  }
+
+  hasRoomFor(name: string): boolean {
+    return this.#uses.size < limits.queues || this.#uses.has(name)
+  }
+
+  hasRoomForAll(names: readonly (string | undefined)[]): boolean {
+    if (this.#uses.size + names.length <= limits.queues) return true
+    const { size } = new Set(names.filter((name) => name !== undefined && !this.#uses.has(name)))
+    return size === 0 || this.#uses.size + size <= limits.queues
+  }
+}
