@@ -41,7 +41,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('messages: accepted after the deadline', messages, '> queue.store.now.timestampMs', '> 0'),
   ]),
   ...inStoreTest('waits', 'a message survives an add with replace', [
-    bug('messages: lost with replace', meta, '[signalPrefix, prefixes.message]', '[signalPrefix]'),
+    bug('messages: lost with replace', meta, ' || name.startsWith(prefixes.message)', ''),
   ]),
 
   bug(
