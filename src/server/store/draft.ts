@@ -48,10 +48,10 @@ interface Drafted {
 const noGrowth: Growth = { jobs: 0, bytes: 0 }
 
 /** One change needs no draft, unless it can touch a limit of its job, or names two queues. Most transactions are so. */
-export function draftFor(tables: Tables, changes: readonly TransactionChange[]): Draft | null {
+export function draftFor(tables: Tables, changes: readonly TransactionChange[]): TransactionDraft | null {
   const [only] = changes
   const isSimple = only === undefined || (changes.length === 1 && !touchesJobLimits(only))
-  return isSimple || tables.version < since.resultLimits ? null : new Draft(tables)
+  return isSimple || tables.version < since.resultLimits ? null : new TransactionDraft(tables)
 }
 
 function touchesJobLimits(change: TransactionChange): boolean {
@@ -61,7 +61,7 @@ function touchesJobLimits(change: TransactionChange): boolean {
 }
 
 /** Each method for a change returns the bytes that it adds to the store. */
-export class Draft {
+export class TransactionDraft {
   /** Position of the change that is drafted now. */
   at = 0
   readonly #tables: Tables

@@ -63,7 +63,7 @@ export function memoryOf(text: string, utf8Bytes = Buffer.byteLength(text)): num
   return utf8Bytes === text.length ? utf8Bytes : Math.max(utf8Bytes, 2 * text.length)
 }
 
-/** What a name takes beyond `memoryOf` as a JSON string, as in a snapshot. A control character takes six bytes there. */
+/** What a name takes beyond `memoryOf` as a JSON string, as in a snapshot. A control character takes six bytes. */
 export function escapeBytesOf(text: string): number {
   const json = stringJson(text)
   return json.length === text.length + 2 ? 0 : Math.max(memoryOf(json.slice(1, -1)) - memoryOf(text), 0)

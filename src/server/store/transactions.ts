@@ -13,7 +13,7 @@ import {
   type TransactionChange,
   withKnownFields,
 } from './commands/transaction.ts'
-import { type Draft, draftFor } from './draft.ts'
+import { draftFor, type TransactionDraft } from './draft.ts'
 import type { Budget, Now } from './entry-context.ts'
 import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
 import { growthOfMeta, growthOfUpdate, holds, refusalOfUpdate, update, withKeptData } from './jobs/editing.ts'
@@ -123,7 +123,12 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   return hasRoom ? null : { code: 'store-full', at: 0 }
 }
 
-function fitsReserve(tables: Tables, transaction: Transaction, growthBytes: number, draft: Draft | null): boolean {
+function fitsReserve(
+  tables: Tables,
+  transaction: Transaction,
+  growthBytes: number,
+  draft: TransactionDraft | null,
+): boolean {
   const { queues, version } = tables
   if (version < since.roomRules) return growthBytes <= 0 || !tables.isBeyondReserve
   // Each change may finish a child, which stays although its growth counts it as deleted.
@@ -149,7 +154,7 @@ function growthOf(
   tables: Tables,
   change: Exclude<TransactionChange, AddJob>,
   { conditions = [], changes }: Transaction,
-  draft: Draft | null,
+  draft: TransactionDraft | null,
 ): number | RefusalCode {
   const { values, sessions, queues, version } = tables
   switch (change.op) {
