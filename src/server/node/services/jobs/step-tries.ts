@@ -15,7 +15,7 @@ export function stepTriesOf({ details }: Job, step: string): { readonly count: n
 
 /** The failed tries of the job's worst step that is still tried. */
 export function mostTries(job: Job | undefined): number {
-  return job === undefined ? 0 : Math.max(0, ...retriedSteps(job).map((step) => stepTriesOf(job, step).count))
+  return job === undefined ? 0 : retriedSteps(job).reduce((most, step) => Math.max(most, stepTriesOf(job, step).count), 0)
 }
 
 /** A job may have thousands of steps, so its meta is searched only while its waits cannot name the step. */
