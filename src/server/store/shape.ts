@@ -1,5 +1,8 @@
 // Checks of parsed commands and snapshot lines, which also give their types. No library does this here, because every
 // release must accept exactly the same entries.
+//
+// A shape checks structure, such as "a list of texts", and limits, such as "at most 2,000". Each function here also
+// says what remains of its shape without the limits. Snapshots are read with only that (row-shapes.ts).
 
 export type Shape<Value> = (value: unknown) => value is Value
 export type ValueOf<Checked> = Checked extends Shape<infer Value> ? Value : never
@@ -14,6 +17,31 @@ type ObjectOf<All extends Fields> = {
   readonly [Name in OptionalNames<All>]?: ValueOf<All[Name]>
 }
 
+/** Returns the check of a shape's structure alone. */
+export type StructureOf = <Value>(shape: Shape<Value>) => Shape<Value>
+
+const structures = new WeakMap<Shape<unknown>, (structureOf: StructureOf) => Shape<unknown>>()
+
+/** As milliseconds, this is 9,000 years. A few such numbers and a Unix time still add up to an exact, valid date. */
+const maxSummand = 2 ** 48
+
+function withStructure<Value>(shape: Shape<Value>, build: (structureOf: StructureOf) => Shape<unknown>): Shape<Value> {
+  structures.set(shape, build)
+  return shape
+}
+
+/**
+ * `given` pairs shapes with their structures. It must have every check that is written by hand, because such a check
+ * could hide a limit.
+ */
+export function withoutLimits(given: ReadonlyMap<Shape<unknown>, Shape<unknown>>): StructureOf {
+  return function structureOf<Value>(shape: Shape<Value>): Shape<Value> {
+    const structure = given.get(shape) ?? structures.get(shape)?.(structureOf)
+    if (structure !== undefined) return structure as Shape<Value>
+    throw new Error(`Cannot tell the structure of the check "${shape.name}" from its limits: add it to row-shapes.ts`)
+  }
+}
+
 /**
  * An object with these fields. Other fields are ignored. The check is compiled, because a loop over the names is
  * slower, and every node runs it for each job.
@@ -22,45 +50,76 @@ export function object<All extends Fields>(fields: All): Shape<ObjectOf<All>> {
   const names = Object.keys(fields)
   const checks = names.map((name, at) => ` && shape${at}(value[${JSON.stringify(name)}])`).join('')
   const body = `return (value) => typeof value === 'object' && value !== null${checks}`
-  return new Function(...names.map((_, at) => `shape${at}`), body)(...Object.values(fields))
+  return withStructure(
+    new Function(...names.map((_, at) => `shape${at}`), body)(...Object.values(fields)),
+    (structureOf) => object(Object.fromEntries(Object.entries(fields).map(([name, one]) => [name, structureOf(one)]))),
+  )
 }
 
-export function tuple<All extends readonly Shape<unknown>[]>(...shapes: All) {
-  return (value: unknown): value is { readonly [At in keyof All]: ValueOf<All[At]> } =>
-    Array.isArray(value) && value.length === shapes.length && shapes.every((shape, at) => shape(value[at]))
+type TupleOf<All extends readonly Shape<unknown>[]> = { readonly [At in keyof All]: ValueOf<All[At]> }
+
+export function tuple<All extends readonly Shape<unknown>[]>(...shapes: All): Shape<TupleOf<All>> {
+  return withStructure(
+    (value): value is TupleOf<All> =>
+      Array.isArray(value) && value.length === shapes.length && shapes.every((shape, at) => shape(value[at])),
+    (structureOf) => tuple(...shapes.map(structureOf)),
+  )
 }
 
 export function listOf<Value>(shape: Shape<Value>, maxLength: number): Shape<readonly Value[]> {
-  return (value): value is readonly Value[] => Array.isArray(value) && value.length <= maxLength && value.every(shape)
+  return withStructure(
+    (value): value is readonly Value[] => Array.isArray(value) && value.length <= maxLength && value.every(shape),
+    (structureOf) => listOf(structureOf(shape), Number.POSITIVE_INFINITY),
+  )
 }
 
 export function either<All extends readonly Shape<unknown>[]>(...shapes: All): Shape<ValueOf<All[number]>> {
-  return (value): value is ValueOf<All[number]> => {
-    for (const shape of shapes) if (shape(value)) return true
-    return false
-  }
+  return withStructure(
+    (value): value is ValueOf<All[number]> => {
+      for (const shape of shapes) if (shape(value)) return true
+      return false
+    },
+    (structureOf) => either(...shapes.map(structureOf)),
+  )
 }
 
 export function oneOf<const Values extends readonly unknown[]>(...values: Values): Shape<Values[number]> {
   const [only] = values
-  if (values.length === 1) return (value): value is Values[number] => value === only
-  return (value): value is Values[number] => values.includes(value)
+  const shape: Shape<Values[number]> =
+    values.length === 1
+      ? (value): value is Values[number] => value === only
+      : (value): value is Values[number] => values.includes(value)
+  return withStructure(shape, () => shape)
 }
 
 export function optional<Value>(shape: Shape<Value>): Shape<Value | undefined> {
-  return (value): value is Value | undefined => value === undefined || shape(value)
+  return withStructure(
+    (value): value is Value | undefined => value === undefined || shape(value),
+    (structureOf) => optional(structureOf(shape)),
+  )
 }
 
 export function orNull<Value>(shape: Shape<Value>): Shape<Value | null> {
-  return (value): value is Value | null => value === null || shape(value)
+  return withStructure(
+    (value): value is Value | null => value === null || shape(value),
+    (structureOf) => orNull(structureOf(shape)),
+  )
 }
 
+/** Its structure is whether it may be negative or zero. */
 export function integer(least: number, most: number): Shape<number> {
-  return (value): value is number => Number.isInteger(value) && (value as number) >= least && (value as number) <= most
+  return withStructure(
+    (value): value is number => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+    () => integer(least < 0 ? Math.min(least, -maxSummand) : Math.min(least, 1), Math.max(most, maxSummand)),
+  )
 }
 
+/** Its structure is whether it may be empty. */
 export function text(minLength: number, maxLength: number): Shape<string> {
-  return (value): value is string => typeof value === 'string' && value.length >= minLength && value.length <= maxLength
+  return withStructure(
+    (value): value is string => typeof value === 'string' && value.length >= minLength && value.length <= maxLength,
+    () => text(Math.min(minLength, 1), Number.POSITIVE_INFINITY),
+  )
 }
 
 export const flag = oneOf(true, false)

@@ -38,36 +38,23 @@
 
 import { since } from '../../common/cluster-version.ts'
 import { isIndex, stringJson } from '../json/json.ts'
-import { ApplicationRecord, fitsLog, noApplication } from './application.ts'
-import { AuditLine } from './audit/audit.ts'
-import { Backups, loadBackups, noBackups } from './backups.ts'
-import { jsonText, name, priority } from './commands/fields.ts'
-import { jobStates } from './commands/job-changes.ts'
-import { Family, type FamilyLink, SavedLink } from './jobs/families.ts'
-import { GroupRecord } from './jobs/groups.ts'
-import {
-  type Details,
-  hasEnded,
-  hasStarted,
-  type Job,
-  jobWith,
-  noDetails,
-  noRuns,
-  Runs,
-  SavedDetails,
-} from './jobs/job.ts'
-import { KeptId, unpackId } from './jobs/kept-ids.ts'
+import { type ApplicationRecord, fitsLog, noApplication } from './application.ts'
+import type { AuditLine } from './audit/audit.ts'
+import { type Backups, loadBackups, noBackups } from './backups.ts'
+import type { Family, FamilyLink } from './jobs/families.ts'
+import { type Details, hasEnded, hasStarted, type Job, jobWith, noDetails, noRuns } from './jobs/job.ts'
+import { unpackId } from './jobs/kept-ids.ts'
 import { patched } from './jobs/meta.ts'
-import { type Queue, type QueueCopy, QueueHead } from './jobs/queue.ts'
-import { RefusedAttempt } from './jobs/refused.ts'
-import { RoomHead } from './jobs/room.ts'
-import { StoppingAttempt } from './jobs/stopping.ts'
-import { ListenerRecord } from './listeners.ts'
-import { Claim } from './locks.ts'
-import { noRoster, RosterRecord } from './roster.ts'
-import { type Schedule, ScheduleHead } from './schedules.ts'
-import { Session } from './sessions.ts'
-import { flag, oneOf, orNull, tuple, type ValueOf } from './shape.ts'
+import type { Queue, QueueCopy, QueueHead } from './jobs/queue.ts'
+import type { RefusedAttempt } from './jobs/refused.ts'
+import type { RoomHead } from './jobs/room.ts'
+import type { ListenerRecord } from './listeners.ts'
+import type { Claim } from './locks.ts'
+import { noRoster, type RosterRecord } from './roster.ts'
+import { rowShapes } from './row-shapes.ts'
+import type { Schedule } from './schedules.ts'
+import type { Session } from './sessions.ts'
+import type { ValueOf } from './shape.ts'
 import type { Tables } from './tables.ts'
 
 export interface RowsCopy {
@@ -86,11 +73,6 @@ export interface RowsCopy {
   readonly roster: RosterRecord
   readonly erasureIndex: number
 }
-
-const NumberedRecord = tuple(name, isIndex, isIndex)
-const identity = [name, flag, isIndex, orNull(name), priority] as const
-const ShortJobHead = tuple(...identity)
-const JobHead = tuple(...identity, oneOf(...jobStates), isIndex, orNull(Runs))
 
 export function copyRows({
   sessions,
@@ -167,15 +149,23 @@ function* jobLines(jobs: Iterable<Job>, mayShorten: boolean): Generator<string, 
   }
 }
 
-/** Refuses every row that would break a rule of its table, because a snapshot may come from anywhere. */
+/** A stream of events holds each JSON text on one line, and a carriage return would end that line. */
+function isOneLine(json: string | null): json is string {
+  return json !== null && !json.includes('\r')
+}
+
+/**
+ * Refuses every row whose structure or references would break its table, because a snapshot may come from anywhere. It
+ * checks no limit: row-shapes.ts says why.
+ */
 export class RowReader {
   readonly #tables: Tables
   #queue: Queue | null = null
   #lastSession = 0
   #lastClaim: Claim | null = null
-  #lastJob: ValueOf<typeof JobHead> | null = null
+  #lastJob: ValueOf<typeof rowShapes.job> | null = null
   /** These two belong to the next job. */
-  #details: ValueOf<typeof SavedDetails> | null = null
+  #details: ValueOf<typeof rowShapes.details> | null = null
   readonly #meta: [string, string][] = []
   readonly #sequences = new Set<number>()
   readonly #texts = new Map<string, string>()
@@ -188,41 +178,49 @@ export class RowReader {
   read(kind: string, head: unknown, json: string | null): boolean {
     switch (kind) {
       case 'j ':
-        return jsonText(json) && this.#job(head, json)
+        return isOneLine(json) && this.#job(head, json)
       case 'n ':
-        if (!NumberedRecord(head) || head[2] > this.#tables.now.clusterTimeMs) return false
+        if (!rowShapes.numbered(head) || head[2] > this.#tables.now.clusterTimeMs) return false
         this.#tables.numberedKeys.use(...head)
         return true
       case 'e ':
-        return Session(head) && this.#session(head)
+        return rowShapes.session(head) && this.#session(head)
       case 'l ':
-        return Claim(head) && this.#claim(head)
+        return rowShapes.claim(head) && this.#claim(head)
       case 'c ':
-        if (!ScheduleHead(head) || !jsonText(json)) return false
+        if (!rowShapes.schedule(head) || !isOneLine(json)) return false
         this.#tables.schedules.put(Object.assign(head, { json }))
         return true
       case 'q ':
-        return QueueHead(head) && this.#queueHead(head)
+        return rowShapes.queue(head) && this.#queueHead(head)
       case 'b ':
-        if (this.#tables.version < since.backupReports || !Backups(head)) return false
+        if (this.#tables.version < since.backupReports || !rowShapes.backups(head)) return false
         this.#tables.backups = loadBackups(head)
         return true
       case 'u ':
-        return this.#tables.version >= since.audit && AuditLine(head) && this.#tables.audit.load(head, this.#tables.now)
+        return (
+          this.#tables.version >= since.audit &&
+          rowShapes.audit(head) &&
+          this.#tables.audit.load(head, this.#tables.now)
+        )
       case 'o ':
-        return this.#tables.version >= since.roomRules && RoomHead(head) && this.#tables.queues.room.loadHead(head)
+        return (
+          this.#tables.version >= since.roomRules && rowShapes.room(head) && this.#tables.queues.room.loadHead(head)
+        )
       case 'w ':
         return (
-          this.#tables.version >= since.roomRules && RefusedAttempt(head) && this.#tables.queues.room.loadRefused(head)
+          this.#tables.version >= since.roomRules &&
+          rowShapes.refused(head) &&
+          this.#tables.queues.room.loadRefused(head)
         )
       case 't ':
-        if (this.#tables.version < since.listeners || !ListenerRecord(head)) return false
+        if (this.#tables.version < since.listeners || !rowShapes.listeners(head)) return false
         Object.assign(this.#tables.listeners, { members: head.members, lastCommand: head.lastCommand })
         if (this.#tables.version >= since.lulls && head.lull !== undefined)
           Object.assign(this.#tables.listeners, { safeIndexes: head.safeIndexes, lull: head.lull })
         return head.lastCommand <= this.#tables.now.index
       case 'y ':
-        if (this.#tables.version < since.keptMembers || !RosterRecord(head)) return false
+        if (this.#tables.version < since.keptMembers || !rowShapes.roster(head)) return false
         this.#tables.roster = head
         return true
       case 'z ':
@@ -230,7 +228,7 @@ export class RowReader {
         this.#tables.erasureIndex = head
         return head <= this.#tables.now.index
       case 'v ':
-        if (this.#tables.version < since.instances || !ApplicationRecord(head)) return false
+        if (this.#tables.version < since.instances || !rowShapes.application(head)) return false
         this.#tables.application = head
         return fitsLog(head, this.#tables.now.index)
       default:
@@ -272,8 +270,8 @@ export class RowReader {
 
   #job(head: unknown, json: string): boolean {
     const { queues, now } = this.#tables
-    if (JobHead(head)) this.#lastJob = head
-    else if (!ShortJobHead(head) || this.#tables.version < since.shortJobRows) return false
+    if (rowShapes.job(head)) this.#lastJob = head
+    else if (!rowShapes.shortJob(head) || this.#tables.version < since.shortJobRows) return false
     if (this.#queue === null || this.#lastJob === null) return false
     const { jobs, keptIds, workers } = this.#queue
     const [id, isNamed, sequence, group, priority] = head
@@ -353,29 +351,30 @@ export class RowReader {
     const { families, sequence } = this.#tables.queues
     const queue = this.#queue
     if (kind === 'f ') {
-      if (!Family(head) || queue !== null || head.number > sequence || families.get(head.number)) return false
+      if (!rowShapes.family(head) || queue !== null || head.number > sequence || families.get(head.number)) return false
       families.set(head)
     } else if (kind === 'r ') {
-      if (!SavedLink(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
-      if (head.ended === 'done' && !jsonText(json)) return false
+      if (!rowShapes.link(head) || families.get(head.family) === undefined || families.linkAt(head)) return false
+      if (head.ended === 'done' && !isOneLine(json)) return false
       const { family, step, position, id, ended, error } = head
       const result = ended === 'done' ? (json as string) : undefined
       // A spread would give each link its own hidden class in V8.
       const link = { family, step, position, queue: head.queue, id }
       families.link(ended === undefined ? link : { ...link, ended, error, result })
     } else if (queue === null) return false
-    else if (kind === 'x ' && SavedDetails(head) && this.#details === null) this.#details = head
-    else if (kind === 'm ' && name(head) && jsonText(json) && this.#details !== null) this.#meta.push([head, json])
-    else if (kind === 'g ' && GroupRecord(head)) queue.jobs.groups.load(head)
-    else if (kind === 'd ' && KeptId(head) && !queue.jobs.getStored(head[0]) && !queue.usesId(head[0]))
+    else if (kind === 'x ' && rowShapes.details(head) && this.#details === null) this.#details = head
+    else if (kind === 'm ' && rowShapes.name(head) && isOneLine(json) && this.#details !== null)
+      this.#meta.push([head, json])
+    else if (kind === 'g ' && rowShapes.group(head)) queue.jobs.groups.load(head)
+    else if (kind === 'd ' && rowShapes.keptId(head) && !queue.jobs.getStored(head[0]) && !queue.usesId(head[0]))
       queue.keptIds.add(head)
-    else if (kind === 'p ' && StoppingAttempt(head) && (head.isLocked || this.#hasSession(head.session))) {
+    else if (kind === 'p ' && rowShapes.stopping(head) && (head.isLocked || this.#hasSession(head.session))) {
       if (queue.jobs.stopping.get(head.id) || queue.jobs.getStored(head.id)?.state === 'running') return false
       if (head.isEvicted && queue.jobs.stopping.evicted !== undefined) return false
       queue.jobs.setStopping(head, true)
     } else {
-      const job = kind === 'a ' && name(head) ? queue.jobs.getStored(head) : undefined
-      if (job?.state !== 'done' || !jsonText(json) || queue.jobs.keptData.of(job) !== undefined) return false
+      const job = kind === 'a ' && rowShapes.name(head) ? queue.jobs.getStored(head) : undefined
+      if (job?.state !== 'done' || !isOneLine(json) || queue.jobs.keptData.of(job) !== undefined) return false
       queue.jobs.keptData.add(job, json)
     }
     return true

@@ -18,13 +18,13 @@
 
 import { since } from '../../common/cluster-version.ts'
 import { InvalidSnapshotError } from '../base/errors.ts'
-import { fieldsOf, isIndex, jsonProblem, maxJsonDepth, parseJson } from '../json/json.ts'
+import { fieldsOf, isIndex, jsonProblem } from '../json/json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
-import { name, unixMs } from './commands/fields.ts'
 import type { KeyedCommand } from './idempotency-table.ts'
 import type { StoredValue } from './key-values.ts'
-import { integer, orNull, tuple } from './shape.ts'
+import { rowShapes } from './row-shapes.ts'
+import { maxRowBytes, maxRowDepth, parseRow, textOfRow } from './row-text.ts'
 import { copyRows, encodeRows, RowReader } from './snapshot-rows.ts'
 import { Tables } from './tables.ts'
 
@@ -54,11 +54,9 @@ function refusalsOf({ isDiskFull, resumedMs }: Tables): { readonly isDiskFull?: 
 export type StoreCopy = Readonly<ReturnType<typeof copyOf>>
 
 const format = 'raft-sidecar-store 1 '
-const SavedLifetime = tuple(orNull(isIndex), orNull(name), integer(1, Number.MAX_SAFE_INTEGER))
 const chunkChars = 64 * 1024
 const linesInTurn = 2000
-/** More than the largest command, which holds a key and its value. */
-const maxLineBytes = 32 * 1024 * 1024
+const tooLong = 'is longer than any line that a node can write'
 const newline = 0x0a
 const tab = 0x09
 const quote = 0x22
@@ -145,7 +143,7 @@ export async function decodeStore(
     // Copies the rest, because the source may reuse the memory of its chunk.
     carried.push(Buffer.from(rest))
     carriedBytes += rest.length
-    if (carriedBytes > maxLineBytes) throw reader.invalid(`is longer than ${maxLineBytes} bytes`)
+    if (carriedBytes > maxRowBytes) throw reader.invalid(tooLong)
   }
   if (carriedBytes > 0) throw reader.invalid('is truncated')
   const contents = reader.end()
@@ -182,7 +180,7 @@ class StoreReader {
       else if (kind === 's ') this.#skip(content)
       else if (kind === 'h ') this.#hold(content)
       else if (kind[1] === ' ' && this.#tables.version >= since.tables) this.#row(kind, content)
-      else this.#end(line.toString())
+      else this.#end(this.#text(line))
     }
     this.#lines++
     this.#offset += line.length + 1
@@ -195,8 +193,8 @@ class StoreReader {
   }
 
   #readHead(line: Buffer): void {
-    const text = line.toString()
-    const head = text.startsWith(format) ? parseJson(text.slice(format.length)) : undefined
+    const text = this.#text(line)
+    const head = text.startsWith(format) ? parseRow(text.slice(format.length)) : undefined
     const tables = this.#tables
     const {
       clusterTimeMs,
@@ -212,7 +210,7 @@ class StoreReader {
       !isIndex(clusterTimeMs) ||
       ![maxKeys, version, maxBytes, resumedMs].every(isIndex) ||
       typeof isDiskFull !== 'boolean' ||
-      !unixMs(timestampMs) ||
+      !rowShapes.unixMs(timestampMs) ||
       !isIndex(jobSequence)
     )
       throw this.invalid(`is not the head "${format}…"`)
@@ -227,7 +225,7 @@ class StoreReader {
 
   #key(content: Buffer): void {
     const [head, resultJson] = split(content)
-    const fields = parse(head)
+    const fields = this.#parse(head)
     if (!Array.isArray(fields) || fields.length !== 6) throw this.invalid('is not an idempotency key')
     const [key, index, term, timestampMs, clusterTimeMs, digest] = fields as readonly unknown[]
     if (typeof key !== 'string' || typeof digest !== 'string' || !isIndex(timestampMs) || !isIndex(clusterTimeMs)) {
@@ -240,19 +238,18 @@ class StoreReader {
     if (!isNumbered && (id.index <= this.#previousKey.index || id.term < this.#previousKey.term))
       throw this.invalid('is not in the order of the log')
     if (clusterTimeMs > now.clusterTimeMs) throw this.invalid('is newer than the log')
-    if (resultJson !== null && jsonProblem(resultJson) !== null)
+    if (resultJson !== null && jsonProblem(resultJson, maxRowDepth) !== null)
       throw this.invalid('has a result that is not valid JSON')
     this.#previousKey = id
     const table = isNumbered ? numberedKeys : idempotencyKeys
-    table.add({ key, id, timestampMs, clusterTimeMs, digest, resultJson: resultJson?.toString() ?? null })
+    table.add({ key, id, timestampMs, clusterTimeMs, digest, resultJson: resultJson && this.#text(resultJson) })
   }
 
   #row(kind: string, content: Buffer): void {
     const [head, json] = split(content)
-    // The store wraps some values of users in a record, such as that of a message.
-    const problem = json === null ? null : jsonProblem(json, maxJsonDepth + 1)
+    const problem = json === null ? null : jsonProblem(json, maxRowDepth)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
-    if (!this.#rows.read(kind, parse(head), json?.toString() ?? null))
+    if (!this.#rows.read(kind, this.#parse(head), json && this.#text(json)))
       throw this.invalid('is not a valid row of its table')
   }
 
@@ -270,7 +267,7 @@ class StoreReader {
 
   #item(content: Buffer): void {
     const [head, value] = split(content)
-    const fields = parseItemHead(head)
+    const fields = parsePlainItemHead(head) ?? this.#parse(head)
     if (!Array.isArray(fields) || value === null) throw this.invalid('is not an item')
     const [key, createdIndex, modifiedIndex] = fields as readonly unknown[]
     if (typeof key !== 'string' || key === '' || !isIndex(createdIndex) || !isIndex(modifiedIndex)) {
@@ -279,16 +276,16 @@ class StoreReader {
     if (createdIndex === 0 || createdIndex > modifiedIndex || modifiedIndex > this.#last.index) {
       throw this.invalid(`has the indexes ${createdIndex} and ${modifiedIndex}, which the snapshot cannot hold`)
     }
-    const problem = jsonProblem(value)
+    const problem = jsonProblem(value, maxRowDepth)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
-    const item = { key, valueJson: value.toString(), createdIndex, modifiedIndex }
+    const item = { key, valueJson: this.#text(value), createdIndex, modifiedIndex }
     if (!this.#tables.values.load(fields.length === 3 ? item : this.#withLifetime(item, fields.slice(3)))) {
       throw this.invalid('has the same key as an earlier line')
     }
   }
 
   #withLifetime({ key, valueJson, createdIndex, modifiedIndex }: StoredValue, saved: unknown): StoredValue {
-    if (!SavedLifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
+    if (!rowShapes.lifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
     const [expiresMs, id, index] = saved
     const session = id === null ? null : this.#tables.sessions.get(id)?.id
     if (session === undefined) throw this.invalid('belongs to an unknown session')
@@ -302,15 +299,24 @@ class StoreReader {
   }
 
   #fields(content: Buffer, count: number): readonly unknown[] {
-    const fields = parse(content)
+    const fields = this.#parse(content)
     return Array.isArray(fields) && fields.length === count ? fields : []
   }
 
   #entryId(index: unknown, term: unknown): EntryId {
-    if (isIndex(index) && isIndex(term) && index > 0 && index <= this.#last.index && term <= this.#last.term) {
-      return { index, term }
-    }
+    if (!isIndex(index) || !isIndex(term)) throw this.invalid('names an entry without an index and a term')
+    if (index > 0 && index <= this.#last.index && term <= this.#last.term) return { index, term }
     throw this.invalid(`names entry ${index} of term ${term}, which the snapshot cannot hold`)
+  }
+
+  #parse(bytes: Buffer): unknown {
+    return parseRow(this.#text(bytes))
+  }
+
+  #text(bytes: Buffer): string {
+    const text = textOfRow(bytes)
+    if (text === null) throw this.invalid(tooLong)
+    return text
   }
 
   /** Error for the line that is being read. */
@@ -328,17 +334,14 @@ function split(content: Buffer): readonly [Buffer, Buffer | null] {
 
 /**
  * Parses a key without escapes by hand. JSON.parse puts every short key into the engine's table of shared strings. With
- * a million keys, that table blocks the event loop for 30 ms when it grows.
+ * a million keys, that table blocks the event loop for 30 ms when it grows. Null for any other head.
  */
-function parseItemHead(head: Buffer): unknown {
+function parsePlainItemHead(head: Buffer): readonly unknown[] | null {
+  if (head.length > chunkChars) return null
   const end = head.indexOf(quote, 2)
   const numbers = /^,(\d+),(\d+)]$/.exec(head.toString('latin1', end + 1))
   const key = head.subarray(2, end)
   const isPlain = head.indexOf('["') === 0 && !key.includes(backslash)
-  if (numbers === null || !isPlain) return parse(head)
+  if (numbers === null || !isPlain) return null
   return [key.toString('utf8'), Number(numbers[1]), Number(numbers[2])]
-}
-
-function parse(text: Buffer): unknown {
-  return parseJson(text.toString())
 }

@@ -77,7 +77,7 @@ export class Audit {
   /** Returns false when the line of a snapshot does not fit after the earlier ones. */
   load(line: AuditLine, now: Now): boolean {
     const isInOrder = (this.#lines.at(-1)?.index ?? 0) <= line.index && line.index <= now.index
-    if (!isInOrder || line.clusterTimeMs > now.clusterTimeMs || this.#lines.length === maxAuditLines) return false
+    if (!isInOrder || line.clusterTimeMs > now.clusterTimeMs) return false
     this.#keep([...this.#lines, auditRow(line)])
     return true
   }
