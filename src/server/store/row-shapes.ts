@@ -29,7 +29,7 @@ import { flag, integer, oneOf, orNull, type Shape, text, tuple, withoutLimits } 
 /** A kept id holds its length in one character. */
 const anyName = text(1, 0xffff)
 /** A later time has no date with a year of four digits. The store's clock stops here too. */
-const anyDate = integer(0, Date.UTC(10_000, 0) - 1)
+const anyDate = integer(0, 253_402_300_799_999)
 
 function needsNoEscape(value: unknown): value is string {
   return anyName(value) && /^\w[\w.:-]*$/.test(value)
