@@ -177,6 +177,8 @@ export const since = {
   // Version 13, release 0.9.0.
   /** The limits of a job hold for the result of a transaction, and not only for each change alone. */
   resultLimits: 13,
+  /** The store keeps a checksum for each numbered key, and compares a repeat by its meaning. */
+  comparedMeanings: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

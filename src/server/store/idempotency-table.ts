@@ -10,7 +10,10 @@ export interface KeyedCommand {
   readonly id: EntryId
   readonly timestampMs: number
   readonly clusterTimeMs: number
-  /** Digest of kind and payload. It shows whether a later command under the same key is the same command. */
+  /**
+   * Shows whether a later command under the same key is the same command. A numbered key has a checksum (meaning.ts).
+   * Before `since.comparedMeanings` it has only the kind, which matches every command of that kind.
+   */
   readonly digest: string
   /** Result of the store. Null for a command of the application, because delivery keeps those results. */
   readonly resultJson: string | null

@@ -22,6 +22,7 @@ import { withTrace } from './jobs/traces.ts'
 import type { StoredValue } from './key-values.ts'
 import { changeListeners, type ListenerRecord, noteCommand } from './listeners.ts'
 import type { Locks } from './locks.ts'
+import { hasChecksum, isChecksum, keptDigestOf, meaningOf, numberedDigestOf } from './meaning.ts'
 import type { RosterRecord } from './roster.ts'
 import { dueOf, type Schedules } from './schedules.ts'
 import type { Sessions } from './sessions.ts'
@@ -227,12 +228,13 @@ export class Store implements StoreView {
     return this.#tables.numberedKeys.isRetired(key)
   }
 
-  /**
-   * A numbered command has its kind instead of a digest, because only programs choose numbers, and a digest is slow.
-   */
-  isSame({ kind, payload }: Pick<Entry, 'kind' | 'payload'>, first: KeyedCommand): boolean {
+  /** Whether the repeat means the same as the first command with its key. See meaning.ts. */
+  isSame(repeat: Pick<Entry, 'kind' | 'payload'>, first: KeyedCommand): boolean {
+    const { kind, payload } = repeat
     if (first.digest === kind) return true
-    return this.#digestOf(kind, payload) === first.digest
+    if (isChecksum(first.digest)) return hasChecksum(repeat, first.digest)
+    if (this.#digestOf(kind, payload) === first.digest) return true
+    return kind === 'store' && this.#digest(kind, meaningOf(payload, parseStoreCommand(payload))) === first.digest
   }
 
   #digestOf(kind: Entry['kind'], payload: Uint8Array): string {
@@ -309,18 +311,25 @@ export class Store implements StoreView {
   #remember(entry: Entry, command: StoreCommand | null, result: StoreResult | null): void {
     const { key } = entry
     if (key === null) return
-    const { index, term, timestampMs, clusterTimeMs, kind } = entry
+    const { index, term, timestampMs, clusterTimeMs } = entry
     const isNumbered = this.isNumbered(key)
-    const kept = command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
     const table = isNumbered ? this.#tables.numberedKeys : this.idempotencyKeys
     table.add({
       key,
       id: { term, index },
       timestampMs,
       clusterTimeMs,
-      digest: isNumbered ? kind : (kept ?? this.#digestOf(kind, entry.payload)),
+      digest: this.#digestToKeep(entry, command, isNumbered),
       resultJson: result === null ? null : JSON.stringify(result),
     })
+  }
+
+  #digestToKeep(entry: Entry, command: StoreCommand | null, isNumbered: boolean): string {
+    const { kind, payload } = entry
+    const isByMeaning = this.version >= since.comparedMeanings
+    if (isNumbered) return isByMeaning ? numberedDigestOf(entry, command) : kind
+    const compared = isByMeaning && kind === 'store' ? meaningOf(payload, command) : payload
+    return keptDigestOf(command) ?? this.#digestOf(kind, compared)
   }
 
   #executeAndRecord(command: StoreCommand | null, entry: Entry): StoreResult {

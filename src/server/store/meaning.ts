@@ -1,0 +1,113 @@
+// Decides whether a repeat means the same as the first command with its idempotency key. The payloads of two attempts
+// of one request can differ in these ways, and none of them may make the store refuse the second attempt:
+//
+// - The signature names the node and the caller, and has a random id.
+// - With a numbered key, a transaction has the form of the cluster version that its node knew.
+// - The report of a backup names the node that took it.
+// - That report and the settings of a queue keep the order of the fields in the request.
+// - `recover` rewrites the indexes in the first command. See renumber.ts.
+//
+// Every node computes a checksum for each numbered key, but repeats are rare. So the checksum covers the first command
+// as it is, and a repeat is tried in each form that the first command may have had.
+
+import { since } from '../../common/cluster-version.ts'
+import { depthProblem, fieldsOf } from '../json/json.ts'
+import type { Entry } from '../raft/entry.ts'
+import { unsigned } from './audit/signature.ts'
+import { parseStoreCommand, type StoreCommand } from './command.ts'
+import type { Transaction } from './commands/transaction.ts'
+import { encodeLines, hasLines } from './transaction-lines.ts'
+
+type Command = Pick<Entry, 'kind' | 'payload'>
+
+/** What the store keeps of a command with a numbered key. `command` is its parsed payload. */
+export function numberedDigestOf({ kind, payload }: Command, command: StoreCommand | null): string {
+  if (command === null) return checksumOf(kind, payload)
+  if (command.op !== 'transactions') return keptDigestOf(command) ?? checksumOf(kind, meaningOf(payload, command))
+  if (hasLines(payload)) return keptChecksumOf(command.list) ?? checksumOf(kind, payload)
+  // A repeat in the short form cannot be compared with the digest of the JSON form, which is all that `recover` keeps.
+  if (command.digest !== undefined) return kind
+  // No node proposes such nesting, but encoding it would overflow the stack, and `apply` must never throw.
+  return checksumOf(kind, depthProblem(payload) === null ? encodeLines(command.list, since.unescapedLines) : payload)
+}
+
+/** Whether the repeat means the same as the command that has this checksum. */
+export function hasChecksum({ kind, payload }: Command, checksum: string): boolean {
+  if (checksumOf(kind, payload) === checksum) return true
+  const command = kind === 'store' ? parseStoreCommand(payload) : null
+  if (command === null) return false
+  if (command.op !== 'transactions') return checksumOf(kind, meaningOf(payload, command)) === checksum
+  const versions = [since.unescapedLines, since.shortTransactions]
+  return versions.some((version) => checksumOf(kind, encodeLines(command.list, version)) === checksum)
+}
+
+/** The bytes that all attempts of the command share, apart from the form of a transaction. */
+export function meaningOf(payload: Uint8Array, command: StoreCommand | null): Uint8Array {
+  if (command?.op !== 'backup' && command?.op !== 'configure') return unsigned(payload)
+  return Buffer.from(JSON.stringify({ ...command, member: undefined }, withSortedFields))
+}
+
+function withSortedFields(_: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+}
+
+/** The digest that the command had before `recover` rewrote it, or null. */
+export function keptDigestOf(command: StoreCommand | null): string | null {
+  return command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
+}
+
+/** The same for the short form of transactions. It has no room in its head, so the first transaction holds it. */
+export function keptChecksumOf(list: readonly Transaction[]): string | null {
+  const { checksum } = fieldsOf<{ readonly checksum: string }>(list[0])
+  return typeof checksum === 'string' && isChecksum(checksum) ? checksum : null
+}
+
+/** No other digest begins like this. */
+const mark = 0x7e
+const digits = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_')
+
+export function isChecksum(digest: string): boolean {
+  return digest.charCodeAt(0) === mark
+}
+
+/**
+ * Two multiplicative hashes of 30 bits each. SHA-256 would cost too much for each small command. Only accidents matter
+ * here, because a client that forges a collision loses only its own write. Snapshots hold the result, so it must never
+ * change.
+ */
+export function checksumOf(kind: Entry['kind'], bytes: Uint8Array): string {
+  const { length } = bytes
+  // The bytes that fill no word go first, which keeps a test out of the loop.
+  let rest = kind.charCodeAt(0)
+  for (let at = length & ~3; at < length; at++) rest = (rest << 8) | (bytes[at] as number)
+  let a = Math.imul(rest, 0x9e3779b1)
+  let b = Math.imul(length, 0x9e3779b1)
+  for (let at = 0; at + 4 <= length; at += 4) {
+    const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
+    const word = low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24)
+    a = Math.imul(a ^ word, 0xcc9e2d51)
+    a ^= a >>> 15
+    b = Math.imul(((b << 13) | (b >>> 19)) + word, 0x85ebca6b)
+    b ^= b >>> 16
+  }
+  a = Math.imul(a, 0xc2b2ae35)
+  b = Math.imul(b ^ rest, 0x27d4eb2f)
+  return String.fromCharCode(
+    mark,
+    digitOf(a, 26),
+    digitOf(a, 20),
+    digitOf(a, 14),
+    digitOf(a, 8),
+    digitOf(a, 2),
+    digitOf(b, 26),
+    digitOf(b, 20),
+    digitOf(b, 14),
+    digitOf(b, 8),
+    digitOf(b, 2),
+  )
+}
+
+function digitOf(hash: number, shift: number): number {
+  return digits[(hash >>> shift) & 63] as number
+}
