@@ -5,6 +5,7 @@ import { since } from '../../common/cluster-version.ts'
 import { signatureOf, signed, unsigned } from './audit/signature.ts'
 import { encodeSet, encodeStoreCommand, parseStoreCommand } from './command.ts'
 import type { Transaction } from './commands/transaction.ts'
+import { checksumOf, keptChecksumOf } from './meaning.ts'
 import type { Digest } from './store.ts'
 import { encodeLines, hasLines, isKnownAt } from './transaction-lines.ts'
 
@@ -68,12 +69,7 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
       // A client may name any number. One that overflows would make all transactions of the entry invalid.
       const bounded = (index: number) => Math.min(moved(index), Number.MAX_SAFE_INTEGER)
       const list = command.list.map((transaction) => movedTransaction(transaction, bounded))
-      // Only requests that need no digest use the short form.
-      if (hasLines(payload))
-        return encodeLines(
-          list,
-          isKnownAt(payload, since.shortTransactions) ? since.shortTransactions : since.unescapedLines,
-        )
+      if (hasLines(payload)) return movedLines(payload, command.list, list)
       return encodeStoreCommand({ ...command, list, digest: command.digest ?? digestOf('store', payload) })
     }
     case 'listeners':
@@ -89,6 +85,19 @@ export function renumbered(payload: Uint8Array, moved: (index: number) => number
     default:
       return command satisfies never
   }
+}
+
+/** The short form stays, because the JSON form may be too large for an entry. */
+function movedLines(payload: Uint8Array, before: readonly Transaction[], after: readonly Transaction[]): Uint8Array {
+  const version = isKnownAt(payload, since.shortTransactions) ? since.shortTransactions : since.unescapedLines
+  const lines = encodeLines(after, version)
+  const unmoved = before.map((transaction) => movedTransaction(transaction, (index) => index))
+  const kept = keptChecksumOf(before)
+  if (kept === null && lines.equals(encodeLines(unmoved, version))) return lines
+  // With a list of conditions, the transaction gets a line that has room for the checksum.
+  const { conditions = [], changes } = after[0] as Transaction
+  const first = { conditions, changes, checksum: kept ?? checksumOf('store', payload) }
+  return encodeLines(after.with(0, first), version)
 }
 
 function movedTransaction({ conditions, changes }: Transaction, moved: (index: number) => number): Transaction {

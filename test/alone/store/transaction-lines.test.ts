@@ -6,6 +6,7 @@ import { since } from '../../../src/common/cluster-version.ts'
 import { parseStoreCommand, storeCommandProblem } from '../../../src/server/store/command.ts'
 import { limits } from '../../../src/server/store/commands/limits.ts'
 import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
+import { checksumOf } from '../../../src/server/store/meaning.ts'
 import { renumbered } from '../../../src/server/store/renumber.ts'
 import { encodeLines } from '../../../src/server/store/transaction-lines.ts'
 import { fc } from '../../tools/fast-check.ts'
@@ -200,5 +201,9 @@ for (const [version, bytes] of [
 
 test('`recover` gives tokens their new indexes, and keeps the form', () => {
   const moved = renumbered(example, (index) => index && index + 100, digest)
-  assert.equal(Buffer.from(moved).toString(), example.toString().replace('\t7\t', '\t107\t'))
+  const [head, , ...others] = example.toString().replace('\t7\t', '\t107\t').split('\n')
+  const [movedHead, , ...movedOthers] = Buffer.from(moved).toString().split('\n')
+  assert.deepEqual([movedHead, movedOthers], [head, others])
+  const [first] = read(example).list
+  assert.deepEqual(read(moved).list[0], { ...first, conditions: [], checksum: checksumOf('store', example) })
 })
