@@ -114,10 +114,8 @@ export class Proposals implements Duty {
     const full = this.fullness(1, payload.length)
     if (full !== null) return this.refusal('too-many-proposals', full)
     const { store } = this.#core
-    if (first !== null && !store.isSame(command, first)) {
-      const sentence = `Cannot propose under the key ${key}: it belongs to another command, at index ${first.id.index}. Use a new key`
-      return this.refusal('idempotency-key-reused', sentence)
-    }
+    if (first !== null && !store.isSame(command, first))
+      return this.refusal('idempotency-key-reused', reusedSentence(first))
     if (key !== null && first === null && store.fullOfKeysUntilMs(store.isNumbered(key)) !== null) {
       const sentence = `Cannot take another idempotency key: the keys of the last minute, or their long results, fill MAX_IDEMPOTENCY_KEYS (${store.maxKeys}). Try again later`
       return this.refusal('too-many-keys', sentence)
@@ -177,22 +175,24 @@ export class Proposals implements Duty {
   }
 
   /**
-   * The leader of this term already has an entry with the same key. `first` is that entry, or null when it is a
-   * different command. `isCurrent`: no later term is known, so the leader's log contains everything that is committed
-   * here.
+   * The leader of this term already has an entry with the same key. `first` is that entry, which this node must
+   * still compare. It is null when the leader refuses the key. `isCurrent`: no later term is known, so the leader's log
+   * contains everything that is committed here.
    */
   repeated(sequence: number, term: number, first: EntryId | null, isCurrent: boolean, nowMs: number): void {
     const pending = this.#sentIn(sequence, term)
     if (pending === null) return
     const { key } = pending
     const { store } = this.#core
-    if (first === null && key !== null && store.isNumbered(key)) {
+    const isGone = isCurrent && first !== null && first.index <= store.appliedIndex && !firstWithKey(key, first, store)
+    // Without the record of the first command, this node cannot tell whether it was the same command.
+    if ((first === null || isGone) && key !== null && store.isNumbered(key)) {
       const sentence = `Cannot propose under the key ${key}: its number is below the floor of a later request, or belongs to another command. An earlier copy may have taken effect`
       this.#outcomes.fail(pending, 'idempotency-key-reused', 'unknown', sentence)
     } else if (first === null) {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command. Use a new key`
       this.#outcomes.refuse(pending, 'idempotency-key-reused', sentence)
-    } else if (isCurrent && first.index <= store.appliedIndex && firstWithKey(key, first, store) === null) {
+    } else if (isGone) {
       // Do not propose the command again, because the leader would always give the same answer.
       this.#outcomes.resultUnknown(pending, 'its key has expired', first)
     } else {
@@ -327,9 +327,10 @@ export class Proposals implements Duty {
       const { store } = this.#core
       if (stage.first.index > store.appliedIndex) return
       const first = firstWithKey(pending.key, stage.first, store)
-      // The first entry with this key was replaced, or is another command. The leader decides again.
-      if (first === null || !store.isSame(pending, first)) this.#queue(pending, nowMs)
-      else this.#commitAsRepeat(pending, first)
+      // The first entry with this key was replaced. The leader decides again.
+      if (first === null) this.#queue(pending, nowMs)
+      else if (store.isSame(pending, first)) this.#commitAsRepeat(pending, first)
+      else this.#outcomes.refuse(pending, 'idempotency-key-reused', reusedSentence(first))
     } else if (stage.state === 'committed') this.#answerAsKnown(pending, stage.command)
   }
 
@@ -433,6 +434,10 @@ export class Proposals implements Duty {
     this.#pending.become(pending, { state: 'committed', command, isLookedUp })
     this.#outcomes.answerCommit(pending, command)
   }
+}
+
+function reusedSentence({ key, id }: KeyedCommand): string {
+  return `Cannot propose under the key ${key}: it belongs to another command, at index ${id.index}. Use a new key`
 }
 
 function committedAs({ index, term, timestampMs }: Entry): CommittedCommand {

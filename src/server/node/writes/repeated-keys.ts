@@ -93,6 +93,8 @@ export class RepeatedKeys {
   #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
     const { store } = this.#core
     const committed = store.find(key)
+    // The proposer compares a numbered key itself. From a refusal, it could not tell whether the key is only retired.
+    if (committed !== null && store.version >= since.comparedMeanings && store.isNumbered(key)) return committed.id
     if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
     if (store.isRetired(key)) return null
     const uncommitted = this.#uncommitted.get(key)
@@ -100,7 +102,7 @@ export class RepeatedKeys {
     // A refusal must wait for the commit, because a newer leader may have committed this very proposal.
     if (store.version >= since.comparedRepeats) return uncommitted.id
     const { kind, payload } = uncommitted.proposal
-    // Like the store, this does not compare numbered commands. After an upgrade, a repeat may have another form.
+    // Like the store at this version, this does not compare numbered commands, whose repeat may have another form.
     const commandOf = (bytes: Uint8Array) => (kind === 'store' ? unsigned(bytes) : bytes)
     const isSame = store.isNumbered(key) || Buffer.compare(commandOf(payload), commandOf(proposal.payload)) === 0
     return kind === proposal.kind && isSame ? uncommitted.id : null

@@ -177,6 +177,45 @@ for (const [winner, outcome] of [
   })
 }
 
+/** A follower has forwarded `[2]` under a numbered key. The leader names entry 2, which has this payload. */
+async function repeatingNumbered(payload: string, later: readonly string[]) {
+  const kit = await follower({ version: newestVersion, hasApplication: false })
+  const [key, ...laterKeys] = ['1.1', ...later].map((end) => `~0123456789abcdef.${end}`)
+  const waiting = watch(kit.node.propose(keyed(key as string, '[2]'), timeoutMs))
+  await kit.advance(momentMs)
+  const { origin, proposals } = passedOn(kit)
+  const raising = encodeStoreCommand({ op: 'version', version: newestVersion })
+  const entries = [
+    entry({ term: 1, index: 1, kind: 'store', payload: raising }),
+    keyedEntry({ term: 1, index: 2, key, payload }),
+    ...laterKeys.map((key, at) => keyedEntry({ term: 1, index: 3 + at, key })),
+  ]
+  await kit.receive(appendEntries({ term: 1, prev: { term: 0, index: 0 }, entries, leaderCommit: entries.length }))
+  const repeats = proposals.map(({ sequence }) => ({ sequence, first: { term: 1, index: 2 } }))
+  await kit.receive({ type: 'ForwardRepeated', from: 'n2', to: 'n1', term: 1, origin, repeats })
+  return waiting.state
+}
+
+test('a follower compares its numbered command with the entry that the leader names', async () => {
+  assert.equal(await repeatingNumbered('[2]', []), 'resolved')
+  assert.equal(await repeatingNumbered('[1]', []), 'idempotency-key-reused/not_applied')
+})
+
+test('a follower does not call its command committed when the entry with its numbered key is retired', async () => {
+  assert.equal(await repeatingNumbered('[1]', ['2.2']), 'idempotency-key-reused/unknown')
+})
+
+test('the leader names the entry of a numbered key also for another command, and appends nothing', async () => {
+  const kit = await leader({ version: newestVersion, hasApplication: false })
+  await commit(kit, { op: 'version', version: newestVersion })
+  const key = '~0123456789abcdef.1.1'
+  const first = watch(kit.node.propose(keyed(key), timeoutMs))
+  await kit.advanceAnswered(momentMs, 'n2', 'n3')
+  await kit.receive(passedUnder([key], '[2]'))
+  const repeats = repeatsIn(kit).flatMap(({ repeats }) => repeats)
+  assert.deepEqual([repeats, savedKeys(kit)], [[{ sequence: 1, first: { term: 1, index: first.value?.index } }], [key]])
+})
+
 test('a repeat with a numbered key may have another form than its uncommitted first request', async () => {
   const kit = await leader({ version: since.shortTransactions })
   kit.transport.versions.set('n2', 8).set('n3', 8)
