@@ -2,6 +2,7 @@
 
 import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
+import { ProposalError } from '../../base/errors.ts'
 import type { RefusalCode } from '../../store/commands/refusals.ts'
 import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
@@ -52,11 +53,19 @@ export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
       await context.node.readBarrier('store', await waitForMinIndex(context.node, request))
       const schedule = context.node.store.schedules.get(name)
       if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)
-      const run = await runOnce(context, request, schedule)
+      const run = await runOnce(context, request, schedule).catch(doubtReuse)
       await recordEvent(context, request, ['run-schedule', name])
       return run
     },
   )
+}
+
+/** The command comes from the schedule. If that has changed, the store takes a true repeat for another request. */
+function doubtReuse(error: unknown): never {
+  if (!(error instanceof ProposalError) || error.code !== 'idempotency-key-reused') throw error
+  const detail =
+    'The Idempotency-Key belongs to another request, or to a run before the schedule was changed: check for that run before you use a new key.'
+  throw new Refusal(error.code, detail, { outcome: 'unknown' })
 }
 
 async function runOnce(

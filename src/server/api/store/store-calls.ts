@@ -301,7 +301,7 @@ function fits({ changes }: Transaction, result: TransactionResult): boolean {
   })
 }
 
-/** For a result that does not fit its request. The store does not compare the commands of numbered keys. */
+/** For a result that does not fit its request. Numbered keys from before `since.comparedMeanings` get here. */
 export function keyReused(): Refusal {
   return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
 }
