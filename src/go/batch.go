@@ -34,6 +34,9 @@ func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error 
 	b.errors, b.isDone = map[int]*Error{}, make([]bool, b.count)
 	b.request.contentType = ndjson
 	err := c.repeat(ctx, deadline, func(limit time.Duration) *Error { return b.attempt(ctx, c, limit) })
+	for _, own := range b.errors {
+		c.keys.noteError(b.request.key, own)
+	}
 	if err != nil && err.isTimeUp {
 		for at, own := range b.errors {
 			b.errors[at] = own.with(func(e *Error) { e.isTimeUp = e.isTransient() })

@@ -123,7 +123,9 @@ func (c *caller) writeUntil(ctx context.Context, deadline time.Time, r *request)
 		r.key, done = c.keys.take(1)
 		defer done()
 	}
-	return c.callUntil(ctx, deadline, r)
+	text, err := c.callUntil(ctx, deadline, r)
+	c.keys.noteError(r.key, err)
+	return text, err
 }
 
 // delete returns whether the thing existed.

@@ -6,6 +6,7 @@ package raftsidecar
 import (
 	"encoding/base64"
 	"fmt"
+	"strings"
 	"sync"
 )
 
@@ -28,6 +29,18 @@ type keySeries struct {
 }
 
 func randomName() string { return base64.RawURLEncoding.EncodeToString(randomBytes(12)) }
+
+// Two processes that were resumed from one memory image share a name. The one that is refused takes a new name.
+func (k *numberedKeys) noteError(key string, err *Error) {
+	if !err.has("idempotency-key-reused") {
+		return
+	}
+	k.mutex.Lock()
+	defer k.mutex.Unlock()
+	if k.series != nil && strings.HasPrefix(key, "~"+k.series.client+".") {
+		k.series = nil
+	}
+}
 
 // take returns the key for a request of so many commands. After `done`, the key must not be sent again.
 func (k *numberedKeys) take(commands int) (key string, done func()) {

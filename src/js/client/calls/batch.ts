@@ -33,7 +33,11 @@ export async function sendBatch(
   let hasResults = false
   /** Whether an error of the whole request has said that its lines may have taken effect. */
   let wasAccepted = false
-  const note = (at: number, error: SidecarError) => errors.set(at, afterEarlier(errors.get(at) ?? null, error))
+
+  function note(at: number, error: SidecarError): void {
+    errors.set(at, afterEarlier(errors.get(at) ?? null, error))
+    caller.keys.noteError(request.headers['idempotency-key'], error)
+  }
 
   async function attempt(attemptMs: number): Promise<void> {
     const node = request.node ?? caller.nodes.current

@@ -2,6 +2,7 @@
 // forget all earlier ones.
 
 import { randomBytes } from 'node:crypto'
+import { failedWith } from '../error.ts'
 
 /**
  * One request that hangs holds the floor down. After this many later requests or commands, the client continues under a
@@ -21,11 +22,21 @@ export class KeyIssuer {
     series.commands += commands
     const [[floor, commandsBefore] = [0, 0]] = series.open
     if (number - floor >= maxRequests || series.commands - commandsBefore >= maxCommands) this.#series = newSeries()
+    const key = `~${series.client}.${number}.${floor}`
     try {
-      return await request(`~${series.client}.${number}.${floor}`)
+      return await request(key)
+    } catch (error) {
+      this.noteError(key, error)
+      throw error
     } finally {
       series.open.delete(number)
     }
+  }
+
+  /** Two processes that were resumed from one memory image share a name. The one that is refused takes a new name. */
+  noteError(key: string | undefined, error: unknown): void {
+    if (failedWith(error, 'idempotency-key-reused') && key?.startsWith(`~${this.#series.client}.`))
+      this.#series = newSeries()
   }
 }
 

@@ -90,6 +90,7 @@ class Batch:
 
     def _note(self, at: int, error: SidecarError) -> None:
         self.errors[at] = after_earlier(self.errors.get(at), error)
+        self._caller.keys.note_error(self._request.headers["idempotency-key"], error)
 
 
 async def write_together(caller: Caller, request: Request, calls: list[Call], timeout: float) -> list[Call]:

@@ -10,6 +10,8 @@ import os
 import re
 from collections.abc import Iterator
 
+from .._errors import SidecarError
+
 # One request that hangs holds the floor down. After so many later ones, the client continues under a new name.
 _MAX_REQUESTS = 1000
 _MAX_COMMANDS = 20_000
@@ -40,10 +42,19 @@ class NumberedKeys:
         floor, commands_before = next(iter(series.open.items()))
         if number - floor >= _MAX_REQUESTS or series.commands - commands_before >= _MAX_COMMANDS:
             self._series = _Series()
+        key = f"~{series.client}.{number}.{floor}"
         try:
-            yield f"~{series.client}.{number}.{floor}"
+            yield key
+        except SidecarError as error:
+            self.note_error(key, error)
+            raise
         finally:
             del series.open[number]
+
+    def note_error(self, key: str, error: SidecarError) -> None:
+        """Two processes that were resumed from one memory image share a name. The refused one takes a new name."""
+        if error.code == "idempotency-key-reused" and key.startswith(f"~{self._series.client}."):
+            self._series = _Series()
 
 
 def _header_of(key: str) -> str:

@@ -51,6 +51,22 @@ export const commands: Scenarios = {
     await assert.rejects(s.call('skipStrict', { index }), { code: 'already-applied' })
   },
 
+  async 'a client whose numbered key is refused reports that, and continues under a new name'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const refusal = { code: 'idempotency-key-reused', status: 422, detail: 'Use a new key', outcome: 'not_applied' }
+    const names = () => new Set(proxy.sent.match(/(?<=idempotency-key: ~)[\w-]+/gi)).size
+    await proxy.answer({ request: /v1\/commands/, status: 422, body: JSON.stringify(refusal) })
+    await assert.rejects(s.call('propose', { command: 'a', key: 'own' }), { code: refusal.code })
+    await assert.rejects(s.call('propose', { command: 'a' }), { code: refusal.code, outcome: 'not_applied' })
+    assert.equal(names(), 1)
+    await proxy.answer({ request: /v1\/commands/, status: 200, body: JSON.stringify({ results: [refusal, refusal] }) })
+    await s.call('proposeBatch', { commands: ['b', 'c'] })
+    assert.equal(names(), 2)
+    await proxy.answer(null)
+    for (const command of 'de') await s.call('propose', { command })
+    assert.equal(names(), 3)
+  },
+
   async 'a line of a batch is retried after each error after which a single command is'(s) {
     const proxy = await NodeProxy.withDriver(s)
     for (const [code, status] of Object.entries({ 'too-many-keys': 429, 'not-a-member': 503 })) {
