@@ -8,7 +8,7 @@ export const storeBugs: readonly PlantedBug[] = [
     ...bug(
       'digest ignored',
       'server/store/store.ts',
-      'return this.#digestOf(kind, payload) === first.digest',
+      'if (this.#digestOf(kind, payload) === first.digest) return true',
       'return true',
     ),
     directed:
@@ -142,6 +142,12 @@ export const storeBugs: readonly PlantedBug[] = [
       'server/store/numbered-keys.ts',
       'commands[this.#line]',
       'commands[Math.min(this.#line, 1)]',
+    ),
+    bug(
+      'numbered key answered with the result of another change',
+      'server/store/store.ts',
+      'return hasChecksum(repeat, first.digest)',
+      'return true',
     ),
     bug(
       'numbered key used before the version was raised',

@@ -1,15 +1,19 @@
 // A client that numbers its requests. It has several in progress, repeats them through any node, and sometimes gives
-// up. Copies of its requests arrive long after it has raised its floor.
+// up. Copies of its requests arrive long after it has raised its floor. In some histories, it also sends another change
+// under a key that it has used.
 
+import { since } from '../../../src/common/cluster-version.ts'
 import { ProposalError } from '../../../src/server/base/errors.ts'
 import type { NewCommand } from '../../../src/server/node/contract.ts'
 import type { Random } from '../world/random.ts'
-import { type Answer, isApplied, type Stage } from './stage.ts'
+import { type Answer, isApplied, type Stage, storeCommand } from './stage.ts'
 
 export class NumberedClient {
   readonly #stage: Stage
   readonly #random: Random
   readonly #id: string
+  /** Null in a history without reused keys. */
+  readonly #reuses: Random | null
   /** Numbers of the requests in progress. */
   readonly #open = new Set<number>()
   #count = 0
@@ -18,11 +22,14 @@ export class NumberedClient {
     this.#stage = stage
     this.#random = random
     this.#id = stage.unique('numbered-client-')
+    const { world } = stage
+    this.#reuses = world.random('reused keys').chance(0.4) ? world.random(`reuses of ${this.#id}`) : null
   }
 
   /** Resolves with the last answers. */
   async send(commands: readonly NewCommand[]): Promise<readonly Answer[]> {
     const stage = this.#stage
+    const isCompared = stage.model.version >= since.comparedMeanings
     const number = ++this.#count
     const key = `~${this.#id}.${number}.${Math.min(...this.#open.add(number))}`
     const keyed = commands.map((command, at) => ({ ...command, key: commands.length > 1 ? `${key}/${at + 1}` : key }))
@@ -35,8 +42,24 @@ export class NumberedClient {
       await stage.sleep(this.#random.between(0, 600))
       answers = await this.#attempt(number, keyed)
     }
+    const [first] = answers
+    if (isCompared && isApplied(first) && this.#reuses?.chance(0.2))
+      void this.#reuse(this.#reuses, keyed[0]?.key as string, first.index)
     this.#open.delete(number)
     return answers
+  }
+
+  /** The entry at `index` has the key. The stage reports a success that is not the answer to this very change. */
+  async #reuse(random: Random, key: string, index: number): Promise<void> {
+    const { world, members } = this.#stage
+    const member = random.pick(members)
+    const other = storeCommand({ op: 'transactions', list: [{ changes: [{ op: 'delete', key: 'never set' }] }] })
+    const [answer] = await this.#stage.propose(member, [{ ...other, key }])
+    if (!(answer instanceof ProposalError)) return
+    if (answer.committed?.index === index)
+      world.violated('answers reach their proposer', `${member.id} answers another change with: ${answer.message}`)
+    if (answer.code === 'idempotency-key-reused' && answer.outcome === 'not_applied')
+      world.reached('reused numbered key refused')
   }
 
   async #attempt(number: number, commands: readonly NewCommand[]): Promise<readonly Answer[]> {

@@ -16,7 +16,7 @@ import { Store, type StoreResult } from '../../../src/server/store/store.ts'
 import { Tables } from '../../../src/server/store/tables.ts'
 import type { Findings } from '../model/findings.ts'
 import { Model } from '../model/model.ts'
-import { ModelNumberedKeys } from '../model/numbered-keys.ts'
+import { ModelNumberedKeys, meantBy, numberedDigestOf } from '../model/numbered-keys.ts'
 import { checkingTransitions } from './transitions.ts'
 
 /** An idempotency key and the first command that used it. */
@@ -104,7 +104,10 @@ export class ReferenceStore {
   #remember(key: string, entry: Entry, resultJson: string): void {
     const { index, kind, term, timestampMs, clusterTimeMs, payload } = entry
     const isNumbered = this.model.version >= since.numberedKeys && key.startsWith('~')
-    const fields = [key, index, term, timestampMs, clusterTimeMs, isNumbered ? kind : digestOf(kind, payload)]
+    const isByMeaning = this.model.version >= since.comparedMeanings
+    const numbered = () => (isByMeaning ? numberedDigestOf(entry) : kind)
+    const digest = isNumbered ? numbered() : digestOf(kind, isByMeaning ? meantBy(entry) : payload)
+    const fields = [key, index, term, timestampMs, clusterTimeMs, digest]
     const line = `k ${JSON.stringify(fields)}\t${resultJson}`
     if (isNumbered) {
       this.#numberedKeys.add(key, line, resultJson, clusterTimeMs)

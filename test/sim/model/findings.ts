@@ -135,6 +135,7 @@ export const sessionSituations = [
   'numbered request repeated',
   'numbered batch',
   'late copy refused',
+  'reused numbered key refused',
   'snapshot with locks and jobs installed',
 ] as const
 

@@ -1,7 +1,28 @@
 // The expected records of clients that number their requests. Unlike the store, the model also remembers the keys below
 // the floor, so it notices every key that enters the log twice.
 
+import { since } from '../../../src/common/cluster-version.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
+import { checksumOf } from '../../../src/server/store/meaning.ts'
+import { encodeLines } from '../../../src/server/store/transaction-lines.ts'
 import type { Findings } from './findings.ts'
+
+/** The payload without its signature, the node of a backup, and the order of fields that a request can choose. */
+export function meantBy({ kind, payload }: Entry): Uint8Array {
+  if (kind !== 'store') return payload
+  const text = Buffer.from(payload).toString()
+  const [head = ''] = text.split('\n')
+  const { member, ...command } = JSON.parse(head)
+  if (command.op !== 'configure' && command.op !== 'backup') return text.endsWith('#') ? Buffer.from(head) : payload
+  const names = [...head.matchAll(/"(\w+)":/g)].map(([, name]) => name as string)
+  return Buffer.from(JSON.stringify(command, names.sort()))
+}
+
+export function numberedDigestOf(entry: Entry): string {
+  const meant = Buffer.from(meantBy(entry))
+  const isLong = entry.kind === 'store' && meant.toString().startsWith('{"op":"transactions"')
+  return checksumOf(entry.kind, isLong ? encodeLines(JSON.parse(meant.toString()).list, since.unescapedLines) : meant)
+}
 
 interface ClientRecord {
   floor: number
