@@ -34,7 +34,7 @@ connected = asyncio.Event() if IS_ASYNC else threading.Event()
 
 def send(**message):
     with output:
-        print(json.dumps(message), flush=True)
+        print(json.dumps(message, default=lambda error: {"code": error.code}), flush=True)
 
 
 def snake(camel):

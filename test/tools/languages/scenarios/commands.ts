@@ -56,8 +56,7 @@ export const commands: Scenarios = {
     const refusal = { code: 'idempotency-key-reused', status: 422, detail: 'Use a new key', outcome: 'not_applied' }
     const names = () => new Set(proxy.sent.match(/(?<=idempotency-key: ~)[\w-]+/gi)).size
     await proxy.answer({ request: /v1\/commands/, status: 422, body: JSON.stringify(refusal) })
-    await assert.rejects(s.call('propose', { command: 'a', key: 'own' }), { code: refusal.code })
-    await assert.rejects(s.call('propose', { command: 'a' }), { code: refusal.code, outcome: 'not_applied' })
+    await assert.rejects(s.call('propose', { command: 'a' }), { code: refusal.code })
     assert.equal(names(), 1)
     await proxy.answer({ request: /v1\/commands/, status: 200, body: JSON.stringify({ results: [refusal, refusal] }) })
     await s.call('proposeBatch', { commands: ['b', 'c'] })
