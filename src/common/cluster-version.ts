@@ -177,6 +177,8 @@ export const since = {
   // Version 13, release 0.9.0.
   /** The limits hold for the result of a transaction, and for what the store later writes because of it. */
   resultLimits: 13,
+  /** The store keeps a checksum for each numbered key, and compares a repeat by its meaning. */
+  comparedMeanings: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */
