@@ -1,6 +1,8 @@
 // The cluster versions, and what each one brings. A cluster has the newest version that all its members support, and
 // only then uses what that version brings. A released version never changes: new formats and rules need the next one.
 
+import { largestOf, smallestOf } from './lists.ts'
+
 export const since = {
   // Version 5, release 0.4.0.
   /** Commands, keys, and the cluster version itself. */
@@ -181,5 +183,5 @@ export const since = {
 
 /** The versions that this release supports, oldest first. */
 export const clusterVersions: readonly number[] = [...new Set(Object.values(since))]
-export const oldestVersion = Math.min(...clusterVersions)
-export const newestVersion = Math.max(...clusterVersions)
+export const oldestVersion = smallestOf(clusterVersions)
+export const newestVersion = largestOf(clusterVersions)

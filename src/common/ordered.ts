@@ -2,6 +2,8 @@
 // half of them. The order depends only on the values, so a store that was loaded from a snapshot continues like the
 // others.
 
+import { pushAll } from './lists.ts'
+
 /** Moving this many references takes no noticeable time. Smaller chunks would only make the array of chunks longer. */
 const maxChunkLength = 512
 const noValues: readonly never[] = []
@@ -110,7 +112,7 @@ export class Ordered<Value extends Place, Place = Value> {
     const chunk = this.#chunks[at]
     const next = this.#chunks[at + 1]
     if (chunk === undefined || next === undefined || chunk.length + next.length > maxChunkLength / 2) return false
-    this.#changeable(at).push(...next)
+    pushAll(this.#changeable(at), next)
     this.#removeChunk(at + 1)
     return true
   }

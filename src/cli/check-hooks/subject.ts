@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
+import { pushAll } from '../../common/lists.ts'
 import type { ApplyOutcome } from '../../server/delivery/hooks.ts'
 import type { Description } from '../../server/delivery/release/machine.ts'
 import type { Entry } from '../../server/raft/entry.ts'
@@ -51,7 +52,7 @@ export class Subject {
     for (let from = 0; from < commands.length; from += batchCommands) {
       const batch = commands.slice(from, from + batchCommands)
       const outcome = await this.deliver(batch)
-      results.push(...this.resultsOf(outcome, batch))
+      pushAll(results, this.resultsOf(outcome, batch))
     }
     return results
   }

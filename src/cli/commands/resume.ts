@@ -1,5 +1,6 @@
 // `resume`: lists what `restore --paused` has paused and which waits are overdue, and lets it run again.
 
+import { pushAll } from '../../common/lists.ts'
 import type { Client, JobInfo } from '../../js/client/client.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure } from '../failure.ts'
@@ -44,7 +45,7 @@ async function overdueWaits(client: Client, call: Call, only?: string): Promise<
     if (!isPausedByRestore || name !== (only ?? name)) continue
     try {
       for await (const job of client.queue(name).list({ waitsForMessage: true, to: now, pageSize: 1000, ...call }))
-        found.push(...overdueWaitsOf(job, now))
+        pushAll(found, overdueWaitsOf(job, now))
     } catch (error) {
       if (!lacksFilter(error, 'waitsForMessage')) throw error
     }

@@ -2,6 +2,7 @@
 // node.
 
 import { since } from '../../common/cluster-version.ts'
+import { pushAll } from '../../common/lists.ts'
 import { packageDirectory } from '../../common/package.ts'
 import { manualEntry } from '../../common/problem-names.ts'
 import type { Member, Status } from '../../js/client/client.ts'
@@ -55,7 +56,7 @@ export function statusScreen(status: Status, nowMs: number): string {
   for (const [at, problem] of problems.entries()) {
     const lines = problemLines(problem, nowMs)
     room -= lines.length
-    if (room >= 0 || at === 0) shown.push(...lines)
+    if (room >= 0 || at === 0) pushAll(shown, lines)
     else hidden++
   }
   if (hidden > 0) shown.push(`${' '.repeat(margin)}and ${hidden} more: run \`raft-sidecar why\``)

@@ -7,6 +7,7 @@ import { fstatSync, mkdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { pushAll } from '../../common/lists.ts'
 import { copyDetector } from '../../js/client/jobs/exit-signals.ts'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
 import type { CliEnvironment } from '../environment.ts'
@@ -85,7 +86,10 @@ async function runCluster(run: Run, onReady: () => Promise<void>): Promise<numbe
   let exitCode: number = cliExitCodes.ok
   try {
     createDirectory(temporary)
-    tasks.push(...nodes.map((node) => node.run(guard, temporary, stopNodes.signal).catch(fail)))
+    pushAll(
+      tasks,
+      nodes.map((node) => node.run(guard, temporary, stopNodes.signal).catch(fail)),
+    )
     // The nodes would warn about the copies that are being stopped.
     edits.found.addEventListener('abort', () => stopNodes.abort())
     await Promise.all(nodes.map((node) => node.ready(ending)))

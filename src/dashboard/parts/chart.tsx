@@ -2,6 +2,7 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
+import { largestOf } from '../../common/lists.ts'
 import { clock, count, sum } from '../words.ts'
 
 type Values = readonly (number | null)[]
@@ -149,7 +150,10 @@ function halfStepOf(times: ArrayLike<number>): number {
 
 /** Bars of done jobs, with the failed ones on top. */
 export function SmallChart({ done, failed }: { readonly done: Values; readonly failed: Values }) {
-  const most = Math.max(1, ...done.map((value, at) => sum([value, failed[at]])))
+  const most = largestOf(
+    done.map((value, at) => sum([value, failed[at]])),
+    1,
+  )
   const heightOf = (value: number | null | undefined) => (value ? Math.max((value / most) * 22, 1.5) : 0)
   const width = 150 / Math.max(done.length, 1)
   const bars = (values: Values, below: Values) =>

@@ -1,6 +1,7 @@
 // Adding jobs. One without a parent and without deduplication needs no read.
 
 import type { IQueueBackend, JobJson } from 'bullmq'
+import { pushAll } from '../../common/lists.ts'
 import { partsOf } from '../client/changes.ts'
 import { addDeduplicated } from './deduplicated-adds.ts'
 import { addChild } from './flows/flow-adding.ts'
@@ -26,7 +27,7 @@ export const adding = {
       if (outcome.status === 'rejected') failure ??= outcome
       else {
         for (const [offset, id] of outcome.value.entries()) onAdded?.((parts[at]?.first ?? 0) + offset, id)
-        ids.push(...outcome.value)
+        pushAll(ids, outcome.value)
       }
     }
     if (failure !== undefined) throw failure.reason

@@ -1,6 +1,7 @@
 // Calls that change many jobs: drain, clean, obliterate, retry and promote. Each job has a transaction of its own, on
 // the condition that it is still as it was listed. So a job that starts meanwhile is left alone.
 
+import { pushAll } from '../../common/lists.ts'
 import { pause } from '../client/calls/waiting.ts'
 import { planRemovalOfDeduplicated, removeOrphanedClaims } from './deduplication.ts'
 import { unsupported } from './errors.ts'
@@ -31,8 +32,7 @@ export const cleaning = {
     const ids: string[] = []
     for await (const records of pagesOf(queue, sections, Math.max(most, 100))) {
       const old = hasEnded ? [...records] : await unscheduled(queue, records.filter(usedUntil(latestMs)))
-      while (old.length > 0 && ids.length < most)
-        ids.push(...(await removeAll(queue, old.splice(0, most - ids.length))))
+      while (old.length > 0 && ids.length < most) pushAll(ids, await removeAll(queue, old.splice(0, most - ids.length)))
       if (ids.length >= most) break
     }
     await queue.change(queue.event('cleaned', { count: String(ids.length) }))

@@ -52,9 +52,11 @@ async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> 
   // The key must name the job in the transaction that adds it, so its number is needed earlier.
   const unnamed = adds.filter(({ id }) => id === undefined)
   const numbers =
-    unnamed.length === 0 ? [] : await queue.change(...unnamed.map(() => ({ drawNumber: queue.storeName })))
+    unnamed.length === 0
+      ? []
+      : (await queue.transact({ changes: unnamed.map(() => ({ drawNumber: queue.storeName })) })).results
   for (const [at, add] of unnamed.entries()) add.id = numbers[at]?.id
-  const left = [...adds]
+  let left = [...adds]
   for (let round = 0; left.length > 0; ) {
     const independent = left.splice(0, countIndependent(left))
     const plans = await Promise.all(
@@ -62,7 +64,7 @@ async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> 
     )
     await Promise.all(independent.map((add, at) => send(queue, add, plans[at])))
     const failed = independent.filter(({ hasFailed }) => hasFailed)
-    left.unshift(...failed)
+    if (failed.length > 0) left = failed.concat(left)
     round = failed.length === 0 ? 0 : round + 1
     await yieldToRivals(round)
   }

@@ -2,6 +2,7 @@
 // numbers, so conditions on the first and the last one tell whether another process has changed them.
 
 import type { JobProgress } from 'bullmq'
+import { pushAll } from '../../common/lists.ts'
 import { failedWith } from '../client/error.ts'
 import { inTurn, lastEditOf } from './edit-order.ts'
 import { refusals } from './errors.ts'
@@ -111,7 +112,10 @@ async function save(
     if (record === null) return null
     const before = (round === 0 && hold && written.get(hold)) || linesOf(record.meta)
     const { after, patch } = changed(before, added, keep)
-    plan.if.push(...conditionsOf(before).map((condition) => ({ ...job, ...condition })))
+    pushAll(
+      plan.if,
+      conditionsOf(before).map((condition) => ({ ...job, ...condition })),
+    )
     plan.changes.push({ ...update, meta: { ...patch.meta, ...meta }, deleteMeta: patch.deleteMeta })
     return { before, after }
   }

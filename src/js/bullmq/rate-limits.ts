@@ -46,7 +46,7 @@ async function applyLimiter(queue: SidecarQueue): Promise<void> {
   const changes: ApiFields[] = [{ set: key, value: true, ttl: apiDuration(3 * checkEveryMs) }]
   if (asked !== rate || shown !== current)
     changes.push({ set: rateKey, value: [rate, (await queue.configure({ rate })).settings.rate] })
-  await queue.change(...changes).catch((error) => {
+  await queue.transact({ changes }).catch((error) => {
     // Only workers can empty a full store. The rate is set, and a later check adds the keys.
     if (!failedWith(error, 'store-full')) throw error
   })

@@ -2,6 +2,7 @@
 // equal results and equal snapshots. `apply` throws only when this release cannot do what the log demands.
 
 import { crc32 } from 'node:zlib'
+import { largestOf } from '../../common/lists.ts'
 import type { MachineUsage } from '../../common/machine-limits.ts'
 import { type AtomicState, DraftedState, type TryResult } from './atomic-state.ts'
 import { type Contents, freeEmptyOutboxes, newContents } from './contents.ts'
@@ -75,8 +76,14 @@ export class Replica {
     const outboxes = [...(this.#contents?.outboxes.values() ?? [])]
     return {
       queues: outboxes.length,
-      outboxJobs: Math.max(0, ...outboxes.map(({ jobs }) => jobs.length)),
-      outboxBytes: Math.max(0, ...outboxes.map(({ sizeBytes }) => sizeBytes)),
+      outboxJobs: largestOf(
+        outboxes.map(({ jobs }) => jobs.length),
+        0,
+      ),
+      outboxBytes: largestOf(
+        outboxes.map(({ sizeBytes }) => sizeBytes),
+        0,
+      ),
       ...this.#size,
     }
   }

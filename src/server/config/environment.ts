@@ -23,7 +23,9 @@ const maxFileBytes = 65_536
 export function readEnvironment(env: Environment, workingDirectory: string, problems: SettingProblems): Environment {
   const dotenv = readDotenv(join(workingDirectory, '.env'))
   const files = [dotenv, ...readServiceFile(env)]
-  const merged: Environment = Object.assign({}, ...files.map(({ variables }) => variables), env)
+  const merged: Environment = Object.fromEntries(
+    [...files.map(({ variables }) => variables), env].flatMap((one) => Object.entries(one)),
+  )
   for (const { path, variables, lines, ignoredLines } of files) {
     for (const [name, line] of lines)
       if (isOurs(name) && merged[name] && merged[name] === variables[name])

@@ -1,5 +1,6 @@
 // Removes entries from the log (§7) when a snapshot holds them and no follower is about to need them.
 
+import { smallestOf } from '../../common/lists.ts'
 import { assert } from './assert.ts'
 import { isSilent } from './replication.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
@@ -38,8 +39,8 @@ export function compact(s: RaftState, neededFrom: number, erasureIndex: number):
     Math.max(s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries), erased),
     s.log.durableIndex,
     neededFrom - 1,
-    ...snapshotsInTransfer(s),
-    ...recoveringFollowers(s),
+    smallestOf(snapshotsInTransfer(s)),
+    smallestOf(recoveringFollowers(s)),
   )
   if (through <= s.log.base.index) return
   s.log.compactTo(through)

@@ -429,7 +429,9 @@ export class DurableStorage implements Storage {
       await this.#snapshots.install(group.snapshot.lastIncluded)
       await this.#log.beginAfter(group.snapshot.lastIncluded)
     }
-    await this.#log.append(group.entries, () => Math.min(...this.#pending.map(({ replacesFrom }) => replacesFrom)))
+    await this.#log.append(group.entries, () =>
+      this.#pending.reduce((lowest, { replacesFrom }) => Math.min(lowest, replacesFrom), Number.POSITIVE_INFINITY),
+    )
     // A failure elsewhere has already rejected these saves.
     if (this.#failure) return
     this.#inFlight = null

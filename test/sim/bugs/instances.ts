@@ -35,7 +35,7 @@ const versionBugs: readonly PlantedBug[] = [
   shownBy(
     'versions',
     'an older application and a stopped one hold the version back',
-    bug('version raised by the first application', duties, 'Math.min(...members', 'Math.max(...members'),
+    bug('version raised by the first application', duties, 'smallestOf(members', '((all) => Math.max(...all))(members'),
   ),
   shownBy(
     'versions',

@@ -421,13 +421,18 @@ export const raftBugs: readonly PlantedBug[] = [
     ...bug(
       'log compacted while a follower receives a snapshot',
       'server/raft/compaction.ts',
-      '...snapshotsInTransfer(s),',
+      'smallestOf(snapshotsInTransfer(s)),',
       '',
     ),
     directed: 'test/alone/raft/compaction.test.ts: while a follower is being sent a snapshot',
   },
   {
-    ...bug('log compacted while a follower catches up', 'server/raft/compaction.ts', '...recoveringFollowers(s),', ''),
+    ...bug(
+      'log compacted while a follower catches up',
+      'server/raft/compaction.ts',
+      'smallestOf(recoveringFollowers(s)),',
+      '',
+    ),
     directed: 'test/alone/raft/compaction.test.ts: after a follower has received a snapshot',
   },
   {

@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import type { DependenciesOpts, ParentKeys } from 'bullmq'
+import { pushAll } from '../../../common/lists.ts'
 import { splitLast } from '../names.ts'
 import type { ApiFields } from '../plan.ts'
 import { type BullMeta, type JobRecord, jobJsonOf } from '../records.ts'
@@ -77,7 +78,7 @@ export function childKeysOf(meta: BullMeta | undefined, kind: Bucket): string[] 
 /** A flow may have more jobs than should be requested at once. */
 export async function inGroups<Item, Result>(items: readonly Item[], act: (item: Item) => Promise<Result>) {
   const results: Result[] = []
-  for (let at = 0; at < items.length; at += 50) results.push(...(await Promise.all(items.slice(at, at + 50).map(act))))
+  for (let at = 0; at < items.length; at += 50) pushAll(results, await Promise.all(items.slice(at, at + 50).map(act)))
   return results
 }
 

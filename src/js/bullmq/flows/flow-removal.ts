@@ -2,6 +2,7 @@
 // needs several transactions loses its root last. So no job within it starts early, and the removal can be repeated.
 
 import type { ParentKeys } from 'bullmq'
+import { pushAll } from '../../../common/lists.ts'
 import { planRemovalOfDeduplicated } from '../deduplication.ts'
 import type { Plan } from '../plan.ts'
 import { type JobRecord, stateOf } from '../records.ts'
@@ -143,7 +144,7 @@ export async function deleteChildren(queue: SidecarQueue, records: readonly JobR
   const deleted = await inGroups([...byParent], async ([key, siblings]) => {
     const ids: string[] = []
     for (let at = 0; at < siblings.length; at += maxJobs / 2)
-      ids.push(...(await deleteSiblings(jobNamed(queue, key), siblings.slice(at, at + maxJobs / 2))))
+      pushAll(ids, await deleteSiblings(jobNamed(queue, key), siblings.slice(at, at + maxJobs / 2)))
     return ids
   })
   return deleted.flat()

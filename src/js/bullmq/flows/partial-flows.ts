@@ -10,6 +10,7 @@
 // changes `adding` to `lost`. Workers look for such flows, and so does an add that meets a held job.
 
 import { randomUUID } from 'node:crypto'
+import { pushAll } from '../../../common/lists.ts'
 import { maxChanges } from '../../../common/transaction-limits.ts'
 import { pause } from '../../client/calls/waiting.ts'
 import { inBackgroundAfter } from '../../client/clock.ts'
@@ -159,7 +160,7 @@ async function settle(queue: SidecarQueue, key: string, when: When): Promise<boo
   if (flow.state === 'adding') return false
   const held: Found[] = []
   for (const each of flow.queues.map((name) => queue.sibling(name)))
-    for await (const records of pagesOf(each, [{ state: 'blocked' }])) held.push(...heldBy(key, each, records))
+    for await (const records of pagesOf(each, [{ state: 'blocked' }])) pushAll(held, heldBy(key, each, records))
   if (flow.state === 'added') await release(held)
   else await inGroups(topsOf(held), (top) => removeTreeWhere(top, ({ record }) => flowOf(record) === key))
   await forget(queue, key)

@@ -1,6 +1,7 @@
 // Reading jobs, their states and their counts.
 
 import type { JobType } from 'bullmq'
+import { pushAll } from '../../../common/lists.ts'
 import type { QueueResponse } from '../../../server/api/jobs/queues.ts'
 import { timeTextOf } from '../plan.ts'
 import { jobJsonOf, stateOf } from '../records.ts'
@@ -48,7 +49,10 @@ export const getters = {
     for (let at = 0; at < priorities.length; at += prioritiesPerRead) {
       const negated = priorities.slice(at, at + prioritiesPerRead).map((priority) => 0 - priority)
       const { waitingByPriority = {} } = await infoWith(queue, negated)
-      counts.push(...negated.map((priority) => waitingByPriority[priority] ?? 0))
+      pushAll(
+        counts,
+        negated.map((priority) => waitingByPriority[priority] ?? 0),
+      )
     }
     return counts
   },
@@ -113,7 +117,10 @@ async function idsOf(queue: SidecarQueue, type: JobType, first: number, count: n
     while (ids.length < count) {
       const limit = String(Math.min(count - ids.length, maxPerPage))
       const page = await readPage(queue, { ...section, order, limit, offset: String(offset), count: 'true' })
-      ids.push(...page.jobs.map(({ id }) => id))
+      pushAll(
+        ids,
+        page.jobs.map(({ id }) => id),
+      )
       offset = page.more ? offset + page.jobs.length : Math.max(offset - (page.count ?? 0), 0)
       if (!page.more) break
     }

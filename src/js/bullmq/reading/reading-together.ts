@@ -1,5 +1,6 @@
 // BullMQ reads each job of a list with a call of its own. Calls that begin together share one request here.
 
+import { pushAll } from '../../../common/lists.ts'
 import type { JobRecord } from '../records.ts'
 import type { SidecarQueue } from '../sidecar-queue.ts'
 
@@ -29,7 +30,7 @@ export async function readAll(queue: SidecarQueue, ids: readonly string[]): Prom
   const records: (JobRecord | null)[] = []
   while (records.length < ids.length) {
     const body = { ids: ids.slice(records.length, records.length + maxIds) }
-    records.push(...(await queue.read<{ jobs: Records }>(`POST /v1/jobs/${queue.storeName}/read`, {}, body)).jobs)
+    pushAll(records, (await queue.read<{ jobs: Records }>(`POST /v1/jobs/${queue.storeName}/read`, {}, body)).jobs)
   }
   return records
 }

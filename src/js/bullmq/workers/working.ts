@@ -1,6 +1,7 @@
 // What a worker of BullMQ asks for: the next job, the wait for one, and its locks.
 
 import type { JobJson } from 'bullmq'
+import { pushAll } from '../../../common/lists.ts'
 import { deferred, within } from '../../client/calls/waiting.ts'
 import { afterTurn, type Cancel, inBackgroundAfter, nowMs } from '../../client/clock.ts'
 import { patiently } from '../options.ts'
@@ -90,7 +91,7 @@ class Fetcher {
     if (hasWaitedInVain && takes.isWaiting) return nextOf(this.#queue, null, lock)
     let isWanted = true
     const taken = this.#take(() => isWanted).then(([holds, result, count]) => {
-      this.#spare.push(...holds)
+      pushAll(this.#spare, holds)
       if (holds.length < count) this.noteShortfall(result)
       if (!isWanted) this.#returnSpare()
       return this.#nextSpare(lock) ?? nextOf(this.#queue, null, lock)

@@ -1,5 +1,6 @@
 // The calls for one queue of jobs.
 
+import { pushAll } from '../../../common/lists.ts'
 import type { MessageStatus } from '../../../common/workflow.ts'
 import type { JobResponse } from '../../../server/api/jobs/job-response.ts'
 import type { QueueSettingsRequest } from '../../../server/api/jobs/queue-settings.ts'
@@ -243,7 +244,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
         const added: AddedJob[] = []
         for (const part of partsOf(adds)) {
           const { results } = await add(part.map(({ text }) => text).join(','), options)
-          added.push(...(results as AddedJob[]))
+          pushAll(added, results as AddedJob[])
         }
         return added
       },

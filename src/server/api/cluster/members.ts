@@ -2,6 +2,7 @@
 
 import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
+import { largestOf, smallestOf } from '../../../common/lists.ts'
 import { parseAddress } from '../../config/address.ts'
 import type { MembershipChange } from '../../node/contract.ts'
 import type { voterLimits } from '../../raft/configuration.ts'
@@ -205,7 +206,7 @@ function actionOf(change: MembershipChange): RecordedAction {
 }
 
 function whyNot(voters: number): string {
-  if (voters < Math.min(...limits)) return 'fewer than three survive no failure'
-  if (voters > Math.max(...limits)) return 'each write would wait for too many of them'
+  if (voters < smallestOf(limits)) return 'fewer than three survive no failure'
+  if (voters > largestOf(limits)) return 'each write would wait for too many of them'
   return `they survive no more failures than ${voters - 1}`
 }

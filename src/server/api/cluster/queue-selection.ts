@@ -2,6 +2,7 @@
 // at about the same time share one.
 
 import { type Static, Type } from 'typebox'
+import { largestOf } from '../../../common/lists.ts'
 import type { QueueStatus } from '../../node/contract.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { integerOf } from '../http/fields.ts'
@@ -36,7 +37,7 @@ export function selectQueues(
 }
 
 function bySize(queues: readonly QueueStatus[]): readonly QueueStatus[] {
-  const sized = queues.map((queue) => ({ queue, bytes: Math.max(...Object.values(queue.bytes)) }))
+  const sized = queues.map((queue) => ({ queue, bytes: largestOf(Object.values(queue.bytes)) }))
   return sized.sort((a, b) => b.bytes - a.bytes).map(({ queue }) => queue)
 }
 

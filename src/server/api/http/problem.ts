@@ -246,7 +246,10 @@ function isFrameworkError(error: unknown): error is FrameworkError {
 
 function invalidQuery(error: FrameworkError, request: FastifyRequest): string {
   const errors = error.validation ?? []
-  const { additionalProperties, requiredProperties } = Object.assign({}, ...errors.map(({ params }) => params))
+  const { additionalProperties, requiredProperties } = errors.reduce(
+    (all, { params }) => Object.assign(all, params),
+    Object(),
+  )
   if (additionalProperties !== undefined)
     return `This version does not offer the query parameter \`${additionalProperties[0]}\` here.`
   if (requiredProperties !== undefined) return `The query parameter \`${requiredProperties[0]}\` is missing.`

@@ -2,6 +2,7 @@
 // each at its own position, so a slow one holds no events of its own. Without listeners, nothing is watched or kept.
 
 import { randomBytes } from 'node:crypto'
+import { pushAll } from '../../../common/lists.ts'
 import type { Node } from '../../node/contract.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import type { JobChange, Publication } from '../../store/jobs/queues.ts'
@@ -218,7 +219,7 @@ export class JobFeeds {
 
   #allFeeds(): readonly Feed[] {
     const all: Feed[] = []
-    for (const { feeds } of this.#queues.values()) all.push(...feeds.values())
+    for (const { feeds } of this.#queues.values()) pushAll(all, feeds.values())
     return all
   }
 }

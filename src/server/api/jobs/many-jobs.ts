@@ -5,6 +5,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { since } from '../../../common/cluster-version.ts'
+import { pushAll } from '../../../common/lists.ts'
 import { ProposalError } from '../../base/errors.ts'
 import type { JobCondition, JobState } from '../../store/commands/job-changes.ts'
 import { limits } from '../../store/commands/limits.ts'
@@ -267,9 +268,9 @@ class ManyJobs {
       if (plan === null) continue
       proposed++
       if (plan.conditions !== null) part.push({ job, ...plan })
-      if (part.length === jobsPerEntry) movedIds.push(...(await this.#propose(part.splice(0))))
+      if (part.length === jobsPerEntry) pushAll(movedIds, await this.#propose(part.splice(0)))
     }
-    if (part.length > 0) movedIds.push(...(await this.#propose(part)))
+    if (part.length > 0) pushAll(movedIds, await this.#propose(part))
     return { proposed, movedIds }
   }
 

@@ -3,6 +3,7 @@
 import { type TSchema, Type } from 'typebox'
 import { since } from '../../../common/cluster-version.ts'
 import type { FailureTarget } from '../../../common/failure-target.ts'
+import { largestOf } from '../../../common/lists.ts'
 import { formatSize } from '../../config/size.ts'
 import { limits } from '../../store/commands/limits.ts'
 import {
@@ -76,7 +77,13 @@ export function readQueueSettings(request: Readonly<Record<string, unknown>>): r
     ...settingRows.filter((row) => isText(row) && given.includes(row)),
   ]
   const settings = rows.map(([name, row]) => [name, read(publicName(name), row, request[publicName(name)])])
-  return [Object.fromEntries(settings), Math.max(since.jobs, ...rows.map(([, row]) => row.since ?? 0))]
+  return [
+    Object.fromEntries(settings),
+    largestOf(
+      rows.map(([, row]) => row.since ?? 0),
+      since.jobs,
+    ),
+  ]
 }
 
 function read(name: string, { kind, least = 0 }: Setting, value: unknown): unknown {

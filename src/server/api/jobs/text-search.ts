@@ -2,6 +2,8 @@
 // `müller`, `muller` and `MUELLER` all find "M\u00fcller". A long text is searched in pieces, between which the caller
 // can pause.
 
+import { largestOf } from '../../../common/lists.ts'
+
 /** Even the worst pair of a piece and a search takes only about a millisecond. */
 const pieceLength = 4096
 /** Such a text needs no preparation. Most data of jobs is like this. */
@@ -24,7 +26,7 @@ export class TextSearch {
 
   private constructor(forms: readonly string[]) {
     this.#pattern = new RegExp(forms.map(patternOf).join('|'), 'i')
-    this.#overlap = Math.min(64 + 8 * Math.max(...forms.map(({ length }) => length)), pieceLength / 2)
+    this.#overlap = Math.min(64 + 8 * largestOf(forms.map(({ length }) => length)), pieceLength / 2)
   }
 
   /** Yields for each piece of the text whether it has a match. */

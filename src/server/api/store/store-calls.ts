@@ -3,6 +3,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { newestVersion, since } from '../../../common/cluster-version.ts'
+import { pushAll } from '../../../common/lists.ts'
 import { maxWaits } from '../../../common/workflow.ts'
 import { ProposalError } from '../../base/errors.ts'
 import { jsonProblem } from '../../json/json.ts'
@@ -213,7 +214,11 @@ export async function transactMany(
   const all: (Transacted | ProposalError)[] = []
   for (const [at, list] of lists.entries()) {
     const applied = answers[at] as AppliedCommand | ProposalError
-    if (applied instanceof ProposalError) all.push(...list.map(() => applied))
+    if (applied instanceof ProposalError)
+      pushAll(
+        all,
+        list.map(() => applied),
+      )
     else for (const result of resultsOf(applied, list)) all.push({ applied, result })
   }
   return all

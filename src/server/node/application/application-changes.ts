@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { since } from '../../../common/cluster-version.ts'
+import { smallestOf } from '../../../common/lists.ts'
 import { messageOf } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
@@ -35,7 +36,7 @@ export class ApplicationChanges {
     if (nowMs - this.#lookedMs < options.raft.heartbeatIntervalMs / 3) return null
     this.#lookedMs = nowMs
     const members = this.#instances.all(nowMs)
-    const version = Math.min(...members.map(({ report }) => readyVersion(report)))
+    const version = smallestOf(members.map(({ report }) => readyVersion(report)))
     if (version > this.#instances.version) return { op: 'application-version', version }
     try {
       return this.#changeOfFindings(members, clusterTimeMs, nowMs) ?? this.#requestForDigests(members, nowMs)

@@ -1,6 +1,7 @@
 // The instances of the application on all members, as their reports and the log describe them.
 
 import { since } from '../../../common/cluster-version.ts'
+import { largestOf } from '../../../common/lists.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { type AppInstance, versionAt } from '../../store/application.ts'
@@ -132,9 +133,15 @@ export class Instances {
     const all = this.all(nowMs)
     const isUpgraded = version > 1 && all.some(({ report }) => report?.snapshotVersion !== undefined)
     const failedCommands = options.delivery.instance.report?.failedCommands
-    const newestVersion = Math.max(version, ...all.map(({ report }) => report?.knownVersion ?? 1))
+    const newestVersion = largestOf(
+      all.map(({ report }) => report?.knownVersion ?? 1),
+      version,
+    )
     const instances = store.application.instances.filter(({ member }) => members.some(({ id }) => id === member))
-    const clearedIndex = Math.max(0, ...instances.map((instance) => instance.clearedIndex))
+    const clearedIndex = largestOf(
+      instances.map((instance) => instance.clearedIndex),
+      0,
+    )
     return {
       version,
       newestVersion,

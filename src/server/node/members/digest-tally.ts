@@ -2,6 +2,7 @@
 // is blamed only when a majority of the voters has another digest. A finding stays until a later comparison replaces it
 // or the member is gone, because a restart makes a node forget its digests but may not repair its store.
 
+import { smallestOf } from '../../../common/lists.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { StoreComparison, StoreDigest } from '../contract.ts'
@@ -90,9 +91,16 @@ export class DigestTally {
     const agreeing = namesOf(this.#agreed?.group ?? [])
     const outliers = members.filter(({ id }) => (this.#standings.get(id)?.differentIndex ?? null) !== null)
     const standings = outliers.map(({ id }) => this.#standings.get(id) as Standing)
-    const equalIndex = Math.min(this.#agreed?.index ?? 0, ...standings.map((each) => each.equalIndex ?? 0)) || null
+    const equalIndex =
+      smallestOf(
+        standings.map((each) => each.equalIndex ?? 0),
+        this.#agreed?.index ?? 0,
+      ) || null
     const split = this.#split !== null && nowMs >= this.#split.shownFromMs ? this.#split : null
-    const index = Math.min(split?.index ?? never, ...standings.map((each) => each.differentIndex ?? never))
+    const index = smallestOf(
+      standings.map((each) => each.differentIndex ?? never),
+      split?.index ?? never,
+    )
     if (split !== null)
       return { equalIndex, agreeing: [], difference: { index, outliers: [], groups: split.groups.map(namesOf) } }
     if (outliers.length === 0) return { equalIndex, agreeing, difference: null }

@@ -1,5 +1,6 @@
 // Whether this node belongs to a cluster with a leader and a majority. Without them, all writes through it fail.
 
+import { largestOf } from '../../../../common/lists.ts'
 import type { MemberStatus, NodeStatus, OtherCluster } from '../../contract.ts'
 import { critical, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
 
@@ -95,7 +96,7 @@ function bootWait(members: readonly MemberStatus[]): string | null {
   const { missing, reachable, needed } = countVoters(members)
   const unconfirmed = members.filter(({ role, report }) => role === 'voter' && report?.unconfirmedMs !== undefined)
   if (missing.length === 0 || reachable > needed || unconfirmed.length === 0) return null
-  const seconds = Math.ceil(Math.max(...unconfirmed.map(({ report }) => report?.unconfirmedMs ?? 0)) / 1000)
+  const seconds = Math.ceil(largestOf(unconfirmed.map(({ report }) => report?.unconfirmedMs ?? 0)) / 1000)
   const cause = `After a boot or a torn write, ${list(unconfirmed.map(({ id }) => id))} may lack acknowledged writes.`
   return `${cause} So the election waits for one more voter, for another ${seconds} s (BOOT_WAIT_MS).`
 }

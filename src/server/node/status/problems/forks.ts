@@ -1,6 +1,7 @@
 // Nodes whose log has forked from this node's. Each side may hold the last copy of some writes, so only an operator
 // can choose between them.
 
+import { smallestOf } from '../../../../common/lists.ts'
 import { manualEntry } from '../../../../common/problem-names.ts'
 import type { NodeStatus } from '../../contract.ts'
 import { critical, type FoundProblem, type ProblemName, some } from '../../shared/problem.ts'
@@ -21,7 +22,7 @@ export function withFork({ id, forks = [] }: NodeStatus, problems: readonly Foun
   if (forks.length === 0) return problems
   const ids = [...new Set(forks.map((fork) => fork.id))].sort()
   const indexes = forks.flatMap(({ index }) => index ?? [])
-  const where = indexes.length === 0 ? '' : ` at entry ${Math.min(...indexes)}`
+  const where = indexes.length === 0 ? '' : ` at entry ${smallestOf(indexes)}`
   const what = `The history of ${id} has forked from that of ${some(ids)}${where}, because a disk went back to an earlier state. Each side may have acknowledged writes that the other lacks.`
   const isRepetition = ({ name, member, others = [] }: FoundProblem) =>
     name === 'member-refused' && [member ?? id, ...others].every((each) => ids.includes(each))

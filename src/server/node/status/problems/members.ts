@@ -1,6 +1,7 @@
 // The other members: whether they can be reached, keep up, agree on settings, and what they report about themselves and
 // each other.
 
+import { pushAll } from '../../../../common/lists.ts'
 import { maxLogLagMs } from '../../../status/member-state.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
 import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
@@ -138,10 +139,13 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
   if (!self && report !== null) {
     // The application of a member that joins or leaves is not expected to work.
     const application = role === 'joining' || report.isLeaving ? null : report.application
-    problems.push(...reported(id, leader, { ...report, application }, commitIndex))
+    pushAll(problems, reported(id, leader, { ...report, application }, commitIndex))
     if (report.listener !== undefined && role !== 'joining' && !report.isLeaving) {
       const ofListener = listenerProblems(`The listener of ${id}`, report.listener, status)
-      problems.push(...ofListener.map((problem) => ({ ...problem, fails: [] })))
+      pushAll(
+        problems,
+        ofListener.map((problem) => ({ ...problem, fails: [] })),
+      )
     }
   }
   return problems.map((problem) => ({ ...problem, member: id }))
