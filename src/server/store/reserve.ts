@@ -28,8 +28,8 @@ export function writeOf(
   const receivers: QueuedJob[] = []
   let lastingBytes = growthBytes
   for (const change of changes) {
-    if (change.op === 'add' && change.parent !== undefined) writers.push(...find(change.parent))
-    if (change.op === 'send') receivers.push(...find(change))
+    if (change.op === 'add' && change.parent !== undefined) for (const one of find(change.parent)) writers.push(one)
+    if (change.op === 'send') for (const one of find(change)) receivers.push(one)
     if (change.op !== 'finish') continue
     const { queue, job } = queues.findRunning(change) as { queue: Queue; job: Job }
     writers.push({ queue: queue.name, job })

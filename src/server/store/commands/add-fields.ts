@@ -3,6 +3,7 @@
 
 import { clusterVersions, since } from '../../../common/cluster-version.ts'
 import { addOptionRows, byName, jobSettingRows } from '../../../common/job-options.ts'
+import { largestOf } from '../../../common/lists.ts'
 import { compileCopy, compileHasAny } from './field-lists.ts'
 import { type AddJob, type JobSettings, type JobTarget, jobTarget } from './job-changes.ts'
 
@@ -47,7 +48,7 @@ const first = fieldsAt(since.jobs)
 const later = clusterVersions.filter((version) => version > since.jobs).map(fieldsAt)
 
 /** From this cluster version on, a cluster knows every field of an add. */
-const allFieldsSince = Math.max(...Object.values(fieldsSince), ...Object.values(settingsSince))
+const allFieldsSince = largestOf([...Object.values(fieldsSince), ...Object.values(settingsSince)])
 
 /** Earlier releases ignore the fields that they do not know. So every node must, until their cluster version. */
 export function asKnown(added: Added, version: number): Added {
