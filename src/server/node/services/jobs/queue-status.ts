@@ -1,12 +1,14 @@
 // The numbers of each queue, and what needs attention. The cost does not grow with the jobs, because only the first
 // ones are read. The status needs no token, so it holds no id, group, key, data or error of a job.
 
+import { largestOf } from '../../../../common/lists.ts'
+import { limits } from '../../../store/commands/limits.ts'
 import { jobOverheadBytes, lastEndOf } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
 import type { StoreView } from '../../../store/store.ts'
 import type { QueueStatus } from '../../contract.ts'
 import { failedAttempts, firstJobs, waitIn } from './job-waits.ts'
-import { mostTries } from './step-tries.ts'
+import { type MetaReads, mostTries } from './step-tries.ts'
 
 /** Fewer failed attempts are the ordinary work of retries. */
 export const failingAfterAttempts = 3
@@ -23,7 +25,8 @@ export function describeQueues(
   sessions: StoreView['sessions'],
   circumstances: QueueCircumstances,
 ): readonly QueueStatus[] {
-  const described = queues.map((queue) => describeQueue(queue, sessions, circumstances))
+  const reads = { leftBytes: limits.metaBytes }
+  const described = queues.map((queue) => describeQueue(queue, sessions, { ...circumstances, reads }))
   const holdingBack = new Map<string, string>()
   const hasParents = described.some(({ blocked }) => blocked > 0)
   for (const [at, queue] of hasParents ? queues.entries() : []) {
@@ -46,8 +49,12 @@ function rankOf(queue: QueueStatus): number {
   return waiting + running + blocked > 0 ? 2 : 3
 }
 
-function describeQueue(queue: Queue, sessions: StoreView['sessions'], circumstances: QueueCircumstances): QueueStatus {
-  const { unixMs, beginningIndex } = circumstances
+function describeQueue(
+  queue: Queue,
+  sessions: StoreView['sessions'],
+  circumstances: QueueCircumstances & { readonly reads: MetaReads },
+): QueueStatus {
+  const { unixMs, beginningIndex, reads } = circumstances
   const { name, jobs, keptIds, workers, settings, totals, isBeingDeleted } = queue
   const { waiting, delayed, running, blocked, failed } = jobs.byState
   const oldest = waiting.first
@@ -55,7 +62,7 @@ function describeQueue(queue: Queue, sessions: StoreView['sessions'], circumstan
   const failures = Math.max(
     failedAttempts(jobs.pausing.first),
     failedAttempts(running.first),
-    ...[...firstJobs(jobs.backingOff), running.first].map(mostTries),
+    largestOf([...firstJobs(jobs.backingOff), running.first].map((job) => mostTries(job, reads))),
   )
   const parent = firstJobs(failed).find(({ details }) => details.parent?.isPinned)?.details.parent
   const hasRestoredFailure = firstJobs(failed).some(

@@ -1,10 +1,11 @@
 // The failed tries of steps that have attempts of their own. Any client can write their records, so nothing here relies
 // on their form.
 
+import { largestOf } from '../../../../common/lists.ts'
 import { prefixes, type Records, type StepError } from '../../../../common/workflow.ts'
 import { fieldsOf, parseJson } from '../../../json/json.ts'
 import type { Job } from '../../../store/jobs/job.ts'
-import { namesOf } from '../../../store/jobs/meta-entries.ts'
+import { entryOverheadBytes, namesOf } from '../../../store/jobs/meta-entries.ts'
 
 export function stepTriesOf({ details }: Job, step: string): { readonly count: number; readonly error: string | null } {
   const json = details.meta?.entries.get(prefixes.tries + step) ?? '{}'
@@ -13,9 +14,27 @@ export function stepTriesOf({ details }: Job, step: string): { readonly count: n
   return { count: typeof attempts === 'number' ? attempts : 0, error: typeof message === 'string' ? message : null }
 }
 
-/** The failed tries of the job's worst step that is still tried. */
-export function mostTries(job: Job | undefined): number {
-  return job === undefined ? 0 : retriedSteps(job).reduce((most, step) => Math.max(most, stepTriesOf(job, step).count), 0)
+/** What one status may still read of the meta of jobs. A full store would otherwise take seconds. */
+export interface MetaReads {
+  leftBytes: number
+}
+
+/** A job that has changed is a new object. */
+const knownTries = new WeakMap<Job, number>()
+
+/** The failed tries of the job's worst step that is still tried. 0 if it must be left to a later status. */
+export function mostTries(job: Job | undefined, reads: MetaReads): number {
+  const meta = job?.details.meta
+  if (job === undefined || !meta) return 0
+  const known = knownTries.get(job)
+  if (known !== undefined || reads.leftBytes <= 0) return known ?? 0
+  reads.leftBytes -= meta.bytes + entryOverheadBytes * (job.details.waits?.open.length ?? 0)
+  const most = largestOf(
+    retriedSteps(job).map((step) => stepTriesOf(job, step).count),
+    0,
+  )
+  knownTries.set(job, most)
+  return most
 }
 
 /** A job may have thousands of steps, so its meta is searched only while its waits cannot name the step. */

@@ -235,3 +235,16 @@ test('a job that is given back for a newer worker is a problem only when that go
   }
   assert.match(said(kit), /^null jobs-held: .*higher version/)
 })
+
+test('one status reads a bounded amount of meta, and the next one continues', () => {
+  const kit = newest('s')
+  for (const queue of ['a', 'b', 'c']) {
+    kit.run({ op: 'work', queue, session: 's', slots: 1 })
+    kit.add('a', { queue })
+    const json = JSON.stringify({ attempts: 3, error: { message: 'x'.repeat(900_000) } })
+    for (let step = 0; step < 10; step++)
+      kit.transact([{ op: 'update-job', queue, id: 'a', meta: [[`step#${step}`, json]] }])
+  }
+  const failing = () => storeOf(kit).queues.filter(({ isFailing }) => isFailing).length
+  assert.deepEqual([failing(), failing(), failing()], [2, 3, 3])
+})
