@@ -1,10 +1,11 @@
-// `node --import tsx scripts/check-imports.ts`: checks imports, exported names, the width of comments, and the use of
-// clocks and other globals in pure folders. Prints each violation as file:line and the rule, and then exits with 1.
+// `node --import tsx scripts/check-imports.ts`: checks imports, exported names, spreads, the width of comments, and
+// the use of clocks and other globals in pure folders. Prints each violation with its place, and then exits with 1.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { checkCommentWidth } from './check-imports/comment-width.ts'
 import { checkExportedNames } from './check-imports/exported-names.ts'
 import { addsRoutes, checkFile } from './check-imports/rules.ts'
+import { checkSpreads } from './check-imports/spreads.ts'
 
 const sources = ['src', 'test', 'scripts'].flatMap((folder) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -19,7 +20,7 @@ const violations = sources.flatMap(({ path, source }) => [
   ...checkCommentWidth(path, source),
 ])
 
-for (const { file, line, rule } of [...violations, ...checkExportedNames(sources)]) {
+for (const { file, line, rule } of [...violations, ...checkExportedNames(sources), ...checkSpreads(sources)]) {
   console.error(`${file}:${line}: ${rule}`)
   process.exitCode = 1
 }

@@ -59,6 +59,11 @@ export function linesWith(
   }))
 }
 
+/** The source with spaces instead of comments and of the content of strings. */
+export function bareCode(source: string): string {
+  return blank(source).bare
+}
+
 /** The lines that hold a comment, or a part of one. */
 export function commentLines(source: string): readonly { readonly line: number; readonly text: string }[] {
   const code = blank(source).code.split('\n')
@@ -74,7 +79,7 @@ function valueNames(bound: string): readonly string[] | null {
     .map((name) => name.split(/\s+as\s+/)[0] ?? name)
 }
 
-function lineAt(source: string, at: number): number {
+export function lineAt(source: string, at: number): number {
   return source.slice(0, at).split('\n').length
 }
 
