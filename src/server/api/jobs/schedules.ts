@@ -1,5 +1,6 @@
 // Schedules: a command or a job enters the log once for each due time.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyRequest } from 'fastify'
 import { type Static, Type } from 'typebox'
@@ -87,6 +88,7 @@ const params = { name: '1 to 100 ASCII letters, digits and _ . : -' }
 const minIntervalMs = 100
 /** Each one needs a look at the calendar. */
 const maxPerPage = 100
+const schedulesPerTurn = 10
 
 export function addSchedules(route: AddRoute, context: ApiContext): void {
   route(
@@ -195,13 +197,20 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     async (request, reply) => {
       const { after = '', limit, words } = request.query
       const wordsOf = words === 'true' ? timingWords : undefined
-      const jsonOf = (schedule: Schedule) => scheduleJson(schedule, wordsOf?.(schedule.timing))
+      const count = Math.min(limitOf(limit), maxPerPage)
       const later = (await readStore(context, request)).schedules.all().filter(({ name }) => name > after)
       later.sort((a, b) => (a.name < b.name ? -1 : 1))
+      const texts = new Map<Schedule, string>()
+      // One more than fits shows that another page follows.
+      for (const schedule of later.slice(0, count + 1)) {
+        texts.set(schedule, scheduleJson(schedule, wordsOf?.(schedule.timing)))
+        if (texts.size % schedulesPerTurn === 0) await nextTurn()
+      }
+      const jsonOf = (schedule: Schedule) => texts.get(schedule) as string
       return answerJson(
         reply,
         200,
-        pageOf('schedules', later, Math.min(limitOf(limit), maxPerPage), jsonOf, ({ name }) => name),
+        pageOf('schedules', texts.keys(), count, jsonOf, ({ name }) => name),
       )
     },
   )

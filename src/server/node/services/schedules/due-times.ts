@@ -1,6 +1,7 @@
 // Remembers the due times that the calendar has found. A look at a cron calendar takes about 0.2 ms, so callers limit
 // their looks. Schedules with the same expression share them, so thousands that are due together need only a few.
 
+import type { Timing } from '../../../store/commands/schedule-commands.ts'
 import type { Schedule } from '../../../store/schedules.ts'
 import { nextDueMs } from './calendar.ts'
 
@@ -13,6 +14,11 @@ export interface Looks {
 interface Gap {
   readonly afterMs: number
   readonly dueMs: number
+}
+
+/** A long expression counts as several looks, because each item of its list of years may stand for thousands. */
+export function looksFor(timing: Timing): number {
+  return timing.kind === 'cron' ? Math.ceil(timing.cron.length / 25) : 0
 }
 
 const maxExpressions = 1000
@@ -41,7 +47,7 @@ export class DueTimes {
     const gaps = this.#gaps.get(expression) ?? []
     const known = gaps.find((gap) => gap.afterMs <= afterMs && afterMs < gap.dueMs)
     if (known !== undefined || looks.left <= 0) return known?.dueMs
-    looks.left--
+    looks.left -= looksFor(timing)
     const dueMs = nextDueMs(schedule, afterMs) ?? Number.POSITIVE_INFINITY
     if (this.#gaps.size >= maxExpressions) this.#gaps.clear()
     const others = gaps.filter((gap) => gap.dueMs !== dueMs)

@@ -8,7 +8,7 @@ import { type Due, dueOf, type Schedule, type Schedules } from '../../../store/s
 import type { SchedulesStatus } from '../../contract.ts'
 import { timingProblem } from './calendar.ts'
 import { ambiguityOf } from './cron-dialects.ts'
-import { type DueTimes, type Looks, Rounds } from './due-times.ts'
+import { type DueTimes, type Looks, looksFor, Rounds } from './due-times.ts'
 import { maxLateMs } from './scheduler.ts'
 
 type Findings = Omit<SchedulesStatus, 'count'>
@@ -75,7 +75,7 @@ export class ScheduleWatch {
   /** The question is about its start, because a schedule whose last date has passed is not a problem. */
   #explainEnd({ timing, startMs }: Schedule, looks: Looks): void {
     if (timing.kind !== 'cron' || this.#unreadable.has(timing) || looks.left <= 0) return
-    looks.left--
+    looks.left -= looksFor(timing)
     this.#unreadable.set(timing, timingProblem(timing, startMs))
   }
 

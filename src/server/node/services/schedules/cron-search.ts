@@ -1,0 +1,111 @@
+// Finds the next time of a cron expression. The library reads the expression and says which days match. Its own search
+// is not used, because it tries each day of each year, and asks the time zone about each second that the clocks skip.
+// For `* * 2 * 3 SUNL` in Berlin, that takes a minute. This search does bounded work for every expression.
+//
+// A local time is what the clocks of the zone show, counted as if it were UTC.
+
+import { CronDate, CronPattern } from 'croner'
+
+/** `sloppyRanges` reads 0/15. With `no-wildcard`, each time in a list such as 2,14 runs once when the clocks change. */
+const syntax = { sloppyRanges: true, fixedTimeRule: 'no-wildcard' } as const
+const dayMs = 86_400_000
+/** From this year on, every zone follows one rule. Two years with the same weekdays then have the same due times. */
+const firstRegularYear = 2100
+
+/** Null when no time follows. Throws when the expression or the zone is not valid. */
+export function nextOfCron(cron: string, timezone: string, afterMs: number): number | null {
+  const pattern = new CronPattern(cron, timezone, syntax)
+  const fromMs = Math.floor(afterMs / 1000) * 1000 + 1000
+  for (const midnightMs of matchingDays(pattern, afterMs + offsetAt(afterMs, timezone))) {
+    const dueMs = dueOnDay(pattern, timezone, midnightMs, fromMs)
+    if (dueMs !== null) return dueMs
+  }
+  return null
+}
+
+/** Yields local midnights, from the day of `localMs` on. It leaves out years that repeat one without a due time. */
+function* matchingDays(pattern: CronPattern, localMs: number): Generator<number, void, undefined> {
+  const daysByMonthKind = new Map<number, readonly number[]>()
+  const passedYearKinds = new Set<number>()
+  const firstYear = new Date(localMs).getUTCFullYear()
+  for (let year = firstYear; year < pattern.year.length; year++) {
+    if (!pattern.year[year]) continue
+    if (year > firstYear && year >= firstRegularYear) {
+      const kind = kindOfMonth(year, 1)
+      if (passedYearKinds.has(kind)) continue
+      passedYearKinds.add(kind)
+    }
+    for (let month = 0; month < 12; month++) {
+      if (!pattern.month[month] || Date.UTC(year, month + 1) <= localMs) continue
+      const kind = kindOfMonth(year, month)
+      const days = daysByMonthKind.get(kind) ?? daysOfMonth(pattern, year, month)
+      daysByMonthKind.set(kind, days)
+      for (const day of days) if (Date.UTC(year, month, day + 1) > localMs) yield Date.UTC(year, month, day)
+    }
+  }
+}
+
+/** Months of one kind have the same length and weekdays. The kind of February also tells the kind of its year. */
+function kindOfMonth(year: number, month: number): number {
+  const last = new Date(Date.UTC(year, month + 1, 0))
+  return last.getUTCDate() * 7 + last.getUTCDay()
+}
+
+function daysOfMonth(pattern: CronPattern, year: number, month: number): readonly number[] {
+  const date = new CronDate(new Date(Date.UTC(year, month) + (timeFrom(pattern, 0) ?? 0)), 0)
+  const days: number[] = []
+  for (const length = new Date(Date.UTC(year, month + 1, 0)).getUTCDate(); date.day <= length; date.day++)
+    if (date.match(pattern, {})) days.push(date.day)
+  return days
+}
+
+/**
+ * The first due time of a local day that is not before `fromMs`. When the clocks change, a fixed time runs once: at
+ * the change if they skip it, and the first time if they repeat it. An interval runs whenever the clocks show it.
+ */
+function dueOnDay(pattern: CronPattern, timezone: string, midnightMs: number, fromMs: number): number | null {
+  const firstWith = (offsetMs: number, earliestMs: number) => {
+    const timeMs = timeFrom(pattern, earliestMs + offsetMs - midnightMs)
+    return timeMs === null ? null : midnightMs + timeMs - offsetMs
+  }
+  // The day lies between these two in every zone.
+  const [beginMs, endMs] = [midnightMs - dayMs, midnightMs + 2 * dayMs]
+  const [oldMs, newMs] = [offsetAt(beginMs, timezone), offsetAt(endMs, timezone)]
+  const unchangedMs = firstWith(oldMs, fromMs)
+  if (oldMs === newMs) return unchangedMs
+  const changeMs = changeBetween(beginMs, endMs, timezone)
+  if (unchangedMs !== null && unchangedMs < changeMs) return unchangedMs
+  if (!pattern.isFixedTime) return firstWith(newMs, Math.max(fromMs, changeMs))
+  const isSkipped = unchangedMs !== null && unchangedMs < changeMs + newMs - oldMs
+  if (isSkipped && fromMs <= changeMs) return changeMs
+  return firstWith(newMs, Math.max(fromMs, changeMs, changeMs + oldMs - newMs))
+}
+
+/** The first matching time of a day that is not before `earliestMs`. Both count from midnight. */
+function timeFrom({ hour, minute, second }: CronPattern, earliestMs: number): number | null {
+  for (let atS = Math.max(earliestMs / 1000, 0); atS < dayMs / 1000; ) {
+    if (!hour[Math.floor(atS / 3600)]) atS += 3600 - (atS % 3600)
+    else if (!minute[Math.floor(atS / 60) % 60]) atS += 60 - (atS % 60)
+    else if (!second[atS % 60]) atS++
+    else return atS * 1000
+  }
+  return null
+}
+
+/** The first second with another offset than `beginMs`. */
+function changeBetween(beginMs: number, endMs: number, timezone: string): number {
+  const oldMs = offsetAt(beginMs, timezone)
+  let [beforeMs, afterMs] = [beginMs, endMs]
+  while (afterMs - beforeMs > 1000) {
+    const middleMs = beforeMs + Math.floor((afterMs - beforeMs) / 2000) * 1000
+    if (offsetAt(middleMs, timezone) === oldMs) beforeMs = middleMs
+    else afterMs = middleMs
+  }
+  return afterMs
+}
+
+/** By how much the clocks of the zone are ahead of UTC. */
+function offsetAt(unixMs: number, timezone: string): number {
+  const { year, month, day, hour, minute, second, ms } = new CronDate(new Date(unixMs), timezone)
+  return Date.UTC(year, month, day, hour, minute, second, ms) - Math.trunc(unixMs)
+}
