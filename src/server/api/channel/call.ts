@@ -5,6 +5,7 @@ import { EventEmitter } from 'node:events'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
+import type { FastifyReply } from 'fastify'
 import { messageText } from '../../../common/channel-messages.ts'
 
 /** What a call needs from its channel. */
@@ -12,6 +13,10 @@ export interface Carrier {
   readonly socket: Socket
   /** Calls `written` when the text has left the process. */
   send(text: string, written?: () => void): void
+  /** Whether so much waits to be sent that a large answer should wait too. */
+  readonly isFull: boolean
+  /** Calls `answer`, which must not throw, in a later turn. It never does if the call ends before. */
+  whenRoom(id: number, answer: () => void): void
   /** The handler wants more of the body. */
   readMore(): void
   /** The answer has ended or broken off. */
@@ -112,6 +117,24 @@ export class CallResponse extends EventEmitter {
     this.#close()
   }
 
+  /**
+   * Calls `answer` when the channel has room. Hundreds of reads may get their turn together, and each could otherwise
+   * copy megabytes that the client does not take yet.
+   */
+  withRoom<Result>(answer: () => Result): Result | Promise<Result> {
+    if (!this.#carrier.isFull && !this.#isOver) return answer()
+    return new Promise((resolve, reject) => {
+      if (this.#isOver) return
+      this.#carrier.whenRoom(this.#id, () => {
+        try {
+          resolve(answer())
+        } catch (error) {
+          reject(error)
+        }
+      })
+    })
+  }
+
   /** Breaks off this answer alone. */
   destroy(): void {
     if (this.#isOver) return
@@ -138,4 +161,10 @@ export class CallResponse extends EventEmitter {
       this.emit('close')
     })
   }
+}
+
+/** `answer` reads the store, and sends a text that may be large. A connection of HTTP has only one such answer. */
+export function answerWithRoom(reply: FastifyReply, answer: () => FastifyReply): FastifyReply | Promise<FastifyReply> {
+  const response: unknown = reply.raw
+  return response instanceof CallResponse ? response.withRoom(answer) : answer()
 }

@@ -24,8 +24,13 @@ const callHeaders = [
 
 /** Each call in progress takes memory, and no limit on connections bounds them. */
 export const maxCalls = 256
-/** No new calls are read while the client leaves more than this unread. The events of a session alone stay below it. */
+/**
+ * While more than this waits to be sent, no new calls are read, and reads wait with their answers. The events of a
+ * session alone stay below it.
+ */
 const maxUnsentLength = 4 * 1024 * 1024
+/** The answers of one turn could together be longer than a string can be. */
+const maxWriteLength = 1024 * 1024
 export const checkEveryMs = 5000
 
 export type Route = (request: CallRequest, response: CallResponse) => void
@@ -55,6 +60,12 @@ export class Channel implements Carrier {
   /** The next write, and the functions that wait for it. */
   #text = ''
   #written: (() => void)[] = []
+  /** Texts of this turn that go before `#text`, and their total length. */
+  #earlierTexts: string[] = []
+  #earlierLength = 0
+  /** Functions that make an answer, by the id of the call, oldest first. */
+  readonly #waitingForRoom = new Map<number, () => void>()
+  #isAnswerPlanned = false
 
   constructor(context: ApiContext, socket: Socket, headers: IncomingHttpHeaders, route: Route) {
     this.socket = socket
@@ -78,8 +89,22 @@ export class Channel implements Carrier {
   send(text: string, written?: () => void): void {
     // The tick follows all promises that are due, and so all answers and jobs of the same commit.
     if (this.#text === '') queueMicrotask(this.#flushSoon)
+    else if (this.#text.length + text.length > maxWriteLength) {
+      this.#earlierTexts.push(this.#text)
+      this.#earlierLength += this.#text.length
+      this.#text = ''
+    }
     this.#text += text
     if (written !== undefined) this.#written.push(written)
+  }
+
+  get isFull(): boolean {
+    return this.#waitingForRoom.size > 0 || !this.#hasRoom
+  }
+
+  whenRoom(id: number, answer: () => void): void {
+    this.#waitingForRoom.set(id, answer)
+    this.#answerSoon()
   }
 
   readMore(): void {
@@ -95,6 +120,25 @@ export class Channel implements Carrier {
       this.readMore()
     }
     this.#calls.delete(id)
+    if (this.#waitingForRoom.size > 0) this.#waitingForRoom.delete(id)
+  }
+
+  get #hasRoom(): boolean {
+    return this.#earlierLength + this.#text.length + this.socket.writableLength <= maxUnsentLength
+  }
+
+  /** Other work gets a turn first, however quickly the client reads. */
+  #answerSoon(): void {
+    if (this.#waitingForRoom.size === 0 || this.#isAnswerPlanned) return
+    this.#isAnswerPlanned = true
+    setImmediate(() => {
+      this.#isAnswerPlanned = false
+      for (const [id, answer] of this.#waitingForRoom) {
+        if (!this.#hasRoom) return
+        this.#waitingForRoom.delete(id)
+        answer()
+      }
+    })
   }
 
   #read(chunk: Buffer): void {
@@ -111,6 +155,7 @@ export class Channel implements Carrier {
   }
 
   #regulate(): void {
+    this.#answerSoon()
     if (this.#isBodyWaiting || this.socket.writableLength > maxUnsentLength) this.socket.pause()
     else if (this.socket.isPaused()) this.socket.resume()
   }
@@ -195,12 +240,17 @@ export class Channel implements Carrier {
     const written = this.#written
     this.#text = ''
     if (written.length > 0) this.#written = []
+    if (this.#earlierLength > 0) {
+      this.#earlierLength = 0
+      for (const earlier of this.#earlierTexts.splice(0)) if (this.socket.writable) this.socket.write(earlier)
+    }
     if (text === '' || !this.socket.writable) return
     if (written.length === 0) this.socket.write(text)
     else
       this.socket.write(text, () => {
         for (const call of written) call()
       })
+    this.#answerSoon()
     this.#noteIdle()
   }
 

@@ -2,13 +2,14 @@
 // the answer yield to the event loop, because a large batch would otherwise delay heartbeats.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { FastifyReply } from 'fastify'
 import { type Static, Type } from 'typebox'
 import { ProposalError } from '../../base/errors.ts'
 import type { AppliedCommand, NewCommand, ProposalWait } from '../../node/contract.ts'
 import { bodyTypeOf, readProposal, unsupportedType } from '../bodies/body.ts'
 import { requireJson } from '../bodies/json-body.ts'
 import { maxBatchBodyBytes, maxBatchKeyLength, readLines, tooLarge } from '../bodies/lines.ts'
-import { answerWrite, commandAnswerText, resultText } from '../http/answer.ts'
+import { addRaftHeaders, answerWrite, commandAnswerText, resultText } from '../http/answer.ts'
 import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'
 import { ProblemResponse } from '../http/problem.ts'
@@ -21,6 +22,7 @@ import { CommandQuery, CommandResponse } from './schemas.ts'
 import { requireVersion } from './version.ts'
 
 const resultsPerTurn = 500
+const maxPieceLength = 4 * 1024 * 1024
 
 const { code, detail, outcome, index, term } = ProblemResponse.properties
 const BatchFailure = Type.Object({ code, detail, outcome, index, term })
@@ -93,8 +95,11 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       }
       const results = await proposed
       const index = results.reduce((last, one) => Math.max(last, indexOfResult(one)), node.appliedIndex('application'))
-      const text = await batchText(results, wait)
-      answerWrite(reply, context, { index, term: node.currentTerm }, wait === 'committed' ? 202 : 200, text)
+      const texts = await batchTexts(results, wait)
+      const status = wait === 'committed' ? 202 : 200
+      if (texts.reduce((sum, { length }) => sum + length, 0) <= maxPieceLength)
+        answerWrite(reply, context, { index, term: node.currentTerm }, status, `{"results":[${texts.join(',')}]}`)
+      else await answerInPieces(reply.code(status).header('raft-index', index), context, texts)
     },
   )
 }
@@ -103,14 +108,36 @@ function indexOfResult(result: AppliedCommand | ProposalError): number {
   return result instanceof ProposalError ? (result.committed?.index ?? 0) : result.index
 }
 
-async function batchText(results: readonly (AppliedCommand | ProposalError)[], wait: ProposalWait): Promise<string> {
+async function batchTexts(results: readonly (AppliedCommand | ProposalError)[], wait: ProposalWait): Promise<string[]> {
   const texts: string[] = []
   for (const result of results) {
     if (result instanceof ProposalError) texts.push(failureText(result))
     else texts.push(commandAnswerText(result, wait === 'committed' ? undefined : resultText(result)))
     if (texts.length % resultsPerTurn === 0) await nextTurn()
   }
-  return `{"results":[${texts.join(',')}]}`
+  return texts
+}
+
+/** The application's results may together be longer than a string can be. Each piece waits for the one before. */
+async function answerInPieces(reply: FastifyReply, context: ApiContext, texts: readonly string[]): Promise<void> {
+  const response = reply.raw
+  addRaftHeaders(reply.header('content-type', 'application/json; charset=utf-8').hijack(), context)
+  response.writeHead(reply.statusCode, reply.getHeaders() as Record<string, string>)
+  let wake = () => {}
+  response.once('close', () => wake())
+  let piece = '{"results":['
+  for (const [at, text] of texts.entries()) {
+    if (response.destroyed) return
+    piece += at === 0 ? text : `,${text}`
+    if (piece.length < maxPieceLength) continue
+    await new Promise<void>((resolve) => {
+      wake = resolve
+      response.write(piece, () => resolve())
+    })
+    piece = ''
+    await nextTurn()
+  }
+  response.end(`${piece}]}`)
 }
 
 function failureText({ code, outcome, message, committed }: ProposalError): string {

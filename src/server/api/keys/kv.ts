@@ -10,6 +10,7 @@ import type { StoreResult } from '../../store/store.ts'
 import { bodyTypeOf, readProposal, refuseBody } from '../bodies/body.ts'
 import { checked, onOneLine, parseExact } from '../bodies/exact-body.ts'
 import { looksLikeJson, valueJsonOf } from '../bodies/json-body.ts'
+import { answerWithRoom } from '../channel/call.ts'
 import { answerJson, answerWrite } from '../http/answer.ts'
 import { sendEvents, streamOf, wantsEvents, whenConfirmed } from '../http/event-stream.ts'
 import { beginCall, waitForMinIndex } from '../http/min-index.ts'
@@ -209,11 +210,13 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const leftMs = await waitForMinIndex(node, request)
       if (query.consistency === 'local') node.noteLocalRead()
       else await node.readBarrier('store', leftMs)
-      const item = node.store.get(key)
-      if (item === null) throw new Refusal('key-not-found', `The key ${JSON.stringify(key)} does not exist.`)
-      const etag = etagOf(item.modifiedIndex)
-      reply.header('etag', etag)
-      return hasVersion(headers, etag) ? reply.code(304).send() : answerJson(reply, 200, itemJson(node.store, item))
+      return answerWithRoom(reply, () => {
+        const item = node.store.get(key)
+        if (item === null) throw new Refusal('key-not-found', `The key ${JSON.stringify(key)} does not exist.`)
+        const etag = etagOf(item.modifiedIndex)
+        reply.header('etag', etag)
+        return hasVersion(headers, etag) ? reply.code(304).send() : answerJson(reply, 200, itemJson(node.store, item))
+      })
     },
   )
 
@@ -295,16 +298,19 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       )
       const problem = keys.map(keyProblem).find((each) => each !== null)
       if (problem !== undefined) throw new Refusal('invalid-parameter', `A key ${problem}.`)
-      const store = await readStore(context, request)
-      const items: string[] = []
-      let length = 0
-      for (const key of keys) {
-        const item = store.get(key)
-        items.push(item === null ? 'null' : itemJson(store, item))
-        length += item?.valueJson.length ?? 0
-        if (length > maxPageLength) break
-      }
-      return answerJson(reply, 200, `{"items":[${items.join(',')}]}`)
+      await readStore(context, request)
+      return answerWithRoom(reply, () => {
+        const { store } = node
+        const items: string[] = []
+        let length = 0
+        for (const key of keys) {
+          const item = store.get(key)
+          items.push(item === null ? 'null' : itemJson(store, item))
+          length += item?.valueJson.length ?? 0
+          if (length > maxPageLength) break
+        }
+        return answerJson(reply, 200, `{"items":[${items.join(',')}]}`)
+      })
     },
   )
 }
