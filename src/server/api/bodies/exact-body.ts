@@ -86,7 +86,9 @@ function mistakeOf({ properties, required }: TObject, value: unknown): string {
     if (schema === undefined)
       return `has the unknown field ${quoted(name)}: it takes ${Object.keys(properties).join(', ')}`
     if (validatorOf(schema).Check(field)) continue
-    const [{ instancePath = '', message = '', params = {} } = {}] = validatorOf(schema).Errors(field)
+    // The search for errors is slow, and passes every item of a list that is far too long.
+    const start = Array.isArray(field) && 'maxItems' in schema ? field.slice(0, Number(schema.maxItems) + 1) : field
+    const [{ instancePath = '', message = '', params = {} } = {}] = validatorOf(schema).Errors(start)
     const rule = 'allowedValues' in params ? `must be one of ${JSON.stringify(params.allowedValues)}` : message
     const example = 'examples' in schema ? `, such as ${JSON.stringify((schema.examples as unknown[])[0])}` : ''
     return `has a wrong \`${name}${instancePath.slice(0, 60)}\`: it ${rule}${example}`

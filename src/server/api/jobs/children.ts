@@ -1,5 +1,6 @@
 // The children of a job, with their results. A parent reads them in pages, because it may have 100,000.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
 import type { FamilyLink } from '../../store/jobs/families.ts'
@@ -19,6 +20,8 @@ import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls
 import { jobNotFound, queueParams } from './job-response.ts'
 
 const childStates = [...jobStates, 'deleted'] as const
+/** More than a page, so that a page without `state` shows one moment. */
+const linksPerTurn = 1024
 
 export const ChildResponse = Type.Object(
   {
@@ -65,15 +68,19 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
       const store = await readStore(context, request)
       const parent = store.queues.get(queue)?.jobs.get(id)
       if (parent === undefined) throw jobNotFound(store, queue, id)
-      const links = linksOf(store, { family: parent.details.family ?? 0, ...from }, only)
-      function* children(of: Job) {
+      const count = limitOf(limit)
+      const children: ReturnType<typeof childOf>[] = []
+      const place = { family: parent.details.family ?? 0, ...from }
+      for await (const links of partsOf(store, place, only)) {
         for (const link of links) {
-          const child = childOf(store, of, link)
-          if (child.state === (state ?? child.state)) yield child
+          const child = childOf(store, parent, link)
+          if (child.state === (state ?? child.state)) children.push(child)
         }
+        // One more than fits shows that another page follows.
+        if (children.length > count) break
       }
       const placeOf = ({ link }: { readonly link: FamilyLink }) => `${link.position}.${link.step}`
-      return answerJson(reply, 200, pageOf('children', children(parent), limitOf(limit), childJson, placeOf))
+      return answerJson(reply, 200, pageOf('children', children, count, childJson, placeOf))
     },
   )
 }
@@ -84,10 +91,16 @@ function placeAfter(after: string): Pick<FamilyLink, 'step' | 'position'> {
   throw new Refusal('invalid-parameter', `\`after\` is ${quoted(after)}: give \`next\` of the previous page.`)
 }
 
-function* linksOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'step' | 'position'>, only: string | undefined) {
-  for (const link of store.queues.families.linksFrom(from)) {
-    if (link.step !== (only ?? link.step)) return
-    yield link
+/** Yields one part in each turn of the event loop, because the search for a rare state passes all children. */
+async function* partsOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'step' | 'position'>, only?: string) {
+  for (let place = from; ; await nextTurn()) {
+    const links: FamilyLink[] = []
+    for (const link of store.queues.families.linksFrom(place))
+      if (link.step !== (only ?? link.step) || links.push(link) === linksPerTurn) break
+    yield links
+    const last = links[linksPerTurn - 1]
+    if (last === undefined) return
+    place = { ...last, position: last.position + 1 }
   }
 }
 

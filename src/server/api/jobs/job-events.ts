@@ -138,7 +138,7 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
   const values = Object.entries({ progress: progressOf(job), result: state === 'done' ? json : undefined })
   const maxLength = isGone && old?.state === 'running' ? Number.POSITIVE_INFINITY : maxValueLength
   const last = old?.state === 'running' ? lastEndOf(runs) : undefined
-  const [wait] = details.waits !== undefined && (state === 'delayed' || state === 'blocked') ? waitsOf(job) : []
+  const [wait] = details.waits !== undefined && (state === 'delayed' || state === 'blocked') ? waitsOf(job, 1) : []
   const failedStep = failedStepOf(job)
   const head = JSON.stringify({
     queue,

@@ -24,15 +24,7 @@ import { SessionResponse, sessionResponse } from '../sessions/session-response.t
 import { shownSettingFields, showOwnSettings } from '../store/job-options.ts'
 import { holdFields } from '../store/workflow-changes.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from './job-parts.ts'
-import {
-  MessageResponse,
-  messagesOf,
-  openChildrenOf,
-  TimelineItem,
-  timelineOf,
-  WaitResponse,
-  waitsOf,
-} from './timeline.ts'
+import { MessageResponse, messagesOf, openChildrenOf, TimelineItem, WaitResponse, waitsOf } from './timeline.ts'
 
 export const JobStateSchema = Type.Enum([...jobStates], {
   description:
@@ -126,7 +118,7 @@ function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
 }
 
 /** The timeline parses every saved step, so only a request for one job gets it. */
-export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeline = false): string {
+export function jobJson(store: StoreView, queueName: string, job: Job, timeline: readonly string[] = []): string {
   const { id, state, atMs, group, priority, runs, details } = job
   const { name = null, unique = null, settings, parent, meta } = details
   const queue = store.queues.get(queueName)
@@ -135,7 +127,6 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
   const addedMs = addedMsOf(job)
   const { families } = store.queues
   const messages = messagesOf(job)
-  const timeline = hasTimeline ? timelineOf(families, job) : []
   const failedStep = failedStepOf(job)
   const workflowVersion = workflowVersionOf(job)
   const { held } = runs
@@ -164,7 +155,6 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     ...(details.family !== undefined && { openChildren: openChildrenOf(families, job) }),
     ...(details.waits !== undefined && !hasEnded(job) && { waits: waitsOf(job) }),
     ...(messages.length > 0 && { messages }),
-    ...(timeline.length > 0 && { timeline }),
     ...(workflowVersion !== undefined && { workflowVersion }),
     ...(held && {
       held: {
@@ -183,6 +173,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, hasTimeli
     history,
   } satisfies JobResponse)
   const texts = {
+    timeline: timeline.length === 0 ? undefined : `[${timeline.join(',')}]`,
     progress: meta?.entries.get('progress'),
     meta: meta === null ? undefined : metaJson(meta),
     data: state === 'done' ? queue?.jobs.keptData.of(job) : dataOf(job),

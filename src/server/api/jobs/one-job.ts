@@ -14,6 +14,7 @@ import type { ApiContext } from '../options.ts'
 import { changeProblems, changeStore, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
 import { JobCount } from './job-count.ts'
 import { JobResponse, jobJson, jobNotFound, queueParams } from './job-response.ts'
+import { timelineTexts } from './timeline.ts'
 
 const params = { ...queueParams, id: 'Id of the job' }
 
@@ -46,7 +47,8 @@ export function addOneJob(route: AddRoute, context: ApiContext): void {
       await readStore(context, request)
       const job = await context.jobEnds.wait(queue, id, waitMs, endOf(context, reply.raw))
       if (job === undefined) throw jobNotFound(context.node.store, queue, id)
-      return answerJson(reply, 200, jobJson(context.node.store, queue, job, true))
+      const timeline = await timelineTexts(context.node.store.queues.families, job)
+      return answerJson(reply, 200, jobJson(context.node.store, queue, job, timeline))
     },
   )
 

@@ -1,6 +1,7 @@
 // The steps, waits and messages of a job as people see them, from the records in its meta. Any client can write the
 // meta, so nothing here relies on the form of a record.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type Static, Type } from 'typebox'
 import { prefixes, type Records, type StepError, waitKinds } from '../../../common/workflow.ts'
 import { fieldsOf, parseJson } from '../../json/json.ts'
@@ -16,6 +17,9 @@ import { nullable } from '../http/schemas.ts'
 import { Unread } from '../store/workflow-changes.ts'
 
 type Families = StoreView['queues']['families']
+
+/** About 20 ms of work. A job may have 100,000 steps. */
+const itemsPerTurn = 1000
 
 const Time = Type.String({ format: 'date-time' })
 
@@ -62,8 +66,8 @@ export const TimelineItem = Type.Object(
 export type TimelineItem = Static<typeof TimelineItem>
 
 /** What the job waits for now, the earliest first. */
-export function waitsOf(job: Job): Static<typeof WaitResponse>[] {
-  return (hasEnded(job) ? [] : openWaitsOf(job)).map((wait) => ({
+export function waitsOf(job: Job, most = Number.POSITIVE_INFINITY): Static<typeof WaitResponse>[] {
+  return (hasEnded(job) ? [] : openWaitsOf(job)).slice(0, most).map((wait) => ({
     kind: wait.kind,
     name: wait.name,
     startedAt: timeText(wait.startedMs),
@@ -92,19 +96,26 @@ export function openChildrenOf(families: Families, job: Job): number {
   return open
 }
 
-export function timelineOf(families: Families, job: Job): TimelineItem[] {
+/** Returns the JSON of each item. A long timeline takes several turns of the event loop. */
+export async function timelineTexts(families: Families, job: Job): Promise<readonly string[]> {
   const items = new Map<string, TimelineItem>()
+  let count = 0
   // A later source knows more than an earlier one.
   for (const source of [failedAttempts, announcedChildren, failedSteps, openWaits, outcomes]) {
     for (const item of source(job)) {
       const key = `${item.messages === undefined ? item.kind : 'any'} ${item.name}`
       const earlier = item.state === 'done' && item.kind === 'step' ? undefined : items.get(key)
       items.set(key, { ...earlier, ...item, startedAt: earlier?.startedAt ?? item.startedAt })
+      if (++count % itemsPerTurn === 0) await nextTurn()
     }
   }
-  const all = [...items.values()].map((item) => completed(families, job, item))
-  const timeFor = ({ startedAt, endedAt }: TimelineItem) => Date.parse(startedAt ?? endedAt ?? '') || 0
-  return all.sort((a, b) => timeFor(a) - timeFor(b))
+  const all: { readonly atMs: number; readonly text: string }[] = []
+  for (const item of items.values()) {
+    const atMs = Date.parse(item.startedAt ?? item.endedAt ?? '') || 0
+    all.push({ atMs, text: JSON.stringify(completed(families, job, item)) })
+    if (all.length % itemsPerTurn === 0) await nextTurn()
+  }
+  return all.sort((a, b) => a.atMs - b.atMs).map(({ text }) => text)
 }
 
 function completed(families: Families, job: Job, item: TimelineItem): TimelineItem {
@@ -208,8 +219,9 @@ function anyFieldsOf(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
   }
 }
 
-function recordsOf<Kind extends keyof Records>(job: Job, kind: Kind) {
-  return ofKind(job.details.meta, kind).map(([name, json]) => [name, fieldsOf<Records[Kind]>(parseJson(json))] as const)
+function* recordsOf<Kind extends keyof Records>(job: Job, kind: Kind) {
+  for (const [name, json] of ofKind(job.details.meta, kind))
+    yield [name, fieldsOf<Records[Kind]>(parseJson(json))] as const
 }
 
 function timesOf(ms: unknown): Pick<TimelineItem, 'startedAt' | 'endedAt'> {
