@@ -18,8 +18,8 @@ const boundedLists: Readonly<Record<string, readonly string[]>> = {
   'src/js/bullmq/backend.ts': ['all'],
   'src/js/machine/drafts/array-draft.ts': ['items', 'this.#front.slice(0, Math.min(lacking, maxArguments))'],
   'src/js/testing/twin.ts': ['args.length === 0 ? [now()] : args'],
-  // The fields of an object in the source.
-  'src/server/store/shape.ts': ['names.map(', 'Object.values(fields)'],
+  // The fields and items of a shape in the source.
+  'src/server/store/shape.ts': ['names.map(', 'Object.values(fields)', 'shapes.map('],
 }
 
 interface Source {
