@@ -12,10 +12,15 @@ import type { Service } from '../shared/service.ts'
 import type { Readers } from './readers.ts'
 import type { StoreDigests } from './store-digests.ts'
 
-type Uses = CoreWith<'fail' | 'guard' | 'nextTurn' | 'readLog' | 'schedule' | 'state' | 'store', 'observer' | 'storage'>
+type Uses = CoreWith<
+  'fail' | 'guard' | 'nextTurn' | 'readLog' | 'schedule' | 'state' | 'store',
+  'clock' | 'observer' | 'storage'
+>
 
 /** Applying more entries in one turn would block the event loop for longer than 5 ms. */
 const maxEntriesInTurn = 1000
+/** A small entry can take long, such as new data for a job with 100,000 steps. One batch may bring thousands. */
+const maxTurnMs = 50
 const maxReadBytes = 256 * 1024
 
 interface Neighbours {
@@ -99,8 +104,10 @@ export class StoreApplier {
     this.#postponed = null
     this.#commitIndex = commitIndex
     const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
-    if (isNext && entries.length <= maxEntriesInTurn) this.#apply(entries)
-    else {
+    if (isNext && entries.length <= maxEntriesInTurn) {
+      // What is left waits for the next turn, because the read would begin with it at once.
+      if (!this.#apply(entries)) this.#follow(this.#core.nextTurn())
+    } else {
       if (isNext) this.#backlog = entries
       this.#follow()
     }
@@ -134,11 +141,11 @@ export class StoreApplier {
     return this.#core.state === 'stopped'
   }
 
-  #follow(): void {
+  #follow(after?: Promise<void>): void {
     if (this.#isStopped || this.#isReading || this.#loading !== null) return
     if (this.#core.store.appliedIndex >= this.#commitIndex) return
     this.#isReading = true
-    this.#read().then(
+    this.#read(after).then(
       () => {
         this.#isReading = false
         this.#follow()
@@ -149,8 +156,10 @@ export class StoreApplier {
     )
   }
 
-  async #read(): Promise<void> {
+  async #read(after?: Promise<void>): Promise<void> {
     const generation = this.#generation
+    if (after !== undefined) await after
+    if (this.#isStopped || this.#generation !== generation) return
     while (this.#core.store.appliedIndex < this.#commitIndex) {
       const from = this.#core.store.appliedIndex + 1
       const through = Math.min(this.#commitIndex, from + maxEntriesInTurn - 1)
@@ -183,10 +192,11 @@ export class StoreApplier {
     if (lines.length > 0) this.#core.options.observer.event({ type: 'audit', lines })
   }
 
-  #apply(entries: readonly Entry[]): void {
-    const { store } = this.#core
+  /** Returns false when the time of a turn was too short. The other entries are then in the backlog. */
+  #apply(given: readonly Entry[]): boolean {
+    const { store, options } = this.#core
     const { readers, services, digests, ownResults } = this.#neighbours
-    for (const service of services) service.beforeApply?.(entries)
+    for (const service of services) service.beforeApply?.(given)
     const before = store.appliedIndex
     const applyOne = (entry: Entry) => {
       const result = store.apply(entry)
@@ -194,13 +204,21 @@ export class StoreApplier {
       if (result !== null && 'skippedIndex' in result) ownResults.skipped(result.skippedIndex)
       return result
     }
-    const results = entries.map(applyOne)
+    const untilMs = options.clock.monotonicMs() + maxTurnMs
+    const results: ReturnType<typeof applyOne>[] = []
+    for (const entry of given) {
+      results.push(applyOne(entry))
+      if (entry.kind === 'store' && options.clock.monotonicMs() > untilMs) break
+    }
+    const entries = results.length === given.length ? given : given.slice(0, results.length)
+    if (entries !== given) this.#backlog = [...given.slice(results.length), ...this.#backlog]
     this.#checkVersion()
     this.#tellActions(before)
     this.#core.guard(() => {
       for (const service of services) service.afterApply(entries)
       readers.storeApplied(entries, results)
     })
+    return entries === given
   }
 }
 

@@ -6,7 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Type } from 'typebox'
 import { checked } from '../../../../src/server/api/bodies/exact-body.ts'
 import { timelineTexts } from '../../../../src/server/api/jobs/timeline.ts'
+import { Store } from '../../../../src/server/store/store.ts'
 import { startApi } from '../../../tools/api/running-api.ts'
+import { linesType, startStoreApi } from '../../../tools/api/store-api.ts'
 import { newest } from '../../../tools/store/driven-store.ts'
 
 function withRunningJob() {
@@ -72,4 +74,18 @@ test('the mistake of a list that is too long is looked for only at its start', (
   assert.throws(() => checked(schema, { list }, 'The body'), /must not have more than 2 items/)
   // The quick check reads it, once for the body and once for the field.
   assert.equal(get.mock.callCount(), 2)
+})
+
+test('slow entries of one batch are applied in several turns, and in their order', async (t) => {
+  const { kit, ok } = await startStoreApi(t)
+  const { mock } = t.mock.method(Store.prototype, 'apply')
+  const nowMs = kit.clock.monotonicMs()
+  t.mock.method(kit.clock, 'monotonicMs', () => nowMs + 30 * mock.callCount())
+  const lines = Array.from({ length: 12 }, (_, at) => `{"then":[{"set":"a","value":${at}}]}`)
+  const [{ results }, most] = await mostPerTurn(
+    () => mock.callCount(),
+    () => ok('POST /v1/transactions/batch', lines.join('\n'), linesType),
+  )
+  assert.ok(most <= 4, `${most} entries were applied in one turn`)
+  assert.deepEqual([results.length, (await ok('GET /v1/kv/a')).value], [12, 11])
 })
