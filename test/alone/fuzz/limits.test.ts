@@ -8,7 +8,7 @@ import * as workflow from '../../../src/common/workflow.ts'
 import { limits } from '../../../src/server/store/commands/limits.ts'
 import { kinds, runCase, seedOf } from './limits/cases.ts'
 
-for (const kind of kinds.filter(({ isQuick }) => isQuick))
+for (const kind of kinds.filter(({ cost }) => cost === 'quick'))
   test(`the limits hold for ${kind.about}`, () => runCase(seedOf(kind, testSeed)))
 
 /** The limit of each row of the manual, by the beginning of the row. Null: no request to the store reaches it. */
@@ -24,18 +24,23 @@ const rows: Readonly<Record<string, string | null>> = {
   'Data: A duration': 'durationMs',
   'Names: A key': 'keyBytes',
   'Names: The id, name, group or unique key': 'nameLength',
+  'Names: The name of a step': 'maxStepNameLength',
+  'Names: The name of an entry': 'nameLength',
   'Names: The name of a lock': 'nameLength',
   'Names: The name of a queue or a schedule': 'plainNameLength',
   'Jobs: The meta of one job': 'metaBytes',
   'Jobs: Entries of the meta that one change': 'patchEntries',
   'Jobs: Children in one step': 'children',
   'Jobs: Attempts of a job': 'count',
+  'Jobs: Open waits': 'maxWaits',
   'Jobs: Messages that one `waitForAny` lists': 'maxAwaitedMessages',
   'Jobs: Attempts in the history': 'history',
   'Jobs: Error of a failed attempt': 'errorLength',
+  'Jobs: Reason of a held job': 'maxHoldReasonLength',
   'Jobs: Priority': 'count',
   'Jobs: A rate limit': 'rate',
   'Jobs: [Slots]': 'slots',
+  'Jobs: Jobs that one `takeJobs`': 'itemsPerEntry',
   'Jobs: Running jobs in one session of the TypeScript client': null,
   'Jobs: Result of a job under `raft-sidecar work`': null,
   'A cluster: Members': null,

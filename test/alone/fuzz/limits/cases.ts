@@ -18,38 +18,43 @@ export interface Kind {
   readonly about: string
   /** The names of the product's constants, or those in limits.test.ts. */
   readonly limits: readonly string[]
-  /** Whether `npm test` runs it. Otherwise `npm run test:slow` does. */
-  readonly isQuick: boolean
+  /** `npm test` runs the quick kinds. `npm run test:slow` runs the slow ones, and one of the heavy ones. */
+  readonly cost: 'quick' | 'slow' | 'heavy'
   /** How often the fuzzer draws it. */
   readonly weight: number
   run(trial: Trial): Promise<void>
 }
 
-function ofJob(growth: Growth, about: string, limit: string): readonly Kind[] {
-  const shared = { limits: [limit], isQuick: growth === 'waits' }
+function ofJob(growth: Growth, about: string, limit: string, cost: Kind['cost']): readonly Kind[] {
   return [
-    { ...shared, about, weight: 4, run: (trial) => pushJob(trial, growth) },
-    { ...shared, about: `${about}, across an upgrade`, weight: 2, run: (trial) => inheritJob(trial, growth) },
+    { about, limits: [limit], cost, weight: 4, run: (trial) => pushJob(trial, growth) },
+    {
+      about: `${about}, across an upgrade`,
+      limits: [],
+      cost: cost === 'quick' ? cost : 'heavy',
+      weight: 2,
+      run: (trial) => inheritJob(trial, growth),
+    },
   ]
 }
 
 export const kinds: readonly Kind[] = [
-  { about: 'each field alone', limits: fieldLimits, isQuick: false, weight: 1, run: sendEachField },
-  { about: 'several fields together', limits: [], isQuick: true, weight: 3, run: combineFields },
-  ...ofJob('waits', 'the open waits of a job', 'maxWaits'),
-  ...ofJob('entries', 'the entries of a meta', 'metaEntries'),
-  ...ofJob('bytes', 'the bytes of a meta', 'metaBytes'),
-  ...ofJob('waitBytes', 'the bytes of open waits', 'metaBytes'),
-  { about: 'the bytes of the store', limits: ['storeBytes'], isQuick: true, weight: 4, run: fillStore },
-  { about: 'idempotency keys', limits: ['idempotencyKeys'], isQuick: true, weight: 1, run: fillIdempotencyKeys },
-  { about: 'queues', limits: ['queues'], isQuick: false, weight: 2, run: fillQueues },
-  { about: 'schedules', limits: ['schedules'], isQuick: false, weight: 1, run: fillSchedules },
-  { about: 'sessions', limits: ['sessions'], isQuick: false, weight: 1, run: fillSessions },
-  { about: 'locks', limits: ['claims'], isQuick: false, weight: 1, run: fillLocks },
+  { about: 'each field alone', limits: fieldLimits, cost: 'slow', weight: 1, run: sendEachField },
+  { about: 'several fields together', limits: [], cost: 'quick', weight: 3, run: combineFields },
+  ...ofJob('waits', 'the open waits of a job', 'maxWaits', 'quick'),
+  ...ofJob('entries', 'the entries of a meta', 'metaEntries', 'slow'),
+  ...ofJob('bytes', 'the bytes of a meta', 'metaBytes', 'slow'),
+  ...ofJob('waitBytes', 'the bytes of open waits', 'metaBytes', 'heavy'),
+  { about: 'the bytes of the store', limits: ['storeBytes'], cost: 'quick', weight: 4, run: fillStore },
+  { about: 'idempotency keys', limits: ['idempotencyKeys'], cost: 'quick', weight: 1, run: fillIdempotencyKeys },
+  { about: 'queues', limits: ['queues'], cost: 'slow', weight: 2, run: fillQueues },
+  { about: 'schedules', limits: ['schedules'], cost: 'slow', weight: 1, run: fillSchedules },
+  { about: 'sessions', limits: ['sessions'], cost: 'slow', weight: 1, run: fillSessions },
+  { about: 'locks', limits: ['claims'], cost: 'heavy', weight: 1, run: fillLocks },
   {
     about: 'batches',
     limits: ['batch', 'transactionsPerEntry', 'deletedKeys'],
-    isQuick: false,
+    cost: 'slow',
     weight: 1,
     run: fillBatches,
   },

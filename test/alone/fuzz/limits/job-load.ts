@@ -2,7 +2,7 @@
 //
 // The manual does not say to the byte what an open wait or an escaped name costs. So the bytes have two bounds: the
 // store must refuse a result whose `leastBytes` pass the limit, and accept one whose `mostBytes` stay within it. They
-// are equal for a job without waits whose names need no escapes.
+// are equal for a job without waits and short messages, whose names need no escapes.
 
 import { maxStepNameLength, prefixes } from '../../../../src/common/workflow.ts'
 import type { Job } from '../../../../src/server/store/jobs/job.ts'
@@ -26,6 +26,8 @@ export interface Change {
 const metaOverheadBytes = 256
 /** More than the store keeps for a wait, or for the record that it leaves, apart from their names. */
 const waitOverheadBytes = 512
+/** The end of a job may replace a short message with a mark of up to this size. */
+const markedMessageBytes = 64
 const longestEscapedNameBytes = 6 * maxStepNameLength
 
 export class JobLoad {
@@ -111,7 +113,8 @@ export class JobLoad {
     const escaped = escapedOf(name)
     const restBytes = entryOverheadBytes + memoryOf(json)
     this.#memoryBytes += sign * (restBytes + memoryOf(name))
-    this.#mostBytes += sign * (restBytes + memoryOf(escaped))
+    const markBytes = name.startsWith(prefixes.message) ? Math.max(markedMessageBytes - json.length, 0) : 0
+    this.#mostBytes += sign * (restBytes + memoryOf(escaped) + markBytes)
     this.#storedBytes += sign * (Buffer.byteLength(escaped) + Buffer.byteLength(json))
   }
 

@@ -8,7 +8,8 @@ import { targets } from '../targets.ts'
 
 const inputs = 150
 
-for (const { name } of targets) {
+// limits.test.ts chooses the cases of that target by their cost.
+for (const { name } of targets.filter((target) => target.name !== 'limits')) {
   test(`hostile input does no harm: ${name}`, async () => {
     assert.equal(await main(['--target', name, '--inputs', String(inputs), '--seed', String(testSeed)]), 0)
   })

@@ -1,8 +1,10 @@
-// One case of each kind of `npm run fuzz -- --target limits` that is too slow for `npm test`.
+// The cases of `npm run fuzz -- --target limits` that are too slow for `npm test`. TEST_SEED chooses one heavy kind.
 
 import { test } from 'node:test'
 import { testSeed } from '../../../../scripts/harness/test-seed.ts'
 import { kinds, runCase, seedOf } from '../limits/cases.ts'
 
-for (const kind of kinds.filter(({ isQuick }) => !isQuick))
+const heavy = kinds.filter(({ cost }) => cost === 'heavy')
+
+for (const kind of kinds.filter((one) => one.cost === 'slow' || one === heavy[testSeed % heavy.length]))
   test(`the limits hold for ${kind.about}`, () => runCase(seedOf(kind, testSeed)))
