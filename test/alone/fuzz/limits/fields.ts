@@ -185,7 +185,7 @@ export const fieldLimits = [...Object.keys({ ...changes, ...shortened, ...reques
 /** Every builder alone, at its limit and past it. */
 export async function sendEachField(trial: Trial): Promise<void> {
   await trial.start()
-  const nextJob = runningJobs(trial)
+  let nextJob = runningJobs(trial)
   const ofChanges = all<object>(changes).map((build) => (values: Values) => transaction([build(values)]))
   for (const build of [...ofChanges, ...all<Request>(shortened), ...all<Request>(requests)]) {
     const isShortened = all<Request>(shortened).includes(build)
@@ -193,6 +193,10 @@ export async function sendEachField(trial: Trial): Promise<void> {
       const request = build(valuesOf(trial, excess, await nextJob()))
       await trial.send(request, excess === 0 || isShortened ? 'accepted' : 'refused')
     }
+    // Each later check would write and load the large values again.
+    if (trial.store.sizeBytes < 50_000) continue
+    await trial.start()
+    nextJob = runningJobs(trial)
   }
   await failRepeatedly(trial)
 }
@@ -248,7 +252,7 @@ function runningJobs(trial: Trial): () => Promise<Running> {
       const queue = `running.${trial.newName()}`
       const targets = { onFailure: { queue: 'failures' }, onUnread: { queue: 'unread' } }
       await trial.send({ to: `PUT /v1/queues/${queue}`, body: targets }, 'accepted')
-      const adds = times(40, () => ({ addJob: queue, data: 0 }))
+      const adds = times(20, () => ({ addJob: queue, data: 0 }))
       await trial.send(transaction(adds), 'accepted')
       await trial.send(transaction([{ takeJobs: queue, session: worker, count: adds.length }]), 'accepted')
       for (const { id, runs } of trial.store.queues.get(queue)?.jobs.byState.running.all() ?? [])

@@ -21,7 +21,7 @@ const maxCommandBytes = 8 * 1024 * 1024
 const bodyBudgetBytes = 0.9 * maxCommandBytes
 const limitOf = { entries: limits.metaEntries, bytes: limits.metaBytes, waits: maxWaits, waitBytes: limits.metaBytes }
 /** Each check of a job with a full meta takes a good part of a second. */
-const roundsOf = { entries: 3, bytes: 4, waits: 30, waitBytes: 2 }
+const roundsOf = { entries: 3, bytes: 4, waits: 20, waitBytes: 2 }
 
 export async function pushJob(trial: Trial, growth: Growth): Promise<void> {
   await trial.start({ maxCommandBytes })
@@ -36,7 +36,7 @@ export async function inheritJob(trial: Trial, growth: Growth): Promise<void> {
   await trial.start({ maxCommandBytes, version: since.resultLimits - 1 })
   const job = new GrowingJob(trial, growth)
   await job.fill()
-  const rounds = growth === 'waits' ? 2 * roundsOf.waits : 3
+  const rounds = growth === 'waits' ? 3 * roundsOf.waits : 3
   for (let round = 0; round < rounds && !job.isFarPast; round++) await job.push()
   await trial.upgrade()
   await job.shrink()

@@ -92,7 +92,9 @@ export class Trial {
     return (this.#names++).toString(36)
   }
 
+  /** Begins with an empty store. */
   async start(changed: Partial<NodeSettings> = {}): Promise<void> {
+    await this.close()
     this.settings = { ...defaults, ...changed }
     this.story.push(`start with ${JSON.stringify(this.settings)}`)
     this.#running = await startNode(this.settings)
