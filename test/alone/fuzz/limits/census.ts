@@ -57,7 +57,8 @@ export function censusOf(store: Store, bound: 'least' | 'most'): ReadonlyMap<Mea
     const { id, group, details, runs } = job
     const load = loadOf(job)
     for (const name of [id, group, details.name, details.unique]) note('characters in a name', name?.length)
-    for (const name of load.entries.keys()) if (name.length > limits.nameLength) note('characters in a name', name.length)
+    for (const name of load.entries.keys())
+      if (name.length > limits.nameLength) note('characters in a name', name.length)
     note('entries in a meta', bound === 'least' ? load.entries.size : load.mostEntries)
     note('bytes in a meta and its waits', bound === 'least' ? load.leastBytes : load.mostBytes)
     note('open waits of a job', details.waits?.open.length)

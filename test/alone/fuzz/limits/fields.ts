@@ -72,7 +72,10 @@ const changes = {
     ({ send, stepName }) => ({ ...send, name: stepName }),
     ({ finish, stepName }) => ({ ...finish, waits: [sleep(stepName, '0s')] }),
     ({ finish, stepName }) => ({ ...finish, snooze: '1h', held: { reason: 'r', step: stepName } }),
-    ({ finish, text }) => ({ ...finish, waits: [waitForAny(times(maxAwaitedMessages, () => text(maxStepNameLength)))] }),
+    ({ finish, text }) => ({
+      ...finish,
+      waits: [waitForAny(times(maxAwaitedMessages, () => text(maxStepNameLength)))],
+    }),
   ],
   jsonDepth: [
     ({ trial, deep }) => ({ set: trial.newName(), value: deep }),
@@ -124,7 +127,9 @@ const shortened = {
   maxHoldReasonLength: [
     ({ finish, text }) => transaction([{ ...finish, snooze: '1h', held: { reason: text(maxHoldReasonLength) } }]),
   ],
-  backupFailureLength: [({ text }) => ({ to: 'POST /v1/backups', body: { failure: text(limits.backupFailureLength) } })],
+  backupFailureLength: [
+    ({ text }) => ({ to: 'POST /v1/backups', body: { failure: text(limits.backupFailureLength) } }),
+  ],
 } satisfies Builders<Request>
 
 const configure = (body: object): Request => ({ to: 'PUT /v1/queues/configured', body })

@@ -255,7 +255,9 @@ class GrowingJob {
     const name = textOfLength(this.#character, random.pick([10, maxStepNameLength]), `${this.#trial.newName()}.`)
     const isMessage = random.chance(0.3)
     const withValue = (value: string): Change =>
-      isMessage ? { sendMessage: id, queue, name, value } : { updateJob: id, queue, meta: { [this.#prefix + name]: value } }
+      isMessage
+        ? { sendMessage: id, queue, name, value }
+        : { updateJob: id, queue, meta: { [this.#prefix + name]: value } }
     const costOf = (value: string) =>
       this.#sizeOf(new JobLoad().apply(withValue(value), nowMs), bound) - this.#sizeOf(new JobLoad(), bound)
     const valueBytes = Math.max(Math.floor(sizeBytes) - costOf(''), 0)

@@ -150,7 +150,10 @@ export class Trial {
       const payloads = commands.slice(at, at + perBatch).map(encodeStoreCommand)
       const proposed = payloads.map((payload) => ({ kind: 'store', payload }) as const)
       for (const answer of await this.#node.node.proposeBatch(proposed, 'applied', 60_000))
-        assert('result' in answer && Object(answer.result).ok, `A command within the limits was refused: ${brief(answer)}`)
+        assert(
+          'result' in answer && Object(answer.result).ok,
+          `A command within the limits was refused: ${brief(answer)}`,
+        )
     }
     await this.#check()
   }
