@@ -85,7 +85,9 @@ class GrowingJob {
     const { random } = this.#trial
     await this.#trial.send(transaction([{ addJob: queue, id, data: 0, unique: id, attempts: 1000 }]), 'accepted')
     const limit = limitOf[this.#growth]
-    const goal = limit - random.pick([2, 10, limit / 50, limit / 50].map(Math.ceil)) * (this.#countsBytes ? 2 : 1)
+    // With more room, changes that fit one by one take the job further past the limit under the old rules.
+    const room = random.pick(this.#trial.limitsResults ? [2, 10, limit / 50, limit / 50] : [limit / 50])
+    const goal = limit - Math.ceil(room) * (this.#countsBytes ? 2 : 1)
     // Some of the last bytes may be too few for another entry or wait.
     const nearEnough = goal - { entries: 0, waits: 0, bytes: 5000, waitBytes: 200_000 }[this.#growth]
     while (this.#sizeOf(loadOf(this.#job), 'most') < nearEnough) {
