@@ -38,6 +38,7 @@ export async function inheritJob(trial: Trial, growth: Growth): Promise<void> {
   await job.fill()
   const rounds = growth === 'waits' ? 3 * roundsOf.waits : 3
   for (let round = 0; round < rounds && !job.isFarPast; round++) await job.push()
+  await job.start()
   await trial.upgrade()
   await job.shrink()
   await job.end()
@@ -91,7 +92,7 @@ class GrowingJob {
     // Some of the last bytes may be too few for another entry or wait.
     const nearEnough = goal - { entries: 0, waits: 0, bytes: 5000, waitBytes: 200_000 }[this.#growth]
     while (this.#sizeOf(loadOf(this.#job), 'most') < nearEnough) {
-      if (this.#growsByWaits) await this.#start()
+      if (this.#growsByWaits) await this.start()
       const changes = this.#grow(goal, { bound: 'most', isFilling: true })
       if (!(await this.#trial.send(transaction(changes), this.#expect(changes)))) break
     }
@@ -101,7 +102,7 @@ class GrowingJob {
   async push(): Promise<void> {
     const trial = this.#trial
     const { random } = trial
-    if (this.#runs) await this.#start()
+    if (this.#runs) await this.start()
     if (random.chance(0.4)) await this.#send([{ updateJob: id, queue, ...this.#stir() }])
     const limit = limitOf[this.#growth]
     // The old rules let a job grow far in one step.
@@ -125,7 +126,7 @@ class GrowingJob {
     const trial = this.#trial
     const { random } = trial
     if (random.chance(0.5)) await trial.pass(limits.durationMs)
-    await this.#start()
+    await this.start()
     // New data marks the messages that were read, which takes room.
     if (random.chance(0.2)) {
       const own = [{ job: id, queue, token: this.#job.runs.token }]
@@ -141,7 +142,7 @@ class GrowingJob {
   }
 
   /** "Run now" ends the earliest wait. */
-  async #start(): Promise<void> {
+  async start(): Promise<void> {
     if (this.#job.state === 'running') return
     const wake = this.#job.state === 'delayed' ? [{ updateJob: id, queue, delay: '0s' }] : []
     await this.#trial.send(transaction([...wake, { takeJobs: queue, session: worker, count: 1 }]), 'accepted')
