@@ -64,11 +64,13 @@ export class Runtime {
   close(): void {
     const world = this.#world
     world.applies = () => false
-    for (const socket of this.tcp.sockets) this.afterHistory(socket.process.owner, () => socket.destroy())
-    for (const [owner, run] of this.#endings) {
+    const runIn = (owner: Owner, run: () => void) => {
       world.running = owner
       run()
       drain()
     }
+    for (const [owner, run] of this.#endings) runIn(owner, run)
+    // The loop also visits the sockets that a client opens in place of a closed one.
+    for (const socket of this.tcp.sockets) runIn(socket.process.owner, () => socket.destroy())
   }
 }
