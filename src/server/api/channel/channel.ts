@@ -67,17 +67,18 @@ export class Channel implements Carrier {
   /** Functions that make an answer, by the id of the call, oldest first. */
   readonly #waitingForRoom = new Map<number, () => void>()
   #isAnswerPlanned = false
+  /** After a bug outside a call, the next byte in either direction may not begin a message. */
+  readonly #fail = (error: unknown) => {
+    this.#context.errors.failed('A channel', error)
+    this.socket.destroy()
+  }
 
   constructor(context: ApiContext, socket: Socket, headers: IncomingHttpHeaders, route: Route) {
     this.socket = socket
     this.#context = context
     this.#route = route
     for (const name of channelHeaders) if (headers[name] !== undefined) this.#headers[name] = headers[name]
-    // After a bug outside a call, the next byte may not begin a message.
-    const fail = (error: unknown) => {
-      context.errors.failed('A channel', error)
-      socket.destroy()
-    }
+    const fail = this.#fail
     const timer = setInterval(
       guarded(() => this.#checkTime(), fail),
       checkEveryMs,
@@ -143,14 +144,16 @@ export class Channel implements Carrier {
   #answerSoon(): void {
     if (this.#waitingForRoom.size === 0 || this.#isAnswerPlanned) return
     this.#isAnswerPlanned = true
-    setImmediate(() => {
-      this.#isAnswerPlanned = false
-      for (const [id, answer] of this.#waitingForRoom) {
-        if (!this.#hasRoom) return
-        this.#waitingForRoom.delete(id)
-        answer()
-      }
-    })
+    setImmediate(guarded(() => this.#answerWaiting(), this.#fail))
+  }
+
+  #answerWaiting(): void {
+    this.#isAnswerPlanned = false
+    for (const [id, answer] of this.#waitingForRoom) {
+      if (!this.#hasRoom) return
+      this.#waitingForRoom.delete(id)
+      answer()
+    }
   }
 
   #read(chunk: Buffer): void {
@@ -258,9 +261,11 @@ export class Channel implements Carrier {
     }
   }
 
-  readonly #flushSoon = () => process.nextTick(this.#flush)
+  readonly #flushSoon = () => process.nextTick(this.#flushGuarded)
 
-  readonly #flush = (): void => {
+  readonly #flushGuarded = guarded(() => this.#flush(), this.#fail)
+
+  #flush(): void {
     const text = this.#text
     const written = this.#written
     this.#text = ''
