@@ -12,6 +12,7 @@ import { Store } from '../../../../../src/server/store/store.ts'
 import { entry } from '../../../../tools/entries.ts'
 import { digest, otherOrigin } from '../../../../tools/node/node-kit.ts'
 import { snapshotOf } from '../../../../tools/raft/kit/entries.ts'
+import { commandOf } from '../../../../tools/store/store-kit.ts'
 import { some } from '../../some.ts'
 
 function keyed(index: number): Entry {
@@ -50,6 +51,8 @@ class Bench {
   newest: StoredSnapshot | null = null
   turns = 0
   installed = 0
+  /** The time that each entry seems to take. */
+  entryMs = 0
   readonly failures: unknown[] = []
   /** The index of every entry that was applied, in order. */
   readonly applied: number[] = []
@@ -57,6 +60,7 @@ class Bench {
     state: 'running',
     options: {
       version: 0,
+      clock: { monotonicMs: () => this.appliedIndex * this.entryMs },
       storage: { openSnapshot: async () => this.newest },
       digest,
     },
@@ -102,6 +106,18 @@ test('the next committed entries are applied synchronously', () => {
   const bench = new Bench()
   bench.commit(3, keyedLog(3))
   assert.deepEqual(bench.applied, [1, 2, 3])
+})
+
+test('slow entries are applied in several turns, each once and in order', async () => {
+  const bench = new Bench()
+  const payload = commandOf({ op: 'delete', key: 'k' })
+  bench.log = keyedLog(7).map((one) => ({ ...one, kind: 'store', payload }))
+  bench.entryMs = 30
+  bench.commit(5, bench.log.slice(0, 5))
+  assert.deepEqual(bench.applied, [1, 2])
+  bench.commit(7, bench.log.slice(5))
+  await bench.settle()
+  assert.deepEqual([bench.applied, bench.failures], [[1, 2, 3, 4, 5, 6, 7], []])
 })
 
 test('entries of several commits wait together, and are applied without reading the log', () => {
