@@ -49,6 +49,10 @@ export function diskFailure(attempt: string, cause: unknown): FatalError {
     const remedy = 'Its files belong to another user: give them to the user that runs this process, with `chown`.'
     return new FatalError(exitCodes.configuration, `Cannot ${attempt}: ${reason}. ${remedy}`, { cause })
   }
+  if (hasCode(cause, 'ENOTDIR')) {
+    const remedy = 'A part of this path is a file: set DATA_DIR to a directory.'
+    return new FatalError(exitCodes.configuration, `Cannot ${attempt}: ${reason}. ${remedy}`, { cause })
+  }
   const consequence = isDiskFull(cause)
     ? 'Free some disk space, and start again.'
     : 'The process must stop: only the next start can tell what the disk holds.'

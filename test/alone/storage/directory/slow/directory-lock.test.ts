@@ -45,6 +45,13 @@ async function rewriteOwner(directory: string, change: object): Promise<void> {
   await writeFile(path, JSON.stringify({ ...owner, ...change }))
 }
 
+test('a file in place of the directory is a wrong setting, and no failure of the disk', async (t) => {
+  const file = `${await temporaryDirectory(t)}/file`
+  await writeFile(file, '')
+  for (const path of [file, `${file}/below`])
+    await assert.rejects(lockDirectory(path, untouched), { exitCode: exitCodes.configuration, message: /DATA_DIR/ })
+})
+
 test('a directory is created, and its lock has one holder until it is released', async (t) => {
   const directory = `${await temporaryDirectory(t)}/new`
   for (let round = 0; round < 3; round++) {
