@@ -2,7 +2,7 @@
 // a message is shown only if its words come from this program or from the engine.
 
 import { readFileSync } from 'node:fs'
-import type { WatchingPart } from '../node/shared/broken-parts.ts'
+import { type WatchingPart, watchingParts } from '../node/shared/broken-parts.ts'
 import type { Logger } from './logger.ts'
 
 /** Messages of V8. The group is a name, which is data if the code computes it. */
@@ -39,8 +39,10 @@ export function describeBug(error: unknown, isTrusted = false): BugReport {
 function isOwnText(message: string, frames: readonly string[]): boolean {
   const match = engineMessages.map((pattern) => pattern.exec(message)).find((found) => found !== null)
   const text = match ? (match[1] ?? '') : message
+  // A short key of a user is likely to be a word of some comment, so a property must appear as one.
+  const wanted = match && message.startsWith('Cannot') ? `.${text}` : text
   const files = new Set(frames.flatMap((line) => fileOfFrame.exec(line)?.[1] ?? []))
-  return text === '' || [...files].some((file) => sourceOf(file).includes(text))
+  return text === '' || [...files].some((file) => sourceOf(file).includes(wanted))
 }
 
 function sourceOf(file: string): string {
@@ -65,7 +67,7 @@ export function brokenPartLog(logger: Logger, monotonicMs: () => number) {
       const { summary, stack } = describeBug(error)
       logger.error(
         { event: 'part-broken', part, count, stack },
-        `The node continues, but a bug breaks its part ${part}: ${summary}`,
+        `The node continues, but a bug breaks ${watchingParts[part]}: ${summary}`,
       )
     } catch {
       // The logger itself may be what is broken. The status still names the part.

@@ -40,6 +40,14 @@ test('a message that may quote data is left out, and the stack stays', () => {
   assert.ok(!lineAfter(() => raise(secret)).includes(secret))
 })
 
+test('a key is left out even if the program has that word', () => {
+  const key = String('quote')
+  assert.doesNotMatch(
+    lineAfter(() => nothing[key]),
+    /reading/,
+  )
+})
+
 test('a message whose words come from the program or the engine is shown', () => {
   assert.match(
     lineAfter(() => nothing.someField),
