@@ -86,7 +86,8 @@ class Hasher {
   }
 
   #ofField(name: string, value: unknown): number {
-    if (value === undefined) return 0
+    // `surplusBytes` follows from the entries of a meta, and a snapshot does not hold it.
+    if (value === undefined || name === 'surplusBytes') return 0
     this.work += workOfValue
     let field = this.#fields.get(name)
     if (field === undefined) {
