@@ -17,7 +17,7 @@ import type { Proposals } from '../writes/proposals.ts'
 import type { Routing } from '../writes/routing.ts'
 
 type Uses = CoreWith<
-  'configurations' | 'connectedMembers' | 'guard' | 'raft' | 'schedule' | 'state' | 'store',
+  'brokenParts' | 'configurations' | 'connectedMembers' | 'guard' | 'raft' | 'schedule' | 'state' | 'store',
   'clock' | 'delivery' | 'listener' | 'observer' | 'storage' | 'transport'
 >
 
@@ -238,8 +238,11 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   answered(attempt: DeliveryAttempt): void {
     const { clock, listener, observer } = this.#core.options
     const { outcome, durationMs, error, commands } = attempt
-    this.deliveries.add(attempt, clock.unixMs())
-    if (outcome !== 'elsewhere') this.#symptoms.delivered(error)
+    const remember = () => {
+      this.deliveries.add(attempt, clock.unixMs())
+      if (outcome !== 'elsewhere') this.#symptoms.delivered(error)
+    }
+    this.#core.brokenParts.run(listener ? 'status.listener' : 'status.application', remember, 'answered')
     observer.event({ type: 'answered', outcome, durationMs })
     if (listener && outcome === 'applied') observer.event({ type: 'applied', commands })
   }

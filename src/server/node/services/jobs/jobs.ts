@@ -33,10 +33,10 @@ export class Jobs implements Service {
   }
 
   beforeApply(entries: readonly Entry[]): void {
-    const { queues } = this.#core.store
-    this.history.applying(entries[0]?.timestampMs ?? 0)
-    queues.observer = this.#observer
-    this.watchers.record(queues)
+    const { brokenParts, store } = this.#core
+    brokenParts.run('history', () => this.history.applying(entries[0]?.timestampMs ?? 0), 'applying')
+    store.queues.observer = this.#observer
+    this.watchers.record(store.queues)
   }
 
   afterApply(): void {
@@ -44,6 +44,6 @@ export class Jobs implements Service {
   }
 
   storeReplaced(): void {
-    this.history.restart()
+    this.#core.brokenParts.run('history', () => this.history.restart(), 'applying')
   }
 }
