@@ -282,7 +282,8 @@ export const problemNames = [
   /**
    * A bug in raft-sidecar breaks a part that only watches: a part of the status, the metrics or the logging. The node
    * continues, and its data is not affected. A broken part of the status is empty, so other problems may be missing.
-   * `status` then exits with 1. `/readyz` and `--safe-to-stop` say no only if they need that part.
+   * `status` then exits with 1, except with `--wait`, so that you can deploy a fix. `/readyz` and `--safe-to-stop` say
+   * no only if they need that part.
    *
    * Report the bug, with the lines `part-broken` from the node's log. They hold the stack. If the report to the other
    * members is broken, those members get none, and may blame the connection.

@@ -362,7 +362,7 @@ function patchOf(
   if (patch.length <= limits.patchEntries) return patch
   throw new Refusal(
     'meta-too-large',
-    `\`meta\` has more than ${limits.patchEntries} entries: set them in several changes, or put more into each.`,
+    `\`meta\` and \`deleteMeta\` together have more than ${limits.patchEntries} entries: use several changes, or fewer and larger entries.`,
   )
 }
 

@@ -187,7 +187,7 @@ export class Proposals implements Duty {
     const isGone = isCurrent && first !== null && first.index <= store.appliedIndex && !firstWithKey(key, first, store)
     // Without the record of the first command, this node cannot tell whether it was the same command.
     if ((first === null || isGone) && key !== null && store.isNumbered(key)) {
-      const sentence = `Cannot propose under the key ${key}: its number is below the floor of a later request, or belongs to another command. An earlier copy may have taken effect`
+      const sentence = `Cannot propose under the key ${key}: a later request has retired its number, or it belongs to another command. An earlier copy may have taken effect, so check that before you use a new key`
       this.#outcomes.fail(pending, 'idempotency-key-reused', 'unknown', sentence)
     } else if (first === null) {
       const sentence = `Cannot propose under the key ${key}: it belongs to another command. Use a new key`
