@@ -182,6 +182,12 @@ export const StoreStatus = Type.Object(
       ),
     ),
     evictedAttempts: added(Type.Integer({ description: 'Attempts that have given their slot to a lead' })),
+    namedQueues: Type.Optional(
+      Type.Integer({
+        description:
+          'Queues that do not exist now, but that a schedule, `onFailure` or `onUnread` names. They count towards the limit of queues',
+      }),
+    ),
     largestMeta: Type.Optional(
       Type.Object(
         { entries: MetaUsage, bytes: MetaUsage },

@@ -213,6 +213,7 @@ export class Status implements Duty {
       this.#neighbours.scheduleWatch.describe(schedules, nowMs, unixMs),
     )
     const circumstances = { unixMs, beginningIndex: beginning.index }
+    const { onlyNamed: namedQueues } = queues
     return {
       keys: size,
       sizeBytes,
@@ -222,6 +223,7 @@ export class Status implements Duty {
       ...(brokenParts.run('status.store', () => describeRoom(queues.room, unixMs)) ?? {
         evictedAttempts: queues.room.evictions,
       }),
+      ...(namedQueues > 0 && { namedQueues }),
       ...brokenParts.run('status.store', () => describeLargestMeta(queues.all())),
       shortKeyWindowMs: brokenParts.run('status.store', () => shortKeyWindowMs(store, unixMs)) ?? null,
       timeAheadMs: Math.max(Math.round(now.timestampMs - unixMs), 0),

@@ -17,7 +17,7 @@ export function outgrowsLimits(before: Details, after: Details): boolean {
   return measures.some((measure) => load[measure] > most[measure] && load[measure] > loadOf(before)[measure])
 }
 
-function loadOf({ meta, waits }: Details): Readonly<Record<keyof typeof most, number>> {
+export function loadOf({ meta, waits }: Details): Readonly<Record<keyof typeof most, number>> {
   const open = waits?.open ?? []
   let bytes = meta === null ? metaOverheadBytes : meta.bytes + meta.surplusBytes
   if (waits !== undefined) bytes += waitsBytes(waits)

@@ -11,7 +11,7 @@ import { byDueTime, HeldJobs, isHeld } from './holds.ts'
 import { countJob, hasEnded, isPausing, isSuspect, type Job } from './job.ts'
 import { JobIndex } from './job-index.ts'
 import { KeptData } from './kept-data.ts'
-import { isLarge, type Meta } from './meta.ts'
+import { isLarge } from './meta.ts'
 import { byPriority, placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
@@ -44,8 +44,8 @@ export class JobTable {
     (a, b) => ownEndMs(a, 'keepMs') - ownEndMs(b, 'keepMs') || a.sequence - b.sequence,
   )
   readonly failures = new Ordered<Job, JobPlace>(byTime)
-  /** The meta of each unfinished job for which it `isLarge`, by the id of the job. Only the status reads it. */
-  readonly largeMeta = new Map<string, Meta>()
+  /** The ids of the unfinished jobs whose meta `isLarge`. Only the status reads it. */
+  readonly withLargeMeta = new Set<string>()
   readonly held = new HeldJobs()
   readonly versions = new OpenVersions()
   readonly keptData: KeptData
@@ -142,7 +142,7 @@ export class JobTable {
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
       this.held.count(old, -1)
-      if (old.details.meta !== null && isLarge(old.details.meta)) this.largeMeta.delete(old.id)
+      if (old.details.meta !== null && isLarge(old.details.meta)) this.withLargeMeta.delete(old.id)
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
     this.#byId.replace(old, next)
@@ -157,7 +157,7 @@ export class JobTable {
       this.#size++
       this.held.count(next, 1)
       const { meta } = next.details
-      if (meta !== null && isLarge(meta) && !hasEnded(next)) this.largeMeta.set(next.id, meta)
+      if (meta !== null && isLarge(meta) && !hasEnded(next)) this.withLargeMeta.add(next.id)
     }
     const nextGroup = next === null ? group : next.group
     if (group !== null) this.groups.replace(group, old, nextGroup === group ? next : null)

@@ -8,6 +8,10 @@ import type { Job } from './job.ts'
 export class QueueNames {
   readonly #uses = new Map<string, number>()
 
+  get size(): number {
+    return this.#uses.size
+  }
+
   /** `sign` is 1 for a new use of the name, and -1 when that use ends. */
   count(name: string | undefined, sign: number): void {
     if (name === undefined) return

@@ -78,6 +78,11 @@ export class Queues implements Shared {
     return this.#sorted
   }
 
+  /** The number of queues that count against the limit, although they do not exist now. */
+  get onlyNamed(): number {
+    return this.names.size - this.#byName.size
+  }
+
   hasRoomFor(name: string): boolean {
     if (this.#store.version >= since.resultLimits) return this.names.hasRoomFor(name)
     return this.#byName.size < limits.queues || this.#byName.has(name)

@@ -224,6 +224,7 @@ test('a queue to which the store may add a job counts as long as it is named, al
     assert.deepEqual(kit.run({ op: 'work', queue: 'y', session: 's', slots: 1 }), refused('too-many-queues'))
     const { queues } = await storeFrom(await textOf(kit.store), kit.index)
     assert.deepEqual([queues.hasRoomFor('x'), queues.hasRoomFor('y')], [true, false])
+    assert.equal(queues.onlyNamed, 1)
     forget()
     assert.ok(kit.store.queues.hasRoomFor('y'))
   }

@@ -1,5 +1,6 @@
 // The unfinished jobs that are nearest to the limits of a job's meta.
 
+import { loadOf } from '../../../store/jobs/job-limits.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
 import type { StoreStatus } from '../../contract.ts'
 
@@ -7,11 +8,13 @@ export function describeLargestMeta(queues: readonly Pick<Queue, 'name' | 'jobs'
   let entries = { queue: '', id: '', used: 0 }
   let bytes = entries
   for (const { name: queue, jobs } of queues) {
-    for (const [id, meta] of jobs.largeMeta) {
+    for (const id of jobs.withLargeMeta) {
+      const job = jobs.get(id)
       // The deletion of its queue has not reached the job yet.
-      if (jobs.get(id) === undefined) continue
-      if (meta.entries.size > entries.used) entries = { queue, id, used: meta.entries.size }
-      if (meta.bytes > bytes.used) bytes = { queue, id, used: meta.bytes }
+      if (job === undefined) continue
+      const load = loadOf(job.details)
+      if (load.entries > entries.used) entries = { queue, id, used: load.entries }
+      if (load.bytes > bytes.used) bytes = { queue, id, used: load.bytes }
     }
   }
   return bytes.used === 0 ? {} : { largestMeta: { entries, bytes } }

@@ -39,8 +39,8 @@ export const watchedLimits: readonly Limit[] = [
     holder: 'The cluster',
     unit: 'queues',
     remedy:
-      'Empty queues count too. Find unused ones with `raft-sidecar queues`, and stop their workers and schedules. `raft-sidecar delete-queue` deletes one with its jobs and kept ids.',
-    read: ({ store }) => ({ used: store.queues.length, max: limits.queues }),
+      'Empty queues count too, and so do those that only a schedule, `onFailure` or `onUnread` names. Find unused ones with `raft-sidecar queues`, and stop their workers and schedules. `raft-sidecar delete-queue` deletes one with its jobs and kept ids.',
+    read: ({ store }) => ({ used: store.queues.length + (store.namedQueues ?? 0), max: limits.queues }),
   },
   {
     name: 'schedules',

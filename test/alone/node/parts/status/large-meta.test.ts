@@ -28,7 +28,19 @@ test('the status names the largest job until it ends or shrinks, and then the ne
   fill(kit, 'a', 0)
   assert.equal(named(), 'c')
   kit.run({ op: 'delete-queue', queue: 'q' })
-  assert.deepEqual([named(), kit.store.queues.get('q')?.jobs.largeMeta.size], [undefined, 0])
+  assert.deepEqual([named(), kit.store.queues.get('q')?.jobs.withLargeMeta.size], [undefined, 0])
+})
+
+test('open waits count in the status, as they do for the limit', () => {
+  const kit = newest('s')
+  kit.work('s', 1)
+  const id = kit.add('a')
+  fill(kit, id, 0.2)
+  const before = statusOf(kit).store.largestMeta ?? assert.fail()
+  kit.finish(id, 'snoozed', { waits: [{ kind: 'sleep', name: 'nap', durationMs: 1000 }] })
+  const after = statusOf(kit).store.largestMeta ?? assert.fail()
+  assert.equal(after.entries.used, before.entries.used + 1)
+  assert.ok(after.bytes.used > before.bytes.used)
 })
 
 test('each limit warns of its own job, whose id needs a token', () => {

@@ -29,7 +29,7 @@ const ofJob = (entries: number, bytes: number) =>
 const problemsOf = ([status, api]: Sources) => storeProblems(status, settings.heapLimitBytes, api)
 
 const cases: Record<string, readonly [max: number, at: (used: number) => Sources]> = {
-  queues: [1000, (used) => ofStore({ queues: names(used).map((name) => queue(name, {})) })],
+  queues: [1000, (used) => ofStore({ queues: names(used - 5).map((name) => queue(name, {})), namedQueues: 5 })],
   schedules: [10_000, (count) => ofStore({ schedules: { ...store.schedules, count } })],
   sessions: [20_000, (sessions) => ofStore({ sessions })],
   locks: [200_000, (used) => ofStore({ locks: { held: used - 5, awaited: 5 } })],
