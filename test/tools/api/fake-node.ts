@@ -20,6 +20,7 @@ import type {
   SkippedCommand,
   SnapshotView,
 } from '../../../src/server/node/contract.ts'
+import { JobHistory } from '../../../src/server/node/services/jobs/job-history.ts'
 import { encodeSet, encodeStoreCommand } from '../../../src/server/store/command.ts'
 import { Store } from '../../../src/server/store/store.ts'
 import { Tables } from '../../../src/server/store/tables.ts'
@@ -63,6 +64,7 @@ interface Waiter {
 export class FakeNode implements Node {
   readonly beginningIndex = 0
   readonly id = 'n1'
+  readonly jobHistory = new JobHistory(Date.now)
   readonly proposals: { readonly command: NewCommand; readonly timeoutMs: number }[] = []
   readonly batches: { readonly commands: readonly NewCommand[]; readonly wait: string; readonly timeoutMs: number }[] =
     []
