@@ -33,13 +33,13 @@ export class Machine implements Workload {
 
   start(program: Program): void {
     const { sidecars, plan } = this.#setting
-    const { release, owner, report } = program
+    const { release, owner } = program
     const member = program.member as Member
     const starting = bankOf(release, release === this.#faultyRelease).start({
       url: sidecars.apiUrlOf(member),
       port: sidecars.appPortOf(member),
       label: owner.name,
-      onError: report,
+      onError: (error) => this.#report(program, error),
       ...(plan.secrets.length > 0 && { secret: plan.secrets }),
     })
     program.closeLast(async () => {
@@ -56,6 +56,25 @@ export class Machine implements Workload {
       program.repeat('reads the bank', 1500, () => this.#read(program, instance))
       void this.#watch(program, instance)
     })
+  }
+
+  /**
+   * A deployment may come before the first command. The newer release then begins the state with its version, and an
+   * older one must refuse it until it is replaced.
+   */
+  #report(program: Program, error: unknown): void {
+    const version = Number(/The machine has version (\d+), and this release knows only/.exec(String(error))?.[1])
+    if (!(version > program.release && version === this.#firstVersion())) program.report(error)
+  }
+
+  #firstVersion(): number | undefined {
+    const { site } = this.#setting
+    for (const member of site.members) member.tellCommitIndex()
+    for (let index = 1; index <= site.invariants.commitIndex; index++) {
+      const { machine, version } = Object(this.#setting.commandAt(index))
+      if (machine === 'begin') return version
+    }
+    return undefined
   }
 
   async #transfer(program: Program, instance: Instance): Promise<void> {
@@ -112,7 +131,7 @@ export class Machine implements Workload {
       try {
         for await (const count of instance.watch(({ transfers }) => transfers.size)) own.watched = count
       } catch (error) {
-        program.report(error)
+        this.#report(program, error)
       }
       await program.sleep(1000)
     }
