@@ -2,7 +2,7 @@
 // seconds around midnight, and the clocks jump over the rest.
 
 import assert from 'node:assert/strict'
-import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { clusterVersions, newestVersion } from '../../../src/common/cluster-version.ts'
 import { signed } from '../../../src/server/store/audit/signature.ts'
 import { storeCommand } from '../coordination/stage.ts'
 import type { Member } from '../member.ts'
@@ -21,7 +21,8 @@ const keepMs = 23 * hourMs
 
 /** Takes the first seed from this one on with which the nodes begin with the previous release. */
 export function yearProfile(seed: number): Profile {
-  const rollout = new Rollout(new Random(seed, 'rollout'), true, false, true)
+  const earlier = clusterVersions.filter((version) => version < newestVersion)
+  const rollout = new Rollout(new Random(seed, 'rollout'), { earlier, mayReturn: false, isBrisk: true })
   if (rollout.versionOf('n1') !== newestVersion - 1) return yearProfile(seed + 1)
   const calm = calmProfile(3)
   const machine = { deterministic: true, digest: true, firstRelease: 1, isUpgraded: true }
