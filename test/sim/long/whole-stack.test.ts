@@ -9,9 +9,12 @@ import { assertRepeated, runKept } from '../kit.ts'
 import { drawPlan, receivers } from '../whole/plan.ts'
 
 const candidates = chooseSeeds({ from: testSeed, count: 200, only: ['whole-stack'] })
-/** One seed for each receiver. */
-const repeated = receivers.map((wanted) => candidates.find((seed) => drawPlan(seed).receiver === wanted) as number)
-const others = candidates.filter((seed) => !repeated.includes(seed)).slice(0, 12)
+/** In this history, a node stops with many idle connections, which Node.js closes in no fixed order. */
+const closesConnections = 105_518_402
+const withReceiver = (wanted: string) =>
+  candidates.find((seed) => seed !== closesConnections && drawPlan(seed).receiver === wanted) as number
+const repeated = [closesConnections, ...receivers.map(withReceiver)]
+const others = candidates.filter((seed) => !repeated.includes(seed)).slice(0, 10)
 const histories = runKept([...repeated, ...others, ...repeated.toReversed()])
 
 test('whole-stack histories keep every invariant', async () => {

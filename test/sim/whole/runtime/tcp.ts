@@ -74,6 +74,7 @@ export class Tcp {
     process.nextTick(() => {
       listener.emit('listening')
       stopRealTimer(listener)
+      orderConnections(listener)
     })
   }
 
@@ -119,7 +120,19 @@ export function serveHttp(port: number, handle: RequestListener): Server {
  * has no effect in a history. The timer cannot fire during one, but would keep the server in memory.
  */
 function stopRealTimer(server: Server): void {
-  const key = Object.getOwnPropertySymbols(server).find(({ description }) => description?.includes('CheckingInterval'))
-  const timer: NodeJS.Timeout = Reflect.get(server, key ?? '')
-  timer.close()
+  hiddenField<NodeJS.Timeout>(server, /CheckingInterval/).close()
+}
+
+/** A server of node:http closes its connections in the order of their addresses in memory, which differ in each run. */
+function orderConnections(server: Server): void {
+  const list = hiddenField<Record<'all' | 'idle', () => { socket: SimSocket }[]>>(server, /\.connections$/)
+  for (const name of ['all', 'idle'] as const) {
+    const unordered = list[name].bind(list)
+    list[name] = () => unordered().sort((a, b) => Number(a.socket.remotePort) - Number(b.socket.remotePort))
+  }
+}
+
+function hiddenField<Value>(server: Server, name: RegExp): Value {
+  const key = Object.getOwnPropertySymbols(server).find(({ description = '' }) => name.test(description))
+  return Reflect.get(server, key ?? '')
 }
