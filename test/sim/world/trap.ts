@@ -54,6 +54,19 @@ export function withTrap<T>(reached: (what: string) => void, run: () => T, given
   }
 }
 
+/** For the simulator's own output. Node.js writes to a file with `fs.writeSync`. */
+export function outsideTrap(run: () => void): void {
+  const before = { report, standIns }
+  report = null
+  standIns = {}
+  try {
+    run()
+  } finally {
+    report = before.report
+    standIns = before.standIns
+  }
+}
+
 /** Call it before you load code that keeps a real function in a variable. The trap would not see its calls. */
 export function installTrap(): void {
   if (isInstalled) return
