@@ -115,8 +115,8 @@ export const excusedOutcomes = {
     guarantees: ['In such a cluster, reads can stop with the writes when no follower can save a write'],
   },
   'absent founder': {
-    files: ['clusters/history.ts'],
-    what: 'No cluster need be founded while one of its first machines stays down.',
+    files: ['clusters/history.ts', 'whole/history.ts'],
+    what: 'No cluster need be founded, or offer jobs and locks, while one of its first machines stays down.',
     guarantees: ['A new cluster needs every node in `MEMBERS`.'],
   },
   'two founders': {
