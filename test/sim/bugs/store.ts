@@ -156,12 +156,16 @@ export const storeBugs: readonly PlantedBug[] = [
       'this.#tables',
     ),
     // Schedules
-    bug(
-      'due time follows the deletion of its schedule',
-      'server/store/command.ts',
-      " || command?.op === 'unschedule'",
-      '',
-    ),
+    {
+      ...bug(
+        'due time follows the deletion of its schedule',
+        'server/store/command.ts',
+        " || command?.op === 'unschedule'",
+        '',
+      ),
+      directed:
+        'test/alone/node/whole/time/scheduler.test.ts: no command follows the deletion of its schedule, while other schedules run',
+    },
     bug(
       'due times begin again with the same definition',
       'server/store/schedules.ts',
