@@ -19,7 +19,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'The log can outgrow its limit while a snapshot is impossible or postponed, or while a listener lacks a command.',
   ],
   Availability: [
-    'A new cluster needs every node in `MEMBERS`. It may not start while two machines have the same `NODE_ID`.',
+    'A new cluster needs every node in `MEMBERS`. It may not start while two machines have the same `NODE_ID`. Jobs and locks work only after one leader has reached all of those nodes.',
     'After a power cut, the election waits for one voter more than a majority, or for 30 seconds (`BOOT_WAIT_MS`).',
     'A member that has left can return only through a machine that it knew, or one in `JOIN`.',
     'An upgrade does not wait for a member that has left or was removed. If its node still has the earlier release afterwards, it exits.',

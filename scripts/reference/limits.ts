@@ -78,7 +78,7 @@ export function limitsPage(): string {
       ['Priority', `from -${number(limits.count)} to ${number(limits.count)}`],
       ['A rate limit', `${number(limits.rate)} jobs per period`],
       ['[Slots](../concepts.md#slot) of one worker', number(limits.slots)],
-      ['Jobs that one `takeJobs` asks for', number(limits.itemsPerEntry)],
+      ['Jobs that one change of a transaction takes with `takeJobs`', number(limits.itemsPerEntry)],
       [
         'Running jobs in one session of the TypeScript client',
         `about ${number(runningJobs)}, if they have the longest ids`,
@@ -89,7 +89,7 @@ export function limitsPage(): string {
       ['Members', number(maxMembers)],
       ['Founding members, in `MEMBERS`', number(maxFounders)],
       ['Voters', number(Math.max(...voterLimits))],
-      ['Queues, including those that a schedule, `onFailure` or `onUnread` names', number(limits.queues)],
+      ['Queues', `${number(limits.queues)}, including those that a schedule, \`onFailure\` or \`onUnread\` names`],
       ['Schedules', number(limits.schedules)],
       ['[Sessions](../concepts.md#session)', number(limits.sessions)],
       ['Holders of locks and their waiters, together', number(limits.claims)],
