@@ -71,7 +71,7 @@ export class ProcessEnding {
     logger.info({ event: 'stopped', signal, exitCode }, `${signal}: stopped during the start`)
     // The kernel drops a signal to the first process of a container, unless that process handles it.
     if (process.pid === 1) process.exit(exitCode)
-    // To systemd, a death by this signal is no failure, but the same number as an exit code is.
+    // The process ends by the signal itself, because systemd would count the exit code as a failure.
     logger.flush()
     process.off(signal, this.#endStart)
     process.kill(process.pid, signal)

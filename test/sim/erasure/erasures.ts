@@ -1,4 +1,4 @@
-// An operator who erases, and the check of what the answers promise. Once an answer has cleared a member, no file of
+// Requests erasures, and checks what their answers promise. Once an answer has cleared a member, no file of
 // that member may hold a mark that was deleted before the erasure. A complete erasure also clears all later members.
 
 import { since } from '../../../src/common/cluster-version.ts'

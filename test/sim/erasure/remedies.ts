@@ -1,5 +1,5 @@
-// An operator who applies the remedies that an erasure names. No member with an intact disk is removed, so each of them
-// must complete the erasure.
+// The simulated operator follows the advice of an incomplete erasure. It never removes a member with an intact disk, so
+// each such member must complete the erasure.
 
 import { newestVersion, since } from '../../../src/common/cluster-version.ts'
 import { MembershipError } from '../../../src/server/base/errors.ts'

@@ -17,7 +17,7 @@ export const watchingParts = {
   report: 'the report to the other members',
   metrics: 'the metrics',
   events: 'the logging of events',
-  audit: 'the logging of who did what',
+  audit: 'the audit lines of the log',
   history: 'the history of activity and jobs',
 } as const
 export type WatchingPart = keyof typeof watchingParts
