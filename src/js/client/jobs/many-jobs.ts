@@ -5,6 +5,7 @@ import type { JobResponse } from '../../../server/api/jobs/job-response.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs } from '../calls/caller.ts'
 import { type PageOptions, paged, read } from '../calls/pages.ts'
 import { type ApiRequest, requestOf, retried } from '../calls/request.ts'
+import { nowMs } from '../clock.ts'
 import { SidecarError } from '../error.ts'
 import type { ReadOptions } from '../key-value.ts'
 
@@ -101,23 +102,32 @@ const filters = {
 
 /** `path` is that of the queue's jobs. */
 export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs<Data, Result> {
-  /** A search may take longer than an ordinary attempt, and a repeat would begin it again. So it gets all the time. */
-  function attempt(request: ApiRequest, options?: CallOptions) {
-    const attemptMs = Math.min(Math.max(Math.round(options?.timeoutMs ?? defaultTimeoutMs), 100), 60_000)
-    return caller.attempt(request, attemptMs, options?.signal)
+  /**
+   * A search may take longer than an ordinary attempt, and a repeat would begin it again. So each attempt gets all the
+   * time that the call has left.
+   */
+  function attemptsOf(request: ApiRequest, options?: CallOptions) {
+    let firstMs: number | undefined
+    return () => {
+      const atMs = nowMs()
+      firstMs ??= atMs
+      const leftMs = (options?.timeoutMs ?? defaultTimeoutMs) - (atMs - firstMs)
+      return caller.attempt(request, Math.min(Math.max(Math.round(leftMs), 100), 60_000), options?.signal)
+    }
   }
 
   async function readPage(request: ApiRequest, more: ApiRequest['query'], options?: CallOptions): Promise<Page> {
     const whole = { ...request, query: { ...request.query, ...more } }
-    return (await caller.repeat(options, () => attempt(whole, options))) as Page
+    return (await caller.repeat(options, attemptsOf(whole, options))) as Page
   }
 
   /** These requests take no idempotency key. A repeat could hit jobs that came after the first one. */
   async function change(name: string, target: string, options: ChangeJobsOptions | undefined): Promise<JobCount> {
     refuseMissingValues(name, options)
     const request = requestOf(name, target, withTimeTexts(options), { ...retried, ...filters })
+    const attempt = attemptsOf(request, options)
     const answer = await caller.repeat(options, () =>
-      attempt(request, options).catch((error) => {
+      attempt().catch((error) => {
         if (error instanceof SidecarError && (error.outcome ?? 'not_applied') !== 'not_applied') return error
         throw error
       }),
