@@ -78,7 +78,7 @@ export function limitsPage(): string {
       ['Priority', `from -${number(limits.count)} to ${number(limits.count)}`],
       ['A rate limit', `${number(limits.rate)} jobs per period`],
       ['[Slots](../concepts.md#slot) of one worker', number(limits.slots)],
-      ['Jobs that one change of a transaction takes with `takeJobs`', number(limits.itemsPerEntry)],
+      ['Jobs that one `takeJobs` asks for', number(limits.itemsPerEntry)],
       [
         'Running jobs in one session of the TypeScript client',
         `about ${number(runningJobs)}, if they have the longest ids`,
