@@ -16,7 +16,7 @@ import {
   sidecarUrl,
   tokenOfServiceAt,
 } from '../server/config/config.ts'
-import type { Asked } from '../server/founding/others.ts'
+import type { Asked } from '../server/recovery/others.ts'
 import { usageError } from './failure.ts'
 import { parseApi } from './input.ts'
 import { openOutput, type Write } from './output.ts'

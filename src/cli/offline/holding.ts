@@ -2,10 +2,10 @@
 
 import { rmdir } from 'node:fs/promises'
 import type { FatalError } from '../../server/base/errors.ts'
+import { nextOldName } from '../../server/recovery/old-directories.ts'
+import { filesOfNode, type HeldDirectory, rollBack } from '../../server/recovery/replace-files.ts'
 import { diskFailure } from '../../server/storage/damage.ts'
 import { lockDirectory } from '../../server/storage/directory/directory-lock.ts'
-import { nextOldName } from '../../server/storage/directory/old-directories.ts'
-import { filesOfNode, type HeldDirectory, rollBack } from '../../server/storage/directory/replace-files.ts'
 import { giveToOwner, nodeDisk } from '../../server/storage/disk/node-disk.ts'
 
 export interface Replacement extends HeldDirectory {

@@ -3,8 +3,8 @@
 
 import { randomBytes } from 'node:crypto'
 import type { EntryId } from '../../server/raft/entry.ts'
-import { type HeldDirectory, replaceFiles } from '../../server/storage/directory/replace-files.ts'
-import { type RestoreOptions, restoreDirectory } from '../../server/storage/directory/restore-directory.ts'
+import { type RestoreOptions, restoreDirectory } from '../../server/recovery/new-directory.ts'
+import { type HeldDirectory, replaceFiles } from '../../server/recovery/replace-files.ts'
 import { giveToOwner } from '../../server/storage/disk/node-disk.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'

@@ -1,6 +1,6 @@
 // Reads the value of `--until`. A time needs its date and its zone, because a guess would restore the wrong hour.
 
-import type { Point } from '../../server/founding/until.ts'
+import type { Point } from '../../server/recovery/until.ts'
 import { usageError } from '../failure.ts'
 
 /** systemd prints the weekday first. */

@@ -4,14 +4,8 @@
 import { basename } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import type { DirectoryConfig } from '../../server/config/config.ts'
-import { lastUsedIn, oldDirectoriesIn } from '../../server/storage/directory/old-directories.ts'
-import {
-  filesOfNode,
-  isUndone,
-  markJoinOnly,
-  putBack,
-  replaceFiles,
-} from '../../server/storage/directory/replace-files.ts'
+import { lastUsedIn, oldDirectoriesIn } from '../../server/recovery/old-directories.ts'
+import { filesOfNode, isUndone, markJoinOnly, putBack, replaceFiles } from '../../server/recovery/replace-files.ts'
 import type { CliEnvironment } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { type Replacement, replacing, whatIsKept } from './holding.ts'

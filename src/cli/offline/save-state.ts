@@ -3,7 +3,7 @@
 import { open, rm, writeFile } from 'node:fs/promises'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
 import { decodePart } from '../../server/delivery/snapshots/application-part.ts'
-import type { CheckedBackup } from '../../server/storage/directory/restore-directory.ts'
+import type { CheckedBackup } from '../../server/recovery/new-directory.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
 import { usageError } from '../failure.ts'

@@ -2,7 +2,8 @@
 
 import { resolve } from 'node:path'
 import { nodeName } from '../../server/raft/configuration.ts'
-import { checkBackup } from '../../server/storage/directory/restore-directory.ts'
+import { checkContents } from '../../server/recovery/check-backup.ts'
+import { checkBackup } from '../../server/recovery/new-directory.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import { hasApplicationState } from '../../server/storage/snapshots/snapshot-file.ts'
 import { jobStates } from '../../server/store/commands/job-changes.ts'
@@ -10,7 +11,6 @@ import type { Queue } from '../../server/store/jobs/queue.ts'
 import { fieldLines } from '../commands/table.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'
-import { checkContents } from './check-contents.ts'
 import { saveState } from './save-state.ts'
 
 export async function verify(file: string, { state }: { readonly state?: string }): Promise<Printed> {

@@ -1,7 +1,7 @@
 // Removes the files from before an erasure, once the log begins after its entry. An empty file, `erased-<index>`, marks
 // that this is done. Without the mark, each start would also remove the past segments of later times.
 
-import { isOldDirectoryName } from './directory/old-directories.ts'
+import { isOldDirectoryName } from './directory/judge-directory.ts'
 import { createTemporary, type Disk } from './disk/disk.ts'
 import type { Space } from './disk/space.ts'
 import { isReplacedStateName } from './replaced-states.ts'

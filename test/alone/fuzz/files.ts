@@ -2,14 +2,14 @@
 // either refuses to start or works.
 
 import { basename } from 'node:path'
-import { checkContents } from '../../../src/cli/offline/check-contents.ts'
 import { entryJson, entryLine } from '../../../src/cli/offline/log-entry.ts'
 import { logReport, logScreen } from '../../../src/cli/offline/log-report.ts'
 import { since } from '../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, InvalidSnapshotError, ProposalError } from '../../../src/server/base/errors.ts'
 import { beginningAfter } from '../../../src/server/founding/beginning.ts'
+import { checkContents } from '../../../src/server/recovery/check-backup.ts'
+import { checkBackup, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
 import { type Inspection, inspectDirectory } from '../../../src/server/storage/directory/inspect-directory.ts'
-import { checkBackup, restoreDirectory } from '../../../src/server/storage/directory/restore-directory.ts'
 import { Cursor } from '../../../src/server/storage/small-files/cursor.ts'
 import { KnownPeersFile } from '../../../src/server/storage/small-files/known-peers.ts'
 import { snapshotId } from '../../../src/server/storage/snapshots/snapshot-file.ts'

@@ -3,7 +3,7 @@
 import { bug, type PlantedBug } from './bug.ts'
 
 const [until, replay, restoration] = [
-  'server/founding/until.ts',
+  'server/recovery/until.ts',
   'server/delivery/loop/replay.ts',
   'server/delivery/snapshots/restoration.ts',
 ]
@@ -32,7 +32,7 @@ export const foundingBugs: readonly PlantedBug[] = [
   ),
   ...goingBack(
     'an entry that no majority has',
-    bug('going back keeps uncommitted entries', 'server/founding/old-log.ts', 'saved.commitIndex', 'lastIndex'),
+    bug('going back keeps uncommitted entries', 'server/recovery/old-log.ts', 'saved.commitIndex', 'lastIndex'),
   ),
   {
     ...bug(

@@ -4,15 +4,11 @@
 import { nothing } from '../../../src/cli/offline/new-cluster.ts'
 import { exitCodes, FatalError, messageOf, SnapshotError } from '../../../src/server/base/errors.ts'
 import { beginningAfter } from '../../../src/server/founding/beginning.ts'
-import { type Asked, considerOthers } from '../../../src/server/founding/others.ts'
-import { recoveryOf } from '../../../src/server/founding/recovery.ts'
 import type { EntryId } from '../../../src/server/raft/entry.ts'
-import {
-  checkBackup,
-  type RestoreOptions,
-  restoreDirectory,
-} from '../../../src/server/storage/directory/restore-directory.ts'
-import { openSurvivor } from '../../../src/server/storage/directory/survivor.ts'
+import { checkBackup, type RestoreOptions, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { type Asked, considerOthers } from '../../../src/server/recovery/others.ts'
+import { recoveryOf } from '../../../src/server/recovery/recover.ts'
+import { openSurvivor } from '../../../src/server/recovery/survivor.ts'
 import { createDurably, type Disk } from '../../../src/server/storage/disk/disk.ts'
 import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { digestOf } from '../invariants/reference-store.ts'

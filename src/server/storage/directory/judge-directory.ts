@@ -21,6 +21,12 @@ export const restoringName = 'restoring'
 /** The marker of replace-files.ts, and the name that it gets when the old files are back. */
 export const replacingName = 'replacing'
 export const undoneName = 'undone'
+/** Names of the subdirectories with replaced files. See recovery/old-directories.ts. */
+export const oldDirectoryPattern = /^old-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
+
+export function isOldDirectoryName(name: string): boolean {
+  return oldDirectoryPattern.test(name)
+}
 
 export interface JudgedDirectory {
   readonly scanned: ScannedLog

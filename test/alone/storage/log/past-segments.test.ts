@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { StorageFullError } from '../../../../src/server/base/errors.ts'
-import { openSurvivor } from '../../../../src/server/storage/directory/survivor.ts'
+import { openSurvivor } from '../../../../src/server/recovery/survivor.ts'
 import { createDurably, isDiskFull } from '../../../../src/server/storage/disk/disk.ts'
 import { pastSegmentName, withPast } from '../../../../src/server/storage/log/past-segments.ts'
 import type { StorageOptions } from '../../../../src/server/storage/storage.ts'

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { openSurvivor } from '../../../../../src/server/storage/directory/survivor.ts'
+import { openSurvivor } from '../../../../../src/server/recovery/survivor.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { parseStoreCommand } from '../../../../../src/server/store/command.ts'
 import { LedgerCluster } from '../../../../tools/cluster/ledger-cluster.ts'

@@ -9,7 +9,7 @@ import { buildPreviousRelease, releaseOf, versionOfRelease } from '../../../../.
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
-import { openSurvivor } from '../../../../../src/server/storage/directory/survivor.ts'
+import { openSurvivor } from '../../../../../src/server/recovery/survivor.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { missingOn, Workload } from '../../../../tools/cluster/workload.ts'

@@ -4,20 +4,16 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
-import { FatalError, InvalidSnapshotError, StorageFullError } from '../../../../src/server/base/errors.ts'
-import { inspectDirectory } from '../../../../src/server/storage/directory/inspect-directory.ts'
-import {
-  checkBackup,
-  refuseUsed,
-  restoreDirectory,
-} from '../../../../src/server/storage/directory/restore-directory.ts'
-import type { Disk } from '../../../../src/server/storage/disk/disk.ts'
-import { nodeDisk } from '../../../../src/server/storage/disk/node-disk.ts'
-import { foundingDigest } from '../../../../src/server/storage/founding-digest.ts'
-import { readCursor } from '../../../../src/server/storage/small-files/cursor.ts'
-import { snapshotName } from '../../../../src/server/storage/snapshots/snapshot-file.ts'
-import { OpenSnapshot } from '../../../../src/server/storage/snapshots/stored-snapshot.ts'
-import { losesEverything, losesSome, MemoryDisk, systemError } from '../../../tools/storage/memory-disk.ts'
+import { FatalError, InvalidSnapshotError, StorageFullError } from '../../../src/server/base/errors.ts'
+import { checkBackup, refuseUsed, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { inspectDirectory } from '../../../src/server/storage/directory/inspect-directory.ts'
+import type { Disk } from '../../../src/server/storage/disk/disk.ts'
+import { nodeDisk } from '../../../src/server/storage/disk/node-disk.ts'
+import { foundingDigest } from '../../../src/server/storage/founding-digest.ts'
+import { readCursor } from '../../../src/server/storage/small-files/cursor.ts'
+import { snapshotName } from '../../../src/server/storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
+import { losesEverything, losesSome, MemoryDisk, systemError } from '../../tools/storage/memory-disk.ts'
 import {
   directory,
   encodeSnapshot,
@@ -32,7 +28,7 @@ import {
   seeded,
   snapshotMetadata,
   temporaryDirectory,
-} from '../../../tools/storage/storage-kit.ts'
+} from '../../tools/storage/storage-kit.ts'
 
 const file = '/backups/orders.snapshot'
 const application = Buffer.alloc(600_000, 'state at 40 ')

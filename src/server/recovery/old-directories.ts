@@ -1,16 +1,11 @@
 // A restore, a recovery or a reset keeps the files that it replaces in a subdirectory of the data directory, such as
 // `old-20300101T125900Z`. No node reads an old directory, and only the operator deletes one.
 
-import { DamageError } from '../damage.ts'
-import type { ReadOnlyDisk } from '../disk/disk.ts'
-import { type MetafileContent, metafileName, readMetafile } from '../small-files/metafile.ts'
-import { joinOnlyName } from '../small-files/newcomer-file.ts'
-
-const pattern = /^old-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
-
-export function isOldDirectoryName(name: string): boolean {
-  return pattern.test(name)
-}
+import { DamageError } from '../storage/damage.ts'
+import { isOldDirectoryName, oldDirectoryPattern } from '../storage/directory/judge-directory.ts'
+import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { type MetafileContent, metafileName, readMetafile } from '../storage/small-files/metafile.ts'
+import { joinOnlyName } from '../storage/small-files/newcomer-file.ts'
 
 /** Their names, newest first. */
 export async function oldDirectoriesIn(disk: ReadOnlyDisk, directory: string): Promise<string[]> {
@@ -20,7 +15,7 @@ export async function oldDirectoriesIn(disk: ReadOnlyDisk, directory: string): P
 /** The name sorts after all others, even if the clock has gone back. */
 export async function nextOldName(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<string> {
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
-  const newestMs = Date.parse(newest.replace(pattern, '$1-$2-$3T$4:$5:$6Z')) || 0
+  const newestMs = Date.parse(newest.replace(oldDirectoryPattern, '$1-$2-$3T$4:$5:$6Z')) || 0
   return `old-${new Date(Math.max(unixMs, newestMs + 1000)).toISOString().replace(/[-:]|\.\d+/g, '')}`
 }
 

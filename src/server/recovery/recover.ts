@@ -1,16 +1,16 @@
 // What `recover` puts into the data directory of the new cluster: the state and the log of one member of the old one.
 
 import { exitCodes, FatalError } from '../base/errors.ts'
+import { emptyState } from '../founding/empty-state.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { EntryId } from '../raft/entry.ts'
 import { beginningOf } from '../storage/directory/open-directory.ts'
-import type { RestoreOptions } from '../storage/directory/restore-directory.ts'
-import type { Survivor } from '../storage/directory/survivor.ts'
 import { encodeEntry } from '../storage/log/record.ts'
 import { renumbered } from '../store/renumber.ts'
 import type { NextTurn } from '../store/snapshot.ts'
 import type { Digest } from '../store/store.ts'
-import { emptyState } from './empty-state.ts'
+import type { RestoreOptions } from './new-directory.ts'
+import type { Survivor } from './survivor.ts'
 
 export interface Recovery extends Pick<RestoreOptions, 'state' | 'entries' | 'position' | 'listener'> {
   readonly identity: Omit<RestoreOptions['identity'], 'incarnation'>

@@ -1,19 +1,19 @@
 // Reads the data directory of one member of a cluster whose majority is lost. Changes nothing, and accepts only a
 // directory with which the node could start, or whose log only lacks its end.
 
-import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
-import type { Entry } from '../../raft/entry.ts'
-import type { Recovered } from '../../raft/work.ts'
-import { misplaced } from '../damage.ts'
-import type { ReadOnlyDisk } from '../disk/disk.ts'
-import { readCursor } from '../small-files/cursor.ts'
-import { readListenerPosition } from '../small-files/listener-file.ts'
-import { type Identity, metafileName } from '../small-files/metafile.ts'
-import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
-import { OpenSnapshot } from '../snapshots/stored-snapshot.ts'
-import { entriesOf } from './inspect-directory.ts'
-import { type JudgedDirectory, judgeDirectory, type Reading } from './judge-directory.ts'
-import { recoveredOf } from './open-directory.ts'
+import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
+import type { Entry } from '../raft/entry.ts'
+import type { Recovered } from '../raft/work.ts'
+import { misplaced } from '../storage/damage.ts'
+import { entriesOf } from '../storage/directory/inspect-directory.ts'
+import { type JudgedDirectory, judgeDirectory, type Reading } from '../storage/directory/judge-directory.ts'
+import { recoveredOf } from '../storage/directory/open-directory.ts'
+import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { readCursor } from '../storage/small-files/cursor.ts'
+import { readListenerPosition } from '../storage/small-files/listener-file.ts'
+import { type Identity, metafileName } from '../storage/small-files/metafile.ts'
+import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../storage/snapshots/stored-snapshot.ts'
 
 export interface Survivor {
   readonly identity: Identity

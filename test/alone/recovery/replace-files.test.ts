@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
-import { StorageFullError } from '../../../../src/server/base/errors.ts'
-import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../../src/server/storage/directory/old-directories.ts'
-import { isFounded } from '../../../../src/server/storage/directory/open-directory.ts'
+import { StorageFullError } from '../../../src/server/base/errors.ts'
+import { checkBackup, refuseUsed, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
 import {
   type HeldDirectory,
   isUndone,
@@ -15,15 +15,11 @@ import {
   putBack,
   replaceFiles,
   rollBack,
-} from '../../../../src/server/storage/directory/replace-files.ts'
-import {
-  checkBackup,
-  refuseUsed,
-  restoreDirectory,
-} from '../../../../src/server/storage/directory/restore-directory.ts'
-import { openSurvivor } from '../../../../src/server/storage/directory/survivor.ts'
-import { OpenSnapshot } from '../../../../src/server/storage/snapshots/stored-snapshot.ts'
-import { losesEverything, losesSome, MemoryDisk } from '../../../tools/storage/memory-disk.ts'
+} from '../../../src/server/recovery/replace-files.ts'
+import { openSurvivor } from '../../../src/server/recovery/survivor.ts'
+import { isFounded } from '../../../src/server/storage/directory/open-directory.ts'
+import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
+import { losesEverything, losesSome, MemoryDisk } from '../../tools/storage/memory-disk.ts'
 import {
   directory,
   encodeSnapshot,
@@ -32,7 +28,7 @@ import {
   open,
   seeded,
   snapshotMetadata,
-} from '../../../tools/storage/storage-kit.ts'
+} from '../../tools/storage/storage-kit.ts'
 
 const backup = `${directory}/monday.snapshot`
 

@@ -2,30 +2,34 @@
 // left. A marker file exists until the directory is complete, and no node starts while it exists. The directory must be
 // empty, or have the marker of an interrupted attempt. Memory use does not grow with the state.
 
-import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf, StorageFullError } from '../../base/errors.ts'
-import type { SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
-import { type Configuration, memberId } from '../../raft/configuration.ts'
-import type { Entry, EntryId } from '../../raft/entry.ts'
-import { diskFailure } from '../damage.ts'
-import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
-import { createDurably, isDiskFull, temporaryEnding } from '../disk/disk.ts'
-import { Space } from '../disk/space.ts'
-import { foundingDigest } from '../founding-digest.ts'
-import { isCount } from '../little-endian.ts'
-import { Log, maxBatchBytes } from '../log/log.ts'
-import { findLog } from '../log/recover-log.ts'
-import { logIdentity } from '../log/segment.ts'
-import { Cursor } from '../small-files/cursor.ts'
-import { openListenerFile } from '../small-files/listener-file.ts'
-import { Metafile } from '../small-files/metafile.ts'
-import { newcomerFiles } from '../small-files/newcomer-file.ts'
-import type { VerifiedSnapshot } from '../snapshots/snapshot-file.ts'
-import { SnapshotFileError } from '../snapshots/snapshot-file.ts'
-import { verifySnapshot } from '../snapshots/stored-snapshot.ts'
-import { refuseHalfReplaced, restoringName, undoneName } from './judge-directory.ts'
-import { isLockName } from './lock-owner.ts'
-import { isOldDirectoryName } from './old-directories.ts'
-import { createFirstSegment, createSnapshot, isRemains } from './open-directory.ts'
+import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf, StorageFullError } from '../base/errors.ts'
+import type { SnapshotFile, StoredSnapshot } from '../node/ports.ts'
+import { type Configuration, memberId } from '../raft/configuration.ts'
+import type { Entry, EntryId } from '../raft/entry.ts'
+import { diskFailure } from '../storage/damage.ts'
+import {
+  isOldDirectoryName,
+  refuseHalfReplaced,
+  restoringName,
+  undoneName,
+} from '../storage/directory/judge-directory.ts'
+import { isLockName } from '../storage/directory/lock-owner.ts'
+import { createFirstSegment, createSnapshot, isRemains } from '../storage/directory/open-directory.ts'
+import type { Disk, ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { createDurably, isDiskFull, temporaryEnding } from '../storage/disk/disk.ts'
+import { Space } from '../storage/disk/space.ts'
+import { foundingDigest } from '../storage/founding-digest.ts'
+import { isCount } from '../storage/little-endian.ts'
+import { Log, maxBatchBytes } from '../storage/log/log.ts'
+import { findLog } from '../storage/log/recover-log.ts'
+import { logIdentity } from '../storage/log/segment.ts'
+import { Cursor } from '../storage/small-files/cursor.ts'
+import { openListenerFile } from '../storage/small-files/listener-file.ts'
+import { Metafile } from '../storage/small-files/metafile.ts'
+import { newcomerFiles } from '../storage/small-files/newcomer-file.ts'
+import type { VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
+import { SnapshotFileError } from '../storage/snapshots/snapshot-file.ts'
+import { verifySnapshot } from '../storage/snapshots/stored-snapshot.ts'
 
 export interface CheckedBackup {
   readonly path: string

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Asked, considerOthers } from '../../../src/server/founding/others.ts'
 import type { ClusterState } from '../../../src/server/node/ports.ts'
+import { type Asked, considerOthers } from '../../../src/server/recovery/others.ts'
 
 const own = { index: 100, term: 5 }
 const noEntry = { index: 0, term: 0 }

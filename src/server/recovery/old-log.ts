@@ -4,11 +4,11 @@ import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import type { Entry, EntryId } from '../raft/entry.ts'
 import { DamageError } from '../storage/damage.ts'
-import { openSurvivor } from '../storage/directory/survivor.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
 import { withPast } from '../storage/log/past-segments.ts'
 import { readMetafile } from '../storage/small-files/metafile.ts'
 import type { SnapshotHead } from '../storage/snapshots/stored-snapshot.ts'
+import { openSurvivor } from './survivor.ts'
 
 export interface OldLog {
   /** The log holds the entries after this one. */

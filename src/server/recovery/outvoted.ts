@@ -2,12 +2,12 @@
 // make that state the state of the whole new cluster.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { InvalidSnapshotError } from '../../server/base/errors.ts'
-import { nodeName } from '../../server/raft/configuration.ts'
-import type { Survivor } from '../../server/storage/directory/survivor.ts'
-import { type AppInstance, type ApplicationRecord, noApplication, withCommand } from '../../server/store/application.ts'
-import { parseStoreCommand } from '../../server/store/command.ts'
-import { decodeStore } from '../../server/store/snapshot.ts'
+import { InvalidSnapshotError } from '../base/errors.ts'
+import { nodeName } from '../raft/configuration.ts'
+import { type AppInstance, type ApplicationRecord, noApplication, withCommand } from '../store/application.ts'
+import { parseStoreCommand } from '../store/command.ts'
+import { decodeStore } from '../store/snapshot.ts'
+import type { Survivor } from './survivor.ts'
 
 export async function outvotedWarning(survivor: Survivor): Promise<string | null> {
   const { nodeId } = survivor.identity

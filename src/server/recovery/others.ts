@@ -1,10 +1,10 @@
 // What other nodes say before `restore` or `recover` begins a new cluster. A function of their answers, so that it can
 // be simulated.
 
+import { latestOf } from '../founding/beginning.ts'
+import type { Heard } from '../founding/judge.ts'
 import { nodeName } from '../raft/configuration.ts'
 import type { EntryId } from '../raft/entry.ts'
-import { latestOf } from './beginning.ts'
-import type { Heard } from './judge.ts'
 
 /** `unclear`: something accepts connections at the address, but did not answer the question. */
 export type Asked = Heard | { readonly type: 'unclear'; readonly why: string }

@@ -10,17 +10,17 @@
 // An interrupted replacement is rolled back, so every command begins with a whole directory. Files that a node
 // does not create, such as backups, never move.
 
-import { fieldsOf, parseJson } from '../../json/json.ts'
-import { misplaced } from '../damage.ts'
-import { createDurably, type Disk, readWhole, temporaryEnding, unlessMissing } from '../disk/disk.ts'
-import { reserveName } from '../disk/space.ts'
-import { isPastName } from '../log/past-segments.ts'
-import { isReplacedStateName } from '../replaced-states.ts'
-import { knownPeersName } from '../small-files/known-peers.ts'
-import { joinOnlyName, newcomerFiles } from '../small-files/newcomer-file.ts'
-import { replacingName, restoringName, undoneName } from './judge-directory.ts'
-import { isOldDirectoryName, isUnused, lastUsedIn } from './old-directories.ts'
-import { isRemains } from './open-directory.ts'
+import { fieldsOf, parseJson } from '../json/json.ts'
+import { misplaced } from '../storage/damage.ts'
+import { isOldDirectoryName, replacingName, restoringName, undoneName } from '../storage/directory/judge-directory.ts'
+import { isRemains } from '../storage/directory/open-directory.ts'
+import { createDurably, type Disk, readWhole, temporaryEnding, unlessMissing } from '../storage/disk/disk.ts'
+import { reserveName } from '../storage/disk/space.ts'
+import { isPastName } from '../storage/log/past-segments.ts'
+import { isReplacedStateName } from '../storage/replaced-states.ts'
+import { knownPeersName } from '../storage/small-files/known-peers.ts'
+import { joinOnlyName, newcomerFiles } from '../storage/small-files/newcomer-file.ts'
+import { isUnused, lastUsedIn } from './old-directories.ts'
 
 export interface NestedDisk extends Disk {
   /** The directory must be empty. */

@@ -3,13 +3,13 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { newestVersion } from '../../common/cluster-version.ts'
-import { InvalidSnapshotError } from '../../server/base/errors.ts'
-import type { CheckedBackup } from '../../server/storage/directory/restore-directory.ts'
-import type { ReadOnlyDisk } from '../../server/storage/disk/disk.ts'
-import { chunkHeadBytes } from '../../server/storage/snapshots/snapshot-file.ts'
-import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
-import { decodeStore } from '../../server/store/snapshot.ts'
-import type { Tables } from '../../server/store/tables.ts'
+import { InvalidSnapshotError } from '../base/errors.ts'
+import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { chunkHeadBytes } from '../storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../storage/snapshots/stored-snapshot.ts'
+import { decodeStore } from '../store/snapshot.ts'
+import type { Tables } from '../store/tables.ts'
+import type { CheckedBackup } from './new-directory.ts'
 
 /**
  * Resolves with the store, or rejects with InvalidSnapshotError. Does not check the application's part, because only
