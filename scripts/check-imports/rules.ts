@@ -21,7 +21,9 @@ interface Folder {
 
 /** For commands that work on files, without a sidecar. */
 const offline = [
-  'delivery/snapshots/application-part.ts',
+  'node/shared/heap.ts',
+  'storage/directory/judge-directory.ts',
+  'storage/snapshots/application-part.ts',
   'founding/beginning.ts',
   'founding/empty-state.ts',
   'peers/introductions/introducing.ts',
@@ -43,7 +45,6 @@ const offline = [
   'store/application.ts',
   'store/command.ts',
   'store/commands',
-  'store/renumber.ts',
   'store/snapshot.ts',
   'store/store.ts',
   'store/transaction-lines.ts',
@@ -82,7 +83,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'base/errors.ts',
       'base/sleeper.ts',
       'config/address.ts',
-      'delivery/snapshots/application-part.ts',
+      'storage/snapshots/application-part.ts',
       'peers',
       'storage/founding-digest.ts',
       'storage/damage.ts',
@@ -96,7 +97,6 @@ const folders: Readonly<Record<string, Folder>> = {
   recovery: {
     values: [
       'base/errors.ts',
-      'delivery/snapshots/application-part.ts',
       'founding/beginning.ts',
       'founding/empty-state.ts',
       'json',
@@ -108,7 +108,7 @@ const folders: Readonly<Record<string, Folder>> = {
     types: ['raft', 'founding', ...nodeTypes],
   },
   delivery: {
-    values: ['base/errors.ts', 'json', 'base/sleeper.ts', 'storage/log/record.ts'],
+    values: ['base/errors.ts', 'json', 'base/sleeper.ts', 'storage/snapshots/application-part.ts'],
     types: ['raft', 'store', 'node/ports.ts', 'node/shared/application-views.ts'],
   },
   telemetry: {

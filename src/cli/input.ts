@@ -152,6 +152,11 @@ export function parseMaxAge(text: string): string {
   return text === 'none' ? text : `${parse(text)}ms`
 }
 
+/** An option with this parser may be repeated. */
+export function parseIndexes(text: string, earlier: readonly number[] = []): readonly number[] {
+  return [...earlier, ...text.split(',').map((each) => parseIndex(each.trim()))]
+}
+
 export function parseLimit(text: string): number | 'none' {
   return text === 'none' ? text : wholeNumber(1, 'Give a number from 1 on, or none.')(text)
 }

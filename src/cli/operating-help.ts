@@ -78,5 +78,9 @@ Log indexes and fencing tokens continue at higher numbers.`,
   recover: `
 Stop this node first, and leave the other survivors running. Never recover from a
 node that has left the cluster. Every session ends, as after \`restore\`. If you had
-changed the maximum number of voters, set it again.`,
+changed the maximum number of voters, set it again.
+
+This command loads the whole store, as \`verify\` does. If the store fails at an
+entry because of a bug, the command names that entry. --without then leaves it out.
+It accepts no other entry, so no acknowledged write is lost that way.`,
 } as const

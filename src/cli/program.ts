@@ -46,6 +46,7 @@ import {
   parseCommand,
   parseCount,
   parseIndex,
+  parseIndexes,
   parseKey,
   parseMaxAge,
   parseName,
@@ -68,6 +69,8 @@ type ProposalOptions = ProposeFlags & { readonly bytesFile?: string }
 interface ClusterOptions {
   readonly acceptLoss?: boolean
   readonly paused?: boolean
+  readonly dryRun?: boolean
+  readonly without?: readonly number[]
   readonly until?: string
   readonly log?: string
   readonly replace?: boolean
@@ -467,6 +470,7 @@ After --accept, the results so far are no longer compared, and stopped instances
     .option('--until <time|index>', "keep everything through this entry or time, such as '2030-01-01 13:59 +01:00'")
     .option('--log <old-data-dir>', 'for --until: the data directory of a stopped member; it is not changed')
     .option('--replace', 'keep the current files in DATA_DIR/old-TIME. --until then finds the log without --log')
+    .option('--dry-run', 'only check the files, and say what would be kept and lost. The nodes may still run')
     .option('--paused', 'begin with all queues and schedules paused, until `resume`')
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
@@ -477,7 +481,15 @@ After --accept, the results so far are no longer compared, and stopped instances
         const { restore } = await import('./offline/restore.ts')
         return (
           file: string,
-          { instance = null, force = false, paused = false, replace = false, until, log }: ClusterOptions,
+          {
+            instance = null,
+            force = false,
+            paused = false,
+            replace = false,
+            dryRun = false,
+            until,
+            log,
+          }: ClusterOptions,
         ) =>
           restore(environment.directoryConfig(instance), file, {
             force,
@@ -485,6 +497,7 @@ After --accept, the results so far are no longer compared, and stopped instances
             until,
             log,
             replace,
+            dryRun,
             askNodes: environment.askNodes,
             warn,
           })
@@ -500,6 +513,7 @@ After --accept, the results so far are no longer compared, and stopped instances
     .argument('[new-data-dir]', 'an empty or missing directory')
     .option('--replace', 'recover in the same directory, and keep its files in the subdirectory old-TIME')
     .option('--accept-loss', 'begin the new cluster')
+    .option('--without <indexes>', 'leave out entries that stop every node, separated by commas', parseIndexes)
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
     .option('--json', jsonHelp)
     .option('--instance <name>', 'ask the other members with the settings of the service raft-sidecar@NAME')

@@ -181,6 +181,8 @@ export const since = {
   resultLimits: 13,
   /** The store keeps a checksum for each numbered key, and compares a repeat by its meaning. */
   comparedMeanings: 13,
+  /** When the newest commands are skipped, the store remembers the command before them, at which listeners stand. */
+  skippedEnds: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

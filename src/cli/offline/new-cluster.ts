@@ -1,33 +1,56 @@
-// Begins a new cluster with earlier data, for `restore` and `recover`. Its only member is this node: the others join it
-// with empty directories.
+// What `restore` and `recover` share: their surroundings on this machine, and the sentences that both print.
 
 import { randomBytes } from 'node:crypto'
 import type { EntryId } from '../../server/raft/entry.ts'
-import { type RestoreOptions, restoreDirectory } from '../../server/recovery/new-directory.ts'
-import { type HeldDirectory, replaceFiles } from '../../server/recovery/replace-files.ts'
+import type { Kept } from '../../server/recovery/keeping.ts'
+import { beginCluster, type NewCluster } from '../../server/recovery/new-cluster.ts'
+import type { ClusterPlan } from '../../server/recovery/plan.ts'
+import type { HeldDirectory } from '../../server/recovery/replace-files.ts'
+import type { ReplayOptions } from '../../server/recovery/replay.ts'
+import { commandDigest } from '../../server/storage/command-digest.ts'
 import { giveToOwner } from '../../server/storage/disk/node-disk.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import type { Printed } from '../sidecar-call.ts'
+import { watchHeap } from './heap.ts'
 import { holding, type Replacement } from './holding.ts'
 
-export interface NewCluster extends Omit<RestoreOptions, 'disk' | 'identity' | 'mayGoOn'> {
-  readonly identity: Omit<RestoreOptions['identity'], 'incarnation'>
+export interface Target extends Pick<NewCluster, 'isPaused' | 'others' | 'segmentBytes' | 'sources'> {
+  readonly directory: string
+  readonly identity: Omit<NewCluster['identity'], 'incarnation'>
   /** Null: the directory must be unused. */
   readonly replacement: Replacement | null
 }
 
-export async function beginCluster({ identity, replacement, ...options }: NewCluster): Promise<void> {
-  const own = { ...identity, incarnation: randomBytes(8).toString('hex') }
-  const create = async ({ disk, directory, mayGoOn }: HeldDirectory) => {
-    await restoreDirectory({ ...options, disk, directory, identity: own, mayGoOn })
+const progressEveryMs = 2000
+
+export function replayOptions(warn: (sentence: string) => void): ReplayOptions {
+  let shownMs = performance.now()
+  return {
+    digest: commandDigest,
+    nextTurn: watchHeap(),
+    onProgress(step, share) {
+      if (performance.now() - shownMs < progressEveryMs) return
+      shownMs = performance.now()
+      warn(`${step}: ${Math.floor(100 * share)}%`)
+    },
   }
-  if (replacement === null) return holding(options.directory, create)
-  await replaceFiles(replacement, replacement.oldName, async (directory) => {
-    await create({ ...replacement, directory })
-    // The files have their owner before a node can start with them.
-    await giveToOwner(replacement.directory)
-    await giveToOwner(directory)
-  })
+}
+
+/** Resolves with the entry after which the new log begins. */
+export function carryOut(
+  plan: ClusterPlan,
+  { directory, identity, replacement, ...options }: Target,
+): Promise<EntryId> {
+  const begin = (held: HeldDirectory) =>
+    beginCluster(plan, {
+      ...{ ...options, held, oldName: replacement?.oldName ?? null, unixMs: Date.now(), random: Math.random() },
+      identity: { ...identity, incarnation: randomBytes(8).toString('hex') },
+      async onWritten(path) {
+        await giveToOwner(directory)
+        await giveToOwner(path)
+      },
+    })
+  return replacement === null ? holding(directory, begin) : begin(replacement)
 }
 
 /** The answer of a command that began no cluster because of the others. `json` has the other fields of its answer. */
@@ -38,8 +61,11 @@ With --force, the new cluster begins in any case.`
   return { json: { ...json, objections }, text, exitCode: cliExitCodes.refused }
 }
 
-/** For a cluster without entries after its state. */
-export async function* nothing(): AsyncGenerator<never> {}
+export function whereListenersContinue(positions: Kept['positions']): string {
+  const { first, last } = positions ?? { first: 0, last: 0 }
+  const which = first === last ? `${last}` : `between ${first} and ${last}`
+  return `A listener continues if its saved position is ${which}. Any other listener stops until you load such a dump of its database.`
+}
 
 /** What to do after `restore` and `recover`. */
 export function nextSteps(name: string, after: EntryId): string {

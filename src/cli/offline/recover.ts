@@ -3,17 +3,13 @@
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
-import { beginningAfter, spread } from '../../server/founding/beginning.ts'
 import { nodeName } from '../../server/raft/configuration.ts'
 import { refuseUsed } from '../../server/recovery/new-directory.ts'
 import { considerOthers } from '../../server/recovery/others.ts'
-import { outvotedWarning } from '../../server/recovery/outvoted.ts'
-import { recoveryOf, undeliveredOf } from '../../server/recovery/recover.ts'
+import { planRecovery, type RecoveryPlan } from '../../server/recovery/recover.ts'
 import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts'
-import { commandDigest } from '../../server/storage/command-digest.ts'
 import { holderOf } from '../../server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import type { AskNodes } from '../environment.ts'
@@ -21,13 +17,15 @@ import { cliExitCodes } from '../exit-codes.ts'
 import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { type Replacement, replacing, whatIsKept } from './holding.ts'
-import { beginCluster, nextSteps, refusedFor } from './new-cluster.ts'
+import { carryOut, nextSteps, refusedFor, replayOptions, whereListenersContinue } from './new-cluster.ts'
 
 export interface RecoverOptions {
   readonly acceptLoss?: boolean
   /** Whether a new cluster begins even if other members have one. */
   readonly force?: boolean
   readonly replace?: boolean
+  /** Entries at which the store throws, and which the new cluster leaves out. */
+  readonly without?: readonly number[]
   readonly askNodes: AskNodes
   /** Prints a sentence before anything is changed. */
   readonly warn: (sentence: string) => void
@@ -68,27 +66,23 @@ async function recoverTo({ source, target, replacement }: Directories, options: 
   const survivor = await openSurvivor(nodeDisk, source)
   try {
     if (replacement === null) await refuseUsed(nodeDisk, target)
-    const { identity, recovered, missing } = survivor
-    const last = { index: recovered.lastIndex, term: recovered.termRuns.at(-1)?.term ?? recovered.base.term }
-    const writtenAt = new Date(recovered.lastTimes.timestampMs).toISOString()
+    const { identity, missing } = survivor
+    const { without = [] } = options
+    const last = { index: survivor.last.index, term: survivor.last.term }
+    const writtenAt = new Date(survivor.last.timestampMs).toISOString()
     const name = nodeName(identity.nodeId)
     const found = {
       node: name,
       cluster: identity.cluster,
       last: { ...last, timestamp: writtenAt },
       ...(missing && { missing }),
+      ...(without.length > 0 && { without }),
     }
     const others = considerOthers(last, await askMembers(survivor, options))
     if (others.objections.length > 0 && !options.force)
       return refusedFor(others.objections, { ...found, recovered: false })
-    const loss =
-      missing && `The end of this log is damaged: the entries ${missing.from} to ${missing.through} are missing.`
-    const undelivered = await undeliveredOf(survivor, nextTurn)
-    const ofListener =
-      undelivered &&
-      `The listener has not acknowledged the commands ${undelivered.from} to ${undelivered.through}, and the new cluster cannot deliver them. Use the database of a machine that has them, or propose them again. \`raft-sidecar log dump DIRECTORY --from ${undelivered.from}\` prints them from the old data.`
-    const warning =
-      [loss, ofListener, await outvotedWarning(survivor)].filter((each) => each !== null).join('\n') || null
+    const plan = await planRecovery(survivor, { ...replayOptions(options.warn), without })
+    const warning = warningsOf(survivor, plan, without).join('\n') || null
     const warned = (json: object, text: string) =>
       warning === null ? { json, text } : { json: { ...json, warning }, text: `${text}\n${warning}` }
     if (!options.acceptLoss) {
@@ -99,25 +93,34 @@ Nothing was changed. With --accept-loss, ${name} becomes the only member of a ne
 - The other members of the old cluster are refused. They join again after \`raft-sidecar reset\`.`
       return { ...warned({ ...found, recovered: false }, text), exitCode: cliExitCodes.refused }
     }
-    const { currentTerm } = recovered.hardState
-    const known = {
-      index: Math.max(others.last.index, missing?.through ?? 0),
-      term: Math.max(others.last.term, currentTerm),
-    }
-    const after = spread(beginningAfter(known, Date.now()), Math.random())
-    const recovery = recoveryOf(survivor, after, nextTurn, commandDigest)
     if (replacement !== null) {
       const kept = `The new cluster keeps everything through entry ${last.index} (${writtenAt}), and loses what other members committed later.`
       options.warn([kept, warning, whatIsKept(replacement)].filter((each) => each !== null).join('\n'))
     }
-    await beginCluster({ directory: target, ...recovery, after, segmentBytes, replacement })
+    const after = await carryOut(plan, {
+      ...{ directory: target, identity: plan.identity, replacement, segmentBytes },
+      ...{ others: others.last, sources: replacement === null ? [source] : [], isPaused: false },
+    })
     const text = `${replacement ? 'Recovered' : 'Created'} ${target}: ${name} is the only member of a new cluster ${identity.cluster}, with everything through entry ${last.index} of the old one.
 ${nextSteps(name, after)}`
     const old = replacement && { oldDirectory: replacement.oldDirectory }
     return warned({ ...found, recovered: true, dataDir: target, after, ...old }, text)
   } finally {
-    await survivor.snapshot?.close()
+    await survivor.close()
   }
+}
+
+function warningsOf({ missing }: Survivor, plan: RecoveryPlan, without: readonly number[]): readonly string[] {
+  const { outvoted, identity, hasListenerGap, positions } = plan
+  const state = outvoted?.isSetAside ? 'was set aside, because it differed' : 'differed'
+  return [
+    missing && `The end of this log is damaged: the entries ${missing.from} to ${missing.through} are missing.`,
+    ...without.map((index) => `Entry ${index} is left out. A retry with its idempotency key is refused.`),
+    hasListenerGap &&
+      `This log no longer has all commands that its listener lacks. ${whereListenersContinue(positions)}`,
+    outvoted &&
+      `Warning: the application of ${identity.name} ${state} from the majority at entry ${outvoted.index}. Its state may be wrong, and every member of the new cluster gets that state. If you can, recover another member or restore a backup.`,
+  ].filter((each) => typeof each === 'string')
 }
 
 /** Asks every address that the old data or the settings name. */

@@ -2,9 +2,9 @@
 
 import { open, rm, writeFile } from 'node:fs/promises'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
-import { decodePart } from '../../server/delivery/snapshots/application-part.ts'
-import type { CheckedBackup } from '../../server/recovery/new-directory.ts'
+import type { CheckedBackup } from '../../server/recovery/check-backup.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import { decodePart } from '../../server/storage/snapshots/application-part.ts'
 import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
 import { usageError } from '../failure.ts'
 
@@ -13,9 +13,11 @@ export async function saveState({ path, verified }: CheckedBackup, target: strin
   const cannot = `Cannot write the state to ${target}`
   try {
     const part = await decodePart(source.application())
-    if (part === null) throw usageError(`${cannot}: the backup has no state of an application. Leave out --state`)
+    if (part === null || part.origin === 'none')
+      throw usageError(`${cannot}: the backup has no state of an application. Leave out --state`)
     if (part.later !== undefined) {
-      const why = 'this file is from `restore --until`, and holds an earlier state with the commands after it'
+      const why =
+        'this file is from `restore --until` or `recover`, and holds an earlier state with the commands after it'
       throw usageError(`${cannot}: ${why}. Take a backup of the restored cluster while its application runs`)
     }
     await writeNew(target, part.state.body).catch((cause: NodeJS.ErrnoException) => {

@@ -1,18 +1,17 @@
-// The reading half of `restore --until`: finds the files, shows the progress, and says what is kept and lost.
+// The reading half of `restore`: finds the files, and says what is kept and lost.
 
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
 import { beginningAfter } from '../../server/founding/beginning.ts'
-import { checkContents } from '../../server/recovery/check-backup.ts'
-import { logDirectoryFor } from '../../server/recovery/old-directories.ts'
-import { type Continuation, continueUntil, describeMoment } from '../../server/recovery/until.ts'
-import { commandDigest } from '../../server/storage/command-digest.ts'
+import { isUnused, logDirectoryFor } from '../../server/recovery/old-directories.ts'
+import { describeMoment } from '../../server/recovery/plan.ts'
+import { planRestore, type RestorePlan } from '../../server/recovery/restore.ts'
+import { planUntil, type UntilPlan } from '../../server/recovery/until.ts'
 import { holderOf } from '../../server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
-import { hasApplicationState } from '../../server/storage/snapshots/snapshot-file.ts'
 import { usageError } from '../failure.ts'
+import { replayOptions, whereListenersContinue } from './new-cluster.ts'
 import { parsePoint } from './point.ts'
 
 export interface UntilSettings {
@@ -20,23 +19,27 @@ export interface UntilSettings {
   readonly until?: string | undefined
   /** The data directory whose log continues the backup. */
   readonly log?: string | undefined
+  /** Only says what would be kept and lost. The nodes may still run. */
+  readonly dryRun?: boolean
   /** Prints a sentence before the command has ended. */
   readonly warn: (sentence: string) => void
 }
 
-const progressEveryMs = 2000
+export type ReadPlan = (RestorePlan | UntilPlan) & {
+  /** Whether the log is from an old directory, so that the current cluster's own writes are lost too. */
+  readonly losesCurrent?: boolean
+}
 
-/**
- * `backups` is a file or a directory. `replaced` is the data directory that this process holds for `--replace`.
- * Resolves with null without `--until`. Changes nothing.
- */
-export async function planUntil(
+/** `backups` is a file or a directory. `replaced` is the data directory for `--replace`. Changes nothing. */
+export async function readPlan(
   backups: string,
-  { until, log, warn }: UntilSettings,
+  { until, log, warn, dryRun }: UntilSettings,
   replaced: string | null,
-): Promise<Continuation | null> {
+): Promise<ReadPlan> {
+  const options = replayOptions(warn)
   if (until === undefined && log === undefined) {
-    if (!(await stat(backups).catch(() => null))?.isDirectory()) return null
+    if (!(await stat(backups).catch(() => null))?.isDirectory())
+      return await planRestore(nodeDisk, resolve(backups), options.nextTurn)
     throw new FatalError(
       exitCodes.ioError,
       `Cannot restore ${backups}: it is a directory. Give one backup, or add --until.`,
@@ -49,24 +52,23 @@ export async function planUntil(
   const directory = log === undefined ? replaced && (await logDirectoryFor(nodeDisk, replaced, index)) : resolve(log)
   if (directory === null)
     throw usageError('--until needs --replace, or --log with the data directory of a stopped member')
-  const holder = directory === replaced ? null : await holderOf(directory).catch(() => null)
+  const holder = directory === replaced || dryRun ? null : await holderOf(directory).catch(() => null)
   if (holder !== null) {
     const message = `Cannot read the log in ${directory}: process ${holder} uses it. Stop that process first.`
     throw new FatalError(exitCodes.temporaryFailure, message)
   }
   warn(`Checking the backups and the log in ${directory}.`)
-  let shownMs = performance.now()
   try {
-    return await continueUntil({
-      ...{ disk: nodeDisk, backups: await filesOf(resolve(backups)), directory, point },
-      ...{ digest: commandDigest, nextTurn },
-      loadStore: (backup) => checkContents(nodeDisk, backup),
-      onProgress: (step, share) => {
-        if (performance.now() - shownMs < progressEveryMs) return
-        shownMs = performance.now()
-        warn(`${step}: ${Math.floor(100 * share)}%`)
-      },
+    const losesCurrent =
+      replaced !== null && log === undefined && directory !== replaced && !(await isUnused(nodeDisk, replaced))
+    const plan = await planUntil({
+      ...options,
+      disk: nodeDisk,
+      backups: await filesOf(resolve(backups)),
+      directory,
+      point,
     })
+    return { ...plan, losesCurrent }
   } catch (cause) {
     if (!(cause instanceof Error && 'syscall' in cause)) throw cause
     const message = `Cannot read the backups and the log: ${messageOf(cause)}. Nothing was changed.`
@@ -80,22 +82,25 @@ async function filesOf(path: string): Promise<readonly string[]> {
   return files.filter(({ name }) => !name.endsWith('.part')).map(({ name }) => join(path, name))
 }
 
-export function describePlan({ backup, unusable, last, end, commands }: Continuation): string {
+export function describePlan(plan: ReadPlan): string {
+  const { backup, last, hasListeners, positions } = plan
+  const ofListeners = hasListeners ? [whereListenersContinue(positions)] : []
+  if (!('end' in plan)) {
+    const kept = `Keeps everything through ${describeMoment(last)}: the backup ${backup.path}. Loses everything later.`
+    return [kept, ...ofListeners].join('\n')
+  }
+  const { unusable, end, commands, hasState, losesCurrent } = plan
   const from = backup.verified.metadata.lastIncluded.index
   const skipped = commands.skipped > 0 ? `, left out as skipped: ${commands.skipped}` : ''
-  const isReplayed = commands.kept > 0 && hasApplicationState(backup.verified)
   return [
     ...unusable.map((path) => `${path} cannot be loaded, so an earlier backup is used.`),
     `Keeps everything through ${describeMoment(last)}: the backup ${backup.path}, and the log after it (entries: ${last.index - from}, commands among them: ${commands.kept}${skipped}).`,
     `Loses every later command, key and job (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
-    ...(isReplayed
+    ...(losesCurrent ? ['Also loses everything that was written since the last restore or recovery.'] : []),
+    ...(commands.kept > 0 && hasState
       ? ['Each instance of the application gets the state of the backup, and then the kept commands.']
       : []),
-    ...(commands.kept > 0 && !isReplayed
-      ? [
-          'The kept commands are not delivered again. If a listener lacks them, `log dump` prints them from the old files.',
-        ]
-      : []),
-    'Run release 0.8 or later on every machine. Release 0.7 cannot open all that this command writes.',
+    ...ofListeners,
+    'Run release 0.9 or later on every machine. Earlier releases cannot use all that this command writes.',
   ].join('\n')
 }

@@ -2,8 +2,7 @@
 
 import { resolve } from 'node:path'
 import { nodeName } from '../../server/raft/configuration.ts'
-import { checkContents } from '../../server/recovery/check-backup.ts'
-import { checkBackup } from '../../server/recovery/new-directory.ts'
+import { checkBackup, checkContents } from '../../server/recovery/check-backup.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import { hasApplicationState } from '../../server/storage/snapshots/snapshot-file.ts'
 import { jobStates } from '../../server/store/commands/job-changes.ts'
@@ -11,11 +10,12 @@ import type { Queue } from '../../server/store/jobs/queue.ts'
 import { fieldLines } from '../commands/table.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'
+import { watchHeap } from './heap.ts'
 import { saveState } from './save-state.ts'
 
 export async function verify(file: string, { state }: { readonly state?: string }): Promise<Printed> {
   const backup = await checkBackup(nodeDisk, resolve(file))
-  const store = await checkContents(nodeDisk, backup)
+  const store = await checkContents(nodeDisk, backup, watchHeap())
   if (state !== undefined) await saveState(backup, state)
   const { lastIncluded, timestampMs, configuration } = backup.verified.metadata
   const queues = store.queues.all().map(describeQueue)

@@ -3,7 +3,7 @@
 
 import type { ApplicationResult, DeliverySource, KeptResult } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
-import { decodePart } from './snapshots/application-part.ts'
+import { decodePart } from '../storage/snapshots/application-part.ts'
 
 /** Keeps results across an orderly restart. */
 export interface ResultStore {

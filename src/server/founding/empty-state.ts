@@ -1,7 +1,7 @@
 // The state before the first command of a cluster, as a snapshot holds it.
 
-import { encodePart } from '../delivery/snapshots/application-part.ts'
 import type { StoredSnapshot } from '../node/ports.ts'
+import { encodePart } from '../storage/snapshots/application-part.ts'
 import { encodeStore, type NextTurn } from '../store/snapshot.ts'
 import { Store } from '../store/store.ts'
 

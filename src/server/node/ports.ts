@@ -57,9 +57,10 @@ export interface Storage {
   /**
    * Removes all files from before this entry, through which the log must be compacted. Unless that was done before, it
    * first calls `forgetAnswers`. Resolves with the paths that only an operator may delete, or with null when the call
-   * must be repeated. One call at a time.
+   * must be repeated. One call at a time. `entry` is the erasure's own index, if that is lower. An earlier call with
+   * that index counts too.
    */
-  erase(index: number, forgetAnswers: () => Promise<void>): Promise<readonly string[] | null>
+  erase(index: number, forgetAnswers: () => Promise<void>, entry?: number): Promise<readonly string[] | null>
   /**
    * Makes a snapshot durable, completely or not at all, and keeps the previous one. One call at a time. Rejects with
    * StorageFullError when there is too little space, or with the error of `store` or `application`. A failed call
@@ -80,6 +81,8 @@ export interface Storage {
    * Call it after a start, before a snapshot is taken.
    */
   holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null
+  /** Only for a restored or recovered cluster. Null when its first snapshot is gone, or keeps no commands. */
+  keptCommands(): Promise<KeptCommands | null>
   /** The newest snapshot, or null when there is none. */
   readonly newestSnapshot: SnapshotFile | null
   /** Whether the newest snapshot holds an application's state. */
@@ -323,6 +326,30 @@ export interface Transport {
   close(): Promise<void>
 }
 
+/** Which commands of the old cluster a restore or a recovery has kept. See recovery/README.md. */
+export interface KeptRange {
+  /** Every command after this entry is kept. */
+  readonly from: number
+  /** The last command before the kept ones, or 0 when there is none. Null when it is unknown. */
+  readonly after: number | null
+  /** The last kept command, or 0. */
+  readonly through: number
+  /** The first and last index of each part of the old log that was the same on all machines. */
+  readonly sure: readonly (readonly [number, number])[]
+}
+
+export interface KeptCommands extends KeptRange {
+  /** Kept commands that are skipped, although the store does not list them. */
+  readonly skipped: ReadonlySet<number>
+  /** Position of the instance's state in the first snapshot. Null when it has no such state. */
+  readonly statePosition: number | null
+  isStored(): boolean
+  /** Opens the first snapshot, which the caller must close. Null once it is removed. */
+  openSnapshot(): Promise<StoredSnapshot | null>
+  /** The commands from this index on: at least one, unless none is left or the snapshot is removed. */
+  read(from: number, maxBytes: number): Promise<readonly Entry[]>
+}
+
 /** Where the log of the cluster begins. */
 export interface Beginning {
   /**
@@ -410,6 +437,8 @@ export interface Caches {
 /** What delivery reads from the log and the store. */
 export interface DeliverySource {
   readonly beginning: Beginning
+  /** The commands before the log of a restored or recovered cluster. Null once the log is compacted. */
+  readonly kept: KeptCommands | null
   readonly rules: InstanceRules
   /**
    * Committed entries in order from `from`. At least one, unless the log now begins after `from`. Read from memory when
@@ -538,9 +567,14 @@ export interface HookReceiver extends Receiver {
 
 /** What a listener's delivery reads from the log and the store. */
 export interface ListenerSource
-  extends Pick<DeliverySource, 'beginning' | 'read' | 'firstIndex' | 'isSkipped' | 'isHeld' | 'confirmCommitted'> {
+  extends Pick<
+    DeliverySource,
+    'beginning' | 'kept' | 'read' | 'firstIndex' | 'isSkipped' | 'isHeld' | 'confirmCommitted'
+  > {
   /** The last command before `firstIndex`, or 0 when none is known to exist. Null when its index is unknown. */
   readonly commandBeforeLog: number | null
+  /** The last of those commands that is not skipped, if that is known. Otherwise `commandBeforeLog`. */
+  readonly unskippedBeforeLog: number | null
   /** Whether it is known that no command lies between this index and `firstIndex`. */
   hasAllCommandsAfter(index: number): boolean
   /** See Storage. */

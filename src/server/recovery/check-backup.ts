@@ -1,28 +1,43 @@
 // Reads the store of a backup as the restored node will read it, so that `restore` refuses a backup that would stop the
 // node later.
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { newestVersion } from '../../common/cluster-version.ts'
-import { InvalidSnapshotError } from '../base/errors.ts'
+import { exitCodes, FatalError, InvalidSnapshotError, messageOf } from '../base/errors.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
-import { chunkHeadBytes } from '../storage/snapshots/snapshot-file.ts'
-import { OpenSnapshot } from '../storage/snapshots/stored-snapshot.ts'
-import { decodeStore } from '../store/snapshot.ts'
+import { chunkHeadBytes, SnapshotFileError, type VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot, verifySnapshot } from '../storage/snapshots/stored-snapshot.ts'
+import { decodeStore, type NextTurn } from '../store/snapshot.ts'
 import type { Tables } from '../store/tables.ts'
-import type { CheckedBackup } from './new-directory.ts'
+
+export interface CheckedBackup {
+  readonly path: string
+  readonly verified: VerifiedSnapshot
+}
+
+/** Verifies the whole backup. Rejects with InvalidSnapshotError when it is incomplete or damaged. */
+export async function checkBackup(disk: ReadOnlyDisk, path: string): Promise<CheckedBackup> {
+  try {
+    return { path, verified: await verifySnapshot(disk, path, null) }
+  } catch (error) {
+    if (!(error instanceof SnapshotFileError))
+      throw new FatalError(exitCodes.ioError, `Cannot read the backup ${path}: ${messageOf(error)}`, { cause: error })
+    const message = `Cannot restore ${path}: ${error.message} Nothing was changed; restore another backup.`
+    throw new InvalidSnapshotError(message, { cause: error })
+  }
+}
 
 /**
  * Resolves with the store, or rejects with InvalidSnapshotError. Does not check the application's part, because only
  * the application knows its format.
  */
-export async function checkContents(disk: ReadOnlyDisk, backup: CheckedBackup): Promise<Tables> {
-  const store = await load(disk, backup)
+export async function checkContents(disk: ReadOnlyDisk, backup: CheckedBackup, nextTurn: NextTurn): Promise<Tables> {
+  const store = await load(disk, backup, nextTurn)
   if (store.version <= newestVersion) return store
   const problem = `it has cluster version ${store.version}, and this release supports versions up to ${newestVersion}`
   throw new InvalidSnapshotError(`Cannot restore ${backup.path}: ${problem}. Install the release that has written it.`)
 }
 
-async function load(disk: ReadOnlyDisk, { path, verified }: CheckedBackup): Promise<Tables> {
+async function load(disk: ReadOnlyDisk, { path, verified }: CheckedBackup, nextTurn: NextTurn): Promise<Tables> {
   const source = await OpenSnapshot.open(disk, path, verified)
   /** End offset of each chunk's content within the store. */
   const ends: number[] = []

@@ -2,10 +2,11 @@
 // left. A marker file exists until the directory is complete, and no node starts while it exists. The directory must be
 // empty, or have the marker of an interrupted attempt. Memory use does not grow with the state.
 
-import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf, StorageFullError } from '../base/errors.ts'
+import { exitCodes, FatalError, hasCode, InvalidSnapshotError, StorageFullError } from '../base/errors.ts'
 import type { SnapshotFile, StoredSnapshot } from '../node/ports.ts'
 import { type Configuration, memberId } from '../raft/configuration.ts'
 import type { Entry, EntryId } from '../raft/entry.ts'
+import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import { diskFailure } from '../storage/damage.ts'
 import {
   isOldDirectoryName,
@@ -20,21 +21,14 @@ import { createDurably, isDiskFull, temporaryEnding } from '../storage/disk/disk
 import { Space } from '../storage/disk/space.ts'
 import { foundingDigest } from '../storage/founding-digest.ts'
 import { isCount } from '../storage/little-endian.ts'
-import { Log, maxBatchBytes } from '../storage/log/log.ts'
+import { Log } from '../storage/log/log.ts'
 import { findLog } from '../storage/log/recover-log.ts'
 import { logIdentity } from '../storage/log/segment.ts'
 import { Cursor } from '../storage/small-files/cursor.ts'
 import { openListenerFile } from '../storage/small-files/listener-file.ts'
 import { Metafile } from '../storage/small-files/metafile.ts'
 import { newcomerFiles } from '../storage/small-files/newcomer-file.ts'
-import type { VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
-import { SnapshotFileError } from '../storage/snapshots/snapshot-file.ts'
-import { verifySnapshot } from '../storage/snapshots/stored-snapshot.ts'
-
-export interface CheckedBackup {
-  readonly path: string
-  readonly verified: VerifiedSnapshot
-}
+import type { Survivor } from './survivor.ts'
 
 export interface RestoreOptions {
   readonly disk: Disk
@@ -48,30 +42,18 @@ export interface RestoreOptions {
     /** 64 random bits in hexadecimal. */
     readonly incarnation: string
   }
-  readonly state: Pick<StoredSnapshot, 'metadata' | 'store' | 'application'>
+  readonly state: Pick<StoredSnapshot, 'store' | 'application'> & {
+    readonly metadata: Omit<SnapshotMetadata, 'configuration'>
+  }
   /** The new log begins after this index, and the first leader has a later term. */
   readonly after: EntryId
-  /** Entries that follow `after.index`, as they are in the new log. */
-  readonly entries: AsyncIterable<Entry>
-  /** Position of an application that does not report its own, or 0. */
-  readonly position: number
-  /** See delivery/listener/place.ts. Default: a listener begins with the new log. */
-  readonly listener?: Readonly<Record<'position' | 'renumberedAfter' | 'renumberedThrough', number>>
+  /** Entries that follow `after.index`. */
+  readonly entries: readonly Entry[]
+  /** What this machine's application has got already. Default: nothing is known of it. */
+  readonly delivered?: (Survivor['cursor'] & Pick<Survivor, 'place'>) | undefined
   readonly segmentBytes: number
   /** Throws when the directory may no longer be written. */
   readonly mayGoOn: () => void
-}
-
-/** Verifies the whole backup. Rejects with InvalidSnapshotError when it is incomplete or damaged. */
-export async function checkBackup(disk: ReadOnlyDisk, path: string): Promise<CheckedBackup> {
-  try {
-    return { path, verified: await verifySnapshot(disk, path, null) }
-  } catch (error) {
-    if (!(error instanceof SnapshotFileError))
-      throw new FatalError(exitCodes.ioError, `Cannot read the backup ${path}: ${messageOf(error)}`, { cause: error })
-    const message = `Cannot restore ${path}: ${error.message} Nothing was changed; restore another backup.`
-    throw new InvalidSnapshotError(message, { cause: error })
-  }
 }
 
 /** Rejects with FatalError (dataError) unless the directory is empty or holds an interrupted restore. Only reads. */
@@ -106,8 +88,7 @@ export async function restoreDirectory(options: RestoreOptions): Promise<Snapsho
     mayGoOn()
     await createLog(options, snapshot.lastIncluded)
     mayGoOn()
-    await savePosition(options)
-    await saveListenerPosition(options)
+    await saveDelivered(options)
     const { cluster, name, incarnation } = identity
     const foundingConfiguration = aloneIn(identity)
     const digest = foundingDigest(foundingConfiguration, snapshot)
@@ -141,7 +122,6 @@ function aloneIn({ name, incarnation, peerAddress }: RestoreOptions['identity'])
 function copyState({ disk, directory, state, after, identity, mayGoOn }: RestoreOptions): Promise<SnapshotFile> {
   const { index } = after
   const { timestampMs, clusterTimeMs } = state.metadata
-  // The entries keep their terms, so the entry before them does, too.
   const lastIncluded = { index, term: state.metadata.lastIncluded.term }
   const configuration = { index, configuration: aloneIn(identity) }
   async function* whileAllowed(part: AsyncIterable<Uint8Array>) {
@@ -161,7 +141,7 @@ function copyState({ disk, directory, state, after, identity, mayGoOn }: Restore
 
 /** Writes the entries after `base` with the log of a running node. */
 async function createLog(options: RestoreOptions, base: EntryId): Promise<void> {
-  const { disk, directory, identity, segmentBytes, entries, mayGoOn } = options
+  const { disk, directory, identity, segmentBytes, entries } = options
   const logOf = logIdentity(identity.cluster, identity.incarnation)
   await createFirstSegment(disk, directory, logOf, segmentBytes)
   const ignore = () => {}
@@ -176,37 +156,24 @@ async function createLog(options: RestoreOptions, base: EntryId): Promise<void> 
   try {
     log.forgetAll(base.index)
     await log.beginAfter(base)
-    let batch: Entry[] = []
-    let batchBytes = 0
-    const append = async () => {
-      mayGoOn()
-      await log.append(batch, () => Number.POSITIVE_INFINITY)
-      batch = []
-      batchBytes = 0
-    }
-    for await (const entry of entries) {
-      batch.push(entry)
-      batchBytes += entry.record.length
-      if (batchBytes >= maxBatchBytes) await append()
-    }
-    await append()
+    await log.append(entries, () => Number.POSITIVE_INFINITY)
     await log.mark()
   } finally {
     await log.close()
   }
 }
 
-async function saveListenerPosition({ disk, directory, listener }: RestoreOptions): Promise<void> {
-  if (!listener?.position) return
-  const file = await openListenerFile(disk, directory)
-  await file.save({ ...listener, index: listener.position, missed: 1 })
-  await file.close()
-}
-
-async function savePosition({ disk, directory, position }: RestoreOptions): Promise<void> {
-  if (position === 0) return
+async function saveDelivered({ disk, directory, delivered }: RestoreOptions): Promise<void> {
+  if (delivered?.place) {
+    const file = await openListenerFile(disk, directory)
+    await file.save(delivered.place)
+    await file.close()
+  }
+  // The mere file would say that this node had hooks.
+  if (!delivered?.position && !delivered?.trustedFrom) return
   const cursor = await Cursor.open(disk, directory)
-  await cursor.save(position)
+  await cursor.trust.save(delivered.trustedFrom)
+  await cursor.save(delivered.position)
   await cursor.close()
 }
 

@@ -1,18 +1,29 @@
-// The committed log of a stopped member, with its past segments, as `restore --until` reads it.
+// The log of a member of the old cluster, as the replay reads it.
 
 import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../base/errors.ts'
+import type { StoredSnapshot } from '../node/ports.ts'
 import type { Entry, EntryId } from '../raft/entry.ts'
 import { DamageError } from '../storage/damage.ts'
+import { beginningOf } from '../storage/directory/open-directory.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
 import { withPast } from '../storage/log/past-segments.ts'
-import { readMetafile } from '../storage/small-files/metafile.ts'
 import type { SnapshotHead } from '../storage/snapshots/stored-snapshot.ts'
-import { openSurvivor } from './survivor.ts'
+import { openSurvivor, type Survivor } from './survivor.ts'
 
-export interface OldLog {
+/** A snapshot of the old cluster. */
+export interface Earlier {
+  readonly index: number
+  readonly application: StoredSnapshot['application']
+}
+
+export interface OldLog extends Pick<Survivor, 'hadHooks' | 'place' | 'results' | 'close'> {
   /** The log holds the entries after this one. */
   readonly baseIndex: number
+  /** Whether it begins before the first command of a cluster that began without data. */
+  readonly isWhole: boolean
+  /** The snapshot after which it begins, if that is still there. */
+  readonly first: Earlier | null
   /** Later entries may have been replaced by another leader. */
   readonly commitIndex: number
   /** The highest index and term that this member has seen. */
@@ -22,26 +33,32 @@ export interface OldLog {
   continues(backup: SnapshotHead): boolean
 }
 
-/** Rejects with FatalError. */
+/** The log with its past segments, for `restore --until`. Rejects with FatalError. The caller must close it. */
 export async function openOldLog(disk: ReadOnlyDisk, directory: string): Promise<OldLog> {
   const survivor = await openSurvivor(await withPast(disk, directory), directory).catch((error: unknown) => {
     // The usual remedy is for a node that starts.
     throw error instanceof DamageError ? new DamageError(error.path, error.offset, error.problem, remedy) : error
   })
-  await survivor.snapshot?.close()
-  const { identity, recovered, missing } = survivor
+  const { missing } = survivor
   if (missing !== null) {
+    await survivor.close()
     const problem = `its end is damaged, and the entries ${missing.from} to ${missing.through} are missing`
     throw new FatalError(exitCodes.dataError, `Cannot use the log in ${directory}: ${problem}. ${remedy}`)
   }
+  return oldLogOf(survivor)
+}
+
+export function oldLogOf(survivor: Survivor): OldLog {
+  const { identity, recovered, commitIndex, first, hadHooks, place, results, close } = survivor
   const { base, termRuns, snapshot, lastIndex, hardState } = recovered
-  const saved = await readMetafile(disk, directory)
-  const commitIndex = Math.max(saved.commitIndex, snapshot?.lastIncluded.index ?? 0)
+  const beginning = beginningOf(identity)
   // The id of a term is in its first entry, which the log may no longer hold.
   const terms = [...termRuns, ...(snapshot?.history ?? [])]
   return {
     baseIndex: base.index,
-    commitIndex,
+    ...{ commitIndex, hadHooks, place, results, close },
+    isWhole: beginning.isEmpty && base.index === beginning.index,
+    first: first && { index: base.index, application: () => first.application() },
     known: { index: lastIndex, term: hardState.currentTerm },
     async *entries(after, through) {
       for await (const entry of survivor.entriesAfter(after)) {

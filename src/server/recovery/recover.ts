@@ -1,24 +1,31 @@
-// What `recover` puts into the data directory of the new cluster: the state and the log of one member of the old one.
+// The plan of `recover`: the newest snapshot of one member, continued with its whole log. That includes the end that
+// is not known to be committed, because the lost majority may have acknowledged it.
 
-import { exitCodes, FatalError } from '../base/errors.ts'
-import { emptyState } from '../founding/empty-state.ts'
+import { exitCodes, FatalError, InvalidSnapshotError } from '../base/errors.ts'
 import { nodeName } from '../raft/configuration.ts'
-import type { EntryId } from '../raft/entry.ts'
-import { beginningOf } from '../storage/directory/open-directory.ts'
-import { encodeEntry } from '../storage/log/record.ts'
-import { renumbered } from '../store/renumber.ts'
-import type { NextTurn } from '../store/snapshot.ts'
-import type { Digest } from '../store/store.ts'
-import type { RestoreOptions } from './new-directory.ts'
+import type { Finding } from '../store/application.ts'
+import { decodeStore, encodeStore, type NextTurn } from '../store/snapshot.ts'
+import { type Kept, keepCommands } from './keeping.ts'
+import { oldLogOf } from './old-log.ts'
+import type { ClusterPlan } from './plan.ts'
+import { type ReplayOptions, replayLog } from './replay.ts'
 import type { Survivor } from './survivor.ts'
 
-export interface Recovery extends Pick<RestoreOptions, 'state' | 'entries' | 'position' | 'listener'> {
-  readonly identity: Omit<RestoreOptions['identity'], 'incarnation'>
+export interface RecoveryPlan extends ClusterPlan, Pick<Kept, 'positions'> {
+  readonly identity: { readonly cluster: string; readonly name: string; readonly peerAddress: string }
+  /** Set if the survivor's instance differs from a majority. The whole new cluster would get its state. */
+  readonly outvoted: Finding | null
+  /** The first command that the survivor's listener lacks is not kept. */
+  readonly hasListenerGap: boolean
 }
 
-/** The new log begins after `after`. Throws FatalError when the log does not name its own node. */
-export function recoveryOf(survivor: Survivor, after: EntryId, nextTurn: NextTurn, digest: Digest): Recovery {
-  const { identity, recovered, position } = survivor
+/** Rejects with FatalError. Closing the plan closes the survivor. */
+export async function planRecovery(
+  survivor: Survivor,
+  options: ReplayOptions & { readonly without?: readonly number[] | undefined },
+): Promise<RecoveryPlan> {
+  const { identity, recovered, snapshot, missing, last } = survivor
+  const { nextTurn, without = [] } = options
   const { cluster, nodeId } = identity
   const name = nodeName(nodeId)
   const own = recovered.configurations.at(-1)?.configuration.members.find(({ id }) => id === nodeId)
@@ -26,68 +33,53 @@ export function recoveryOf(survivor: Survivor, after: EntryId, nextTurn: NextTur
     const message = `Cannot recover ${name}: its log does not name it as a member. Recover another member.`
     throw new FatalError(exitCodes.dataError, message)
   }
-  const state = stateOf(survivor, nextTurn)
-  const stateIndex = state.metadata.lastIncluded.index
-  // The state keeps its indexes. The entries after it follow the new beginning of the log.
-  const moved = (index: number) => (index > stateIndex ? index - stateIndex + after.index : index)
+  const log = oldLogOf(survivor)
+  const given = { log, lastIndex: last.index, without }
+  const replayed = await replayLog(options, { ...given, loadStore: () => loadStore(survivor, nextTurn) })
+  const start = {
+    index: snapshot?.metadata.lastIncluded.index ?? 0,
+    application: () => snapshot?.application() ?? nothing(),
+  }
+  const { application, hasState, positions } = await keepCommands(
+    options,
+    { ...given, start, from: log.baseIndex },
+    replayed,
+  )
+  const finding = replayed.store.application.instances.find(({ member }) => member === nodeId)?.finding
+  const { place } = log
   return {
     identity: { cluster, name, peerAddress: own.peerAddress },
-    state,
-    entries: renumberedEntries(survivor, stateIndex, moved, digest),
-    // The new log has the same commands, so an application that cannot report its position continues after the last one
-    // that it has. If a crash has cut that one off the log, the application must not continue.
-    position: position > recovered.lastIndex ? position : moved(position),
-    listener: {
-      position: moved(Math.min(survivor.listenerPosition, recovered.lastIndex)),
-      renumberedAfter: stateIndex,
-      renumberedThrough: recovered.lastIndex,
-    },
+    ...{ last, application, hasState, positions, close: survivor.close },
+    known: { index: Math.max(log.known.index, missing?.through ?? 0), term: log.known.term },
+    store: () => encodeStore(replayed.copy, nextTurn),
+    delivered: deliveredOf(survivor),
+    outvoted: finding?.isOutvoted && finding.isDeterministic ? finding : null,
+    hasListenerGap: place !== null && place.index < log.baseIndex && place.position < (positions?.first ?? 0),
   }
 }
 
-/** The commands that the listener lacks, and that the new log will not hold. Null when there are none. */
-export async function undeliveredOf(survivor: Survivor, nextTurn: NextTurn) {
-  const { listenerPosition, recovered } = survivor
-  const stateIndex = stateOf(survivor, nextTurn).metadata.lastIncluded.index
-  if (listenerPosition === 0 || listenerPosition >= stateIndex) return null
-  const found = { from: 0, through: 0 }
-  for await (const entry of survivor.entriesAfter(Math.max(listenerPosition, recovered.base.index))) {
-    if (entry.index > stateIndex) break
-    if (entry.kind !== 'json' && entry.kind !== 'bytes') continue
-    found.from ||= entry.index
-    found.through = entry.index
-  }
-  return found.from === 0 ? null : found
-}
-
-/**
- * The state that the new log begins with. Without the application's state in a snapshot, the log is the only copy of
- * it. If the log is whole, the new cluster then begins before its first entry.
- */
-function stateOf(survivor: Survivor, nextTurn: NextTurn): RestoreOptions['state'] {
-  const { identity, recovered, snapshot, hasApplicationState } = survivor
-  const { index, isEmpty } = beginningOf(identity)
-  const isWhole = isEmpty && recovered.base.index === index
-  if (snapshot !== null && (hasApplicationState || !isWhole)) return snapshot
-  const configuration = { index, configuration: { members: [] } }
-  const metadata = { lastIncluded: { index, term: 1 }, timestampMs: 0, clusterTimeMs: 0, configuration }
-  return { metadata, ...emptyState(nextTurn) }
-}
-
-/**
- * Yields the entries after the state, as the new log holds them. Entries with members of the old cluster become empty.
- */
-async function* renumberedEntries(
-  { entriesAfter }: Survivor,
-  stateIndex: number,
-  moved: (index: number) => number,
-  digest: Digest,
-) {
-  for await (const entry of entriesAfter(stateIndex)) {
-    const { term, timestampMs, clusterTimeMs, origin, sequence, key, traceparent, kind, payload } = entry
-    const common = { index: moved(entry.index), term, timestampMs, clusterTimeMs, origin, sequence, key, traceparent }
-    if (kind === 'configuration') yield encodeEntry({ ...common, kind: 'noop', payload: new Uint8Array() })
-    else
-      yield encodeEntry({ ...common, kind, payload: kind === 'store' ? renumbered(payload, moved, digest) : payload })
+async function loadStore({ snapshot, identity }: Survivor, nextTurn: NextTurn) {
+  try {
+    return snapshot && (await decodeStore(snapshot.store(), snapshot.metadata, nextTurn))
+  } catch (cause) {
+    if (!(cause instanceof InvalidSnapshotError)) throw cause
+    const problem = `Cannot recover ${nodeName(identity.nodeId)}: its snapshot cannot be loaded. ${cause.message}`
+    const advice = 'Nothing was changed. Recover another member, or restore a backup.'
+    throw new FatalError(exitCodes.dataError, `${problem} ${advice}`, { cause })
   }
 }
+
+/** This machine's application has got only commands of this log, so it continues where it is. */
+function deliveredOf({ cursor, place, last, identity, hadHooks }: Survivor): NonNullable<ClusterPlan['delivered']> {
+  // A position beyond a damaged end of the log stays, so that the application is restored.
+  const hooks = {
+    position: cursor.position,
+    trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,
+  }
+  if (place === null || place.position > last.index) return { ...hooks, place: null }
+  const index = Math.min(place.index, last.index)
+  const notRenumbered = { renumberedAfter: 0, renumberedThrough: 0 }
+  return { ...hooks, place: { ...place, ...notRenumbered, index } }
+}
+
+async function* nothing(): AsyncGenerator<never> {}

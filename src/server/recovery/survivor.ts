@@ -1,62 +1,91 @@
-// Reads the data directory of one member of a cluster whose majority is lost. Changes nothing, and accepts only a
+// Reads the data directory of a member of the old cluster. Changes nothing, and accepts only a
 // directory with which the node could start, or whose log only lacks its end.
 
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
-import type { Entry } from '../raft/entry.ts'
+import type { KeptResult } from '../node/ports.ts'
+import type { Entry, EntryId, EntryTimes } from '../raft/entry.ts'
 import type { Recovered } from '../raft/work.ts'
 import { misplaced } from '../storage/damage.ts'
 import { entriesOf } from '../storage/directory/inspect-directory.ts'
 import { type JudgedDirectory, judgeDirectory, type Reading } from '../storage/directory/judge-directory.ts'
 import { recoveredOf } from '../storage/directory/open-directory.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
-import { readCursor } from '../storage/small-files/cursor.ts'
-import { readListenerPosition } from '../storage/small-files/listener-file.ts'
+import { hadApplication, readCursor } from '../storage/small-files/cursor.ts'
+import { type ListenerPlace, readListenerPlace } from '../storage/small-files/listener-file.ts'
 import { type Identity, metafileName } from '../storage/small-files/metafile.ts'
-import { hasApplicationState, snapshotName, type VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
+import { readResults } from '../storage/small-files/results-file.ts'
+import { decodePart } from '../storage/snapshots/application-part.ts'
+import { verifyNamed } from '../storage/snapshots/recover-snapshots.ts'
+import { snapshotName, type VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
 import { OpenSnapshot } from '../storage/snapshots/stored-snapshot.ts'
 
 export interface Survivor {
   readonly identity: Identity
   readonly recovered: Recovered
   readonly missing: JudgedDirectory['missing']
-  /** The newest snapshot, or null when there is none. The caller must close it. */
+  /** The last entry of the log, and the last one that is known to be committed. */
+  readonly last: EntryId & EntryTimes
+  readonly commitIndex: number
+  /** The newest snapshot, or null when there is none. */
   readonly snapshot: OpenSnapshot | null
-  readonly hasApplicationState: boolean
-  /** Position of an application that does not report its own, or 0. */
-  readonly position: number
-  /** Position of its listener, or 0. */
-  readonly listenerPosition: number
+  /** The snapshot after which the log begins, if it is still there. */
+  readonly first: OpenSnapshot | null
+  /** Whether APP_URL was set at the last run. */
+  readonly hadHooks: boolean
+  readonly cursor: Awaited<ReturnType<typeof readCursor>>
+  /** Null without a listener. */
+  readonly place: ListenerPlace | null
   /** All entries in the log after this index, committed or not. */
   entriesAfter(index: number): AsyncGenerator<Entry>
+  /** The application's results that this directory has. */
+  results(): Promise<readonly KeptResult[]>
+  close(): Promise<void>
 }
 
-/** Rejects with FatalError. */
+/** Rejects with FatalError. The caller must close the survivor. */
 export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promise<Survivor> {
+  const opened: OpenSnapshot[] = []
+  const close = async () => {
+    for (const each of opened) await each.close()
+  }
+  const open = async (verified: VerifiedSnapshot) => {
+    opened.push(await OpenSnapshot.open(disk, `${directory}/${snapshotName(verified.file.lastIncluded)}`, verified))
+    return opened.at(-1) as OpenSnapshot
+  }
   try {
     const reading: Reading = { metafile: null, log: null }
     const judged = await judgeDirectory(disk, directory, reading)
     const { metafile } = reading
     if (judged === null || metafile === null)
       throw misplaced(`${directory}/${metafileName}`, 'It is missing.', 'Give the data directory of a member.')
+    const { identity } = metafile
     const contents = judged.isLogSuperseded ? null : judged.scanned.contents
-    const { newest } = judged.snapshots
+    const { newest, stored } = judged.snapshots
+    const recovered = recoveredOf(metafile, judged)
+    const { base, termRuns, lastIndex, lastTimes } = recovered
+    const snapshot = newest && (await open(newest))
+    const firstId = stored.slice(0, -1).find(({ index }) => index === base.index)
+    // A start does not need that snapshot either, so its damage must not stop the last remedy.
+    const older = firstId && (await verifyNamed(disk, directory, identity.cluster, firstId).catch(() => null))
+    const snapshotIndex = newest?.file.lastIncluded.index ?? 0
     return {
-      identity: metafile.identity,
-      recovered: recoveredOf(metafile, judged),
-      missing: judged.missing,
-      snapshot: newest && (await open(disk, directory, newest)),
-      hasApplicationState: newest !== null && hasApplicationState(newest),
-      position: await readCursor(disk, directory),
-      listenerPosition: await readListenerPosition(disk, directory),
+      ...{ identity, recovered, snapshot, close, missing: judged.missing },
+      last: { index: lastIndex, term: (termRuns.at(-1) ?? base).term, ...lastTimes },
+      commitIndex: Math.min(Math.max(metafile.commitIndex, snapshotIndex), lastIndex),
+      first: older ? await open(older) : snapshotIndex === base.index ? snapshot : null,
+      hadHooks: await hadApplication(disk, directory),
+      cursor: await readCursor(disk, directory),
+      place: await readListenerPlace(disk, directory),
       entriesAfter: (index) => entriesOf(disk, directory, contents, index + 1, Number.MAX_SAFE_INTEGER),
+      async results() {
+        const part = snapshot && (await decodePart(snapshot.application()))
+        return [...(part?.results ?? []), ...(await readResults(disk, directory, identity.incarnation))]
+      },
     }
   } catch (error) {
+    await close()
     if (error instanceof FatalError) throw error
     const problem = `Cannot read the data directory ${directory}: ${messageOf(error)}`
     throw new FatalError(exitCodes.ioError, problem, { cause: error })
   }
-}
-
-function open(disk: ReadOnlyDisk, directory: string, verified: VerifiedSnapshot): Promise<OpenSnapshot> {
-  return OpenSnapshot.open(disk, `${directory}/${snapshotName(verified.file.lastIncluded)}`, verified)
 }

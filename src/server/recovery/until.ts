@@ -1,99 +1,78 @@
-// What `restore --until` puts into the new cluster: a backup, continued with the committed log of a stopped member.
-// Only reads. Invariant: every entry keeps its index, because values and the application's state may depend on it.
-//
-// The store is replayed here. Only the application can apply commands, so they follow its state in the snapshot.
+// The plan of `restore --until`: a backup, continued with the committed log of a member up to a point.
 
-import { newestVersion } from '../../common/cluster-version.ts'
 import { exitCodes, FatalError, InvalidSnapshotError } from '../base/errors.ts'
-import { continuedPart } from '../delivery/snapshots/application-part.ts'
-import type { StoredSnapshot } from '../node/ports.ts'
-import { type Entry, type EntryId, type EntryTimes, isCommand } from '../raft/entry.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
 import { OpenSnapshot, readSnapshotHead } from '../storage/snapshots/stored-snapshot.ts'
-import { versionAt } from '../store/application.ts'
-import { encodeStore, type NextTurn } from '../store/snapshot.ts'
-import { type Digest, Store } from '../store/store.ts'
-import type { Tables } from '../store/tables.ts'
-import { type CheckedBackup, checkBackup } from './new-directory.ts'
+import { encodeStore } from '../store/snapshot.ts'
+import { checkBackup, checkContents } from './check-backup.ts'
+import { keepCommands } from './keeping.ts'
 import { type OldLog, openOldLog } from './old-log.ts'
+import { describeMoment, type Moment } from './plan.ts'
+import { type ReplayOptions, readOldLog, replayLog } from './replay.ts'
+import type { RestorePlan } from './restore.ts'
 
 /** The last entry to keep. A time means the last entry that is not later. */
 export type Point = { readonly index: number } | { readonly unixMs: number }
 
-export interface UntilOptions {
+export interface UntilOptions extends ReplayOptions {
   readonly disk: ReadOnlyDisk
   /** Paths of the files that may be backups. */
   readonly backups: readonly string[]
-  /** The data directory of a stopped member. */
+  /** The data directory of a member. */
   readonly directory: string
   readonly point: Point
-  readonly digest: Digest
-  readonly nextTurn: NextTurn
-  /** Rejects with InvalidSnapshotError. */
-  readonly loadStore: (backup: CheckedBackup) => Promise<Tables>
-  /** Called for each entry that a step reads, with the share of the step that is done. */
-  readonly onProgress: (step: string, share: number) => void
 }
 
-export type Moment = EntryId & EntryTimes
-
-export interface Continuation {
-  readonly backup: CheckedBackup
+export interface UntilPlan extends RestorePlan {
   /** Newer backups that would have fitted, but cannot be loaded. */
   readonly unusable: readonly string[]
-  /** The entry at the point, and the last one that is known to be committed. */
-  readonly last: Moment
+  /** The last entry that is known to be committed. */
   readonly end: Moment
-  /** The new cluster must begin after this index and term. */
-  readonly known: EntryId
-  /** Numbers of commands: `kept` and `skipped` lie between the backup and the point, and `lost` after it. */
+  /** Numbers of commands: `kept` and `skipped` lie before the point, and `lost` after it. */
   readonly commands: Readonly<Record<'kept' | 'skipped' | 'lost', number>>
-  /** The state at the point, which the caller must close. It reads the log again, so the files must stay in place. */
-  open(): Promise<Pick<StoredSnapshot, 'metadata' | 'store' | 'application' | 'close'>>
 }
 
 interface Candidate extends Moment {
   readonly path: string
 }
 
-/** Rejects with FatalError, which says what is possible instead. */
-export async function continueUntil(options: UntilOptions): Promise<Continuation> {
+/**
+ * Rejects with FatalError, which says what is possible instead. The plan reads the log again, so the files must stay in
+ * place until the caller closes it.
+ */
+export async function planUntil(options: UntilOptions): Promise<UntilPlan> {
   const { disk, directory, nextTurn } = options
   const log = await openOldLog(disk, directory)
-  const { backup, tables, unusable, last, end } = await choose(options, log)
-  const from = backup.verified.metadata.lastIncluded.index
-  const version = versionAt(tables.application, from)
-  const { copy, skipped, lost } = await replayStore(options, log, tables, last.index)
-  async function* commandsOf(step: string) {
-    for await (const entry of reading(options, log, { step, after: from, through: last.index }))
-      if (isCommand(entry) && !skipped.has(entry.index)) yield entry
+  let opened: OpenSnapshot | null = null
+  const close = async () => {
+    await opened?.close()
+    await log.close()
   }
-  let [kept, through] = [0, 0]
-  for await (const { index } of commandsOf('Counting the commands')) [kept, through] = [kept + 1, index]
-  const { index, term, timestampMs, clusterTimeMs } = last
-  const { configuration } = backup.verified.metadata
-  return {
-    ...{ backup, unusable, last, end, known: log.known, commands: { kept, skipped: skipped.size, lost } },
-    async open() {
-      const opened = await OpenSnapshot.open(disk, backup.path, backup.verified)
-      const later = () => ({ through, version, commands: commandsOf('Writing the commands') })
-      return {
-        metadata: { lastIncluded: { index, term }, timestampMs, clusterTimeMs, configuration },
-        store: () => encodeStore(copy, nextTurn),
-        application: () => (kept === 0 ? opened.application() : continuedPart(opened, later())),
-        close: () => opened.close(),
-      }
-    },
+  try {
+    const { backup, tables, unusable, last, end } = await choose(options, log)
+    const source = await OpenSnapshot.open(disk, backup.path, backup.verified)
+    opened = source
+    const given = { log, lastIndex: last.index, without: [] }
+    const replayed = await replayLog(options, { ...given, loadStore: async () => tables })
+    const start = { index: source.metadata.lastIncluded.index, application: () => source.application() }
+    const { kept, skipped, ...part } = await keepCommands(options, { ...given, start, from: start.index }, replayed)
+    const { index, term, timestampMs, clusterTimeMs } = last
+    return {
+      ...{ ...part, backup, unusable, end, close, known: log.known },
+      last: { index, term, timestampMs, clusterTimeMs },
+      hasListeners: replayed.store.listeners.members.length > 0,
+      commands: { kept, skipped, lost: replayed.lost },
+      store: () => encodeStore(replayed.copy, nextTurn),
+    }
+  } catch (error) {
+    await close()
+    throw error
   }
-}
-
-export function describeMoment({ index, timestampMs }: Pick<Moment, 'index' | 'timestampMs'>): string {
-  return `entry ${index} (${new Date(timestampMs).toISOString()})`
 }
 
 /** Finds the entry at the point, and the newest intact backup that is not after it. */
 async function choose(options: UntilOptions, log: OldLog) {
-  const { disk, directory, point, loadStore } = options
+  const { disk, directory, point, nextTurn } = options
   const candidates = await candidatesOf(options, log)
   const [oldest] = candidates
   if (oldest === undefined) {
@@ -115,10 +94,10 @@ async function choose(options: UntilOptions, log: OldLog) {
   for (const candidate of candidates.filter((each) => compare(each, point) <= 0).reverse()) {
     try {
       const backup = await checkBackup(disk, candidate.path)
-      const tables = await loadStore(backup)
+      const tables = await checkContents(disk, backup, nextTurn)
       let last: Moment = candidate
       const rest = { step: 'Finding the point', after: candidate.index, through: end.index }
-      for await (const entry of reading(options, log, rest)) {
+      for await (const entry of readOldLog(options, log, rest)) {
         if (compare(entry, point) > 0) break
         last = entry
       }
@@ -145,39 +124,6 @@ async function candidatesOf({ disk, backups }: UntilOptions, log: OldLog): Promi
     candidates.push({ path, ...lastIncluded, timestampMs, clusterTimeMs })
   }
   return candidates.sort((a, b) => a.index - b.index)
-}
-
-/** The store goes on after the point, because a command before the point may have been skipped after it. */
-async function replayStore(options: UntilOptions, log: OldLog, tables: Tables, lastIndex: number) {
-  const store = new Store(options.digest, tables)
-  const after = store.appliedIndex
-  const skipped = new Set<number>()
-  let copy = after === lastIndex ? store.copy() : null
-  let lost = 0
-  for await (const entry of reading(options, log, { step: 'Replaying the log', after, through: log.commitIndex })) {
-    const result = store.apply(entry)
-    if (store.version > newestVersion) {
-      const why = `the log has cluster version ${store.version}, and this release supports versions up to ${newestVersion}`
-      throw refusal(options.point, why, 'Install the release that has written it')
-    }
-    const skippedIndex = result !== null && 'skippedIndex' in result ? result.skippedIndex : 0
-    if (skippedIndex > after && skippedIndex <= lastIndex) skipped.add(skippedIndex)
-    if (entry.index === lastIndex) copy = store.copy()
-    if (entry.index > lastIndex && isCommand(entry)) lost++
-  }
-  if (copy === null) throw new Error(`The log no longer holds entry ${lastIndex}`)
-  return { copy, skipped, lost }
-}
-
-async function* reading(
-  { onProgress }: UntilOptions,
-  log: OldLog,
-  { step, after, through }: { readonly step: string; readonly after: number; readonly through: number },
-): AsyncGenerator<Entry> {
-  for await (const entry of log.entries(after, through)) {
-    onProgress(step, (entry.index - after) / (through - after))
-    yield entry
-  }
 }
 
 /** Null for the entry before the log. */

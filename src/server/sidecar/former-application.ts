@@ -3,10 +3,10 @@
 
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import type { Config } from '../config/config.ts'
-import { decodePart } from '../delivery/snapshots/application-part.ts'
 import type { StoredSnapshot } from '../node/ports.ts'
 import { replacedStatesIn } from '../storage/replaced-states.ts'
 import { detachApplication, hadApplication } from '../storage/small-files/cursor.ts'
+import { decodePart } from '../storage/snapshots/application-part.ts'
 import type { DurableStorage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/logger.ts'
 

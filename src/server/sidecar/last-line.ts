@@ -23,7 +23,7 @@ export function lastLineOf(error: unknown): LastLine {
   const fields = { event: 'fatal', exitCode: exitCodes.software, cause: summary, stack } as const
   if (entry === null) return { fields, message: `Stopped because of a bug. Report it with this line. ${summary}` }
   const what = `the store cannot apply entry ${entry.index} (${entry.op ?? entry.kind})`
-  const advice = 'A restart meets the same entry again. Keep the data directory, and report the bug with this line'
+  const advice = `A restart meets the same entry again. If every node has stopped, \`raft-sidecar recover --without ${entry.index}\` on one of them continues without it. Keep the data directory, and report the bug with this line`
   return { fields: { ...fields, entry }, message: `Stopped because of a bug: ${what}. ${advice}. ${summary}` }
 }
 

@@ -63,6 +63,7 @@ export async function openReceivers(
     acquired: cursor.leadership,
     suspicion: cursor.suspicion,
     positionHook: cursor.positionHook,
+    trust: cursor.trust,
     startTerm: storage.recovered.hardState.currentTerm,
     results: await ResultsFile.open(cacheFileOptions(config, storage, logger)),
     replacedStates: replacedStatesIn(storage.background, dataDir),

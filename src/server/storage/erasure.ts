@@ -25,12 +25,12 @@ export function isErasureMark(name: string): boolean {
 /** See Storage.erase. */
 export async function eraseFiles(
   { disk, directory, space, snapshots, isOpen }: Files,
-  index: number,
+  { index, entry }: { readonly index: number; readonly entry: number },
   forgetAnswers: () => Promise<void>,
 ): Promise<readonly string[] | null> {
   const mark = `erased-${index}`
   let names = await disk.list(directory)
-  if (!names.includes(mark)) {
+  if (!names.includes(mark) && !names.includes(`erased-${entry}`)) {
     await forgetAnswers()
     if (!isOpen()) return null
     space.dropPast()

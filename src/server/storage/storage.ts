@@ -8,6 +8,7 @@ import type {
   CommitState,
   DiskRoom,
   IncomingSnapshot,
+  KeptCommands,
   PastRule,
   Run,
   SnapshotFile,
@@ -31,6 +32,7 @@ import { PastKeeper } from './log/past-keeper.ts'
 import { isPastName } from './log/past-segments.ts'
 import { type TornTail, tornTailOf } from './log/recover-log.ts'
 import { type Identity, type Metafile, metafileFormat } from './small-files/metafile.ts'
+import { readKeptCommands } from './snapshots/kept-commands.ts'
 import { SnapshotStore } from './snapshots/snapshot-store.ts'
 
 export interface StorageOptions extends DirectoryOptions {
@@ -276,12 +278,12 @@ export class DurableStorage implements Storage {
     this.#log.compact(through)
   }
 
-  async erase(index: number, forgetAnswers: () => Promise<void>): Promise<readonly string[] | null> {
+  async erase(index: number, forgetAnswers: () => Promise<void>, entry = index): Promise<readonly string[] | null> {
     const isOpen = () => !this.#failure && !this.#closing
     if (!isOpen() || this.#log.releasedThrough < index) return null
     const { directory } = this.#options
     const files = { disk: this.background, directory, space: this.#space, snapshots: this.#snapshots, isOpen }
-    const erasing = eraseFiles(files, index, forgetAnswers).catch((error: unknown) => {
+    const erasing = eraseFiles(files, { index, entry }, forgetAnswers).catch((error: unknown) => {
       if (isDiskFull(error)) return null
       throw this.fail(error)
     })
@@ -308,6 +310,12 @@ export class DurableStorage implements Storage {
     return this.#snapshots.open(which).catch((error: unknown) => {
       throw diskFailure(`open the ${which} snapshot`, error)
     })
+  }
+
+  async keptCommands(): Promise<KeptCommands | null> {
+    this.#checkOpen('read the kept commands')
+    const first = this.#snapshots.find(this.identity.after.index)
+    return first && (await readKeptCommands(first))
   }
 
   holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null {

@@ -19,12 +19,8 @@ export const maxDeletedKeys = 10_000
 const [newline, carriageReturn] = [0x0a, 0x0d]
 
 /**
- * The digest that a conditional command had when its client sent it.
- *
- * `recover` appends old commands to a new log, where they get other indexes. So it rewrites the indexes that a command
- * names: a write "if modifiedIndex is 40" may become "if modifiedIndex is 43". A client that repeats the request with
- * its idempotency key still sends 40. The store compares digests to recognize a repeat, and would take the request for
- * another one. So the rewritten command carries its old digest.
+ * Until release 0.8, `recover` gave entries new indexes, and rewrote the indexes that a command names. A client's retry
+ * still names the old ones, so a rewritten command in such a log carries its old digest.
  */
 interface Renumbered {
   readonly digest?: string
@@ -52,8 +48,14 @@ export type StoreCommand =
   /** Delivery stops before the command at `index` until the command is skipped or released. */
   | { readonly op: 'hold'; readonly index: number }
   | { readonly op: 'release'; readonly index: number }
-  /** Takes effect only while the hold that entry `heldAt` began is in force. */
-  | { readonly op: 'skip'; readonly index: number; readonly heldAt: number; readonly reason: string }
+  /** Takes effect only while the hold that entry `heldAt` began is in force. For `after`, see `noteSkip`. */
+  | {
+      readonly op: 'skip'
+      readonly index: number
+      readonly heldAt: number
+      readonly reason: string
+      readonly after?: number
+    }
   /** Sets the maximum number of idempotency keys. */
   | { readonly op: 'limit'; readonly maxKeys: number }
   /** Changes nothing. Every node computes the digest of its store at this entry. */
@@ -68,18 +70,8 @@ export function encodeStoreCommand(command: Exclude<StoreCommand, { readonly op:
 }
 
 /** `valueJson` is JSON text of any size, and is not copied into a string. */
-export function encodeSet(
-  key: string,
-  valueJson: Uint8Array,
-  ifModifiedIndex: number | null,
-  renumbered: Renumbered = {},
-): Buffer {
-  const head = JSON.stringify({
-    op: 'set',
-    key,
-    ifModifiedIndex: ifModifiedIndex ?? undefined,
-    digest: renumbered.digest,
-  })
+export function encodeSet(key: string, valueJson: Uint8Array, ifModifiedIndex: number | null): Buffer {
+  const head = JSON.stringify({ op: 'set', key, ifModifiedIndex: ifModifiedIndex ?? undefined })
   return Buffer.concat([Buffer.from(`${head}\n`), valueJson])
 }
 
@@ -113,7 +105,8 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
     return fields
   if (!isIndex(index)) return null
   if (op === 'hold' || op === 'release') return { op, index }
-  if (op === 'skip' && isIndex(heldAt) && typeof reason === 'string') return { op, index, heldAt, reason }
+  if (op === 'skip' && isIndex(heldAt) && typeof reason === 'string')
+    return { op, index, heldAt, reason, ...(isIndex(fields.after) && { after: fields.after }) }
   return null
 }
 

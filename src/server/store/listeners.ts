@@ -16,7 +16,10 @@ const fields = {
 /** A part of the log without commands. It begins after `after`, and lasts until `nextCommand`, if there is one yet. */
 const Lull = object({ after: isIndex, nextCommand: orNull(isIndex) })
 
-export const ListenerRecord = object({ ...fields, lull: optional(Lull) })
+/** Skipped commands in a row. `after` is the command before them, or 0. */
+const SkippedEnd = object({ after: isIndex, last: isIndex })
+
+export const ListenerRecord = object({ ...fields, lull: optional(Lull), skippedEnd: optional(SkippedEnd) })
 export type ListenerRecord = ValueOf<typeof ListenerRecord>
 export type ListenerTable = { -readonly [Name in keyof ListenerRecord]: ListenerRecord[Name] }
 
@@ -30,6 +33,21 @@ export type ListenersCommand = ValueOf<typeof ListenersCommand>
 export function noteCommand(table: ListenerTable, index: number): void {
   table.lastCommand = index
   if (table.lull?.nextCommand === null) table.lull = { after: table.lull.after, nextCommand: index }
+}
+
+/** `after` is the last command before the skipped one that is not skipped itself. */
+export function noteSkip(
+  table: ListenerTable,
+  { index, after }: { readonly index: number; readonly after: number },
+): void {
+  const { skippedEnd } = table
+  if (skippedEnd === undefined || index > skippedEnd.last) table.skippedEnd = { after, last: index }
+  else if (index === skippedEnd.after) table.skippedEnd = { after, last: skippedEnd.last }
+}
+
+/** The position of a listener that has got everything through this command. */
+export function lastUnskipped({ skippedEnd }: ListenerRecord, command: number): number {
+  return command === skippedEnd?.last ? skippedEnd.after : command
 }
 
 export function changeListeners(

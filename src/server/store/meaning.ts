@@ -5,17 +5,16 @@
 // - With a numbered key, a transaction has the form of the cluster version that its node knew.
 // - The report of a backup names the node that took it.
 // - That report and the settings of a queue keep the order of the fields in the request.
-// - `recover` rewrites the indexes in the first command. See renumber.ts.
+// - `recover` of release 0.8 has rewritten the indexes in the first command. See `Renumbered` in command.ts.
 //
 // Every node computes a checksum for each numbered key, but repeats are rare. So the checksum covers the first command
 // as it is, and a repeat is tried in each form that the first command may have had.
 
 import { since } from '../../common/cluster-version.ts'
-import { depthProblem, fieldsOf } from '../json/json.ts'
+import { depthProblem } from '../json/json.ts'
 import type { Entry } from '../raft/entry.ts'
 import { unsigned } from './audit/signature.ts'
 import { parseStoreCommand, type StoreCommand } from './command.ts'
-import type { Transaction } from './commands/transaction.ts'
 import { encodeLines, hasLines } from './transaction-lines.ts'
 
 type Command = Pick<Entry, 'kind' | 'payload'>
@@ -24,8 +23,8 @@ type Command = Pick<Entry, 'kind' | 'payload'>
 export function numberedDigestOf({ kind, payload }: Command, command: StoreCommand | null): string {
   if (command === null) return checksumOf(kind, payload)
   if (command.op !== 'transactions') return keptDigestOf(command) ?? checksumOf(kind, meaningOf(payload, command))
-  if (hasLines(payload)) return keptChecksumOf(command.list) ?? checksumOf(kind, payload)
-  // A repeat in the short form cannot be compared with the digest of the JSON form, which is all that `recover` keeps.
+  if (hasLines(payload)) return checksumOf(kind, payload)
+  // A repeat in the short form cannot be compared with the digest of the JSON form, which is all that 0.8 has kept.
   if (command.digest !== undefined) return kind
   // No node proposes such nesting, but encoding it would overflow the stack, and `apply` must never throw.
   return checksumOf(kind, depthProblem(payload) === null ? encodeLines(command.list, since.unescapedLines) : payload)
@@ -55,12 +54,6 @@ function withSortedFields(_: string, value: unknown): unknown {
 /** The digest that the command had before `recover` rewrote it, or null. */
 export function keptDigestOf(command: StoreCommand | null): string | null {
   return command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
-}
-
-/** The same for the short form of transactions. It has no room in its head, so the first transaction holds it. */
-export function keptChecksumOf(list: readonly Transaction[]): string | null {
-  const { checksum } = fieldsOf<{ readonly checksum: string }>(list[0])
-  return typeof checksum === 'string' && isChecksum(checksum) ? checksum : null
 }
 
 /** No other digest begins like this. */

@@ -20,7 +20,7 @@ import { type IdempotencyTable, type KeyedCommand, minKeyLifetimeMs } from './id
 import type { Queues } from './jobs/queues.ts'
 import { withTrace } from './jobs/traces.ts'
 import type { StoredValue } from './key-values.ts'
-import { changeListeners, type ListenerRecord, noteCommand } from './listeners.ts'
+import { changeListeners, type ListenerRecord, noteCommand, noteSkip } from './listeners.ts'
 import type { Locks } from './locks.ts'
 import { hasChecksum, isChecksum, keptDigestOf, meaningOf, numberedDigestOf } from './meaning.ts'
 import type { RosterRecord } from './roster.ts'
@@ -375,6 +375,8 @@ export class Store implements StoreView {
       case 'skip':
         if (this.skips.holdOf(command.index)?.at.index !== command.heldAt) return notHeld
         this.skips.skip({ index: command.index, reason: command.reason })
+        if (command.after !== undefined && tables.version >= since.skippedEnds)
+          noteSkip(tables.listeners, { index: command.index, after: command.after })
         return { ok: true, skippedIndex: command.index }
       case 'limit':
         tables.maxKeys = command.maxKeys

@@ -10,8 +10,8 @@ import type {
   RestoreOutcome,
 } from '../../../src/server/delivery/hooks.ts'
 import { undescribed } from '../../../src/server/delivery/release/machine.ts'
-import { decodePart } from '../../../src/server/delivery/snapshots/application-part.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
+import { decodePart } from '../../../src/server/storage/snapshots/application-part.ts'
 import { collect, FakeClock, FakeLog, FakeSnapshot, jsonEntry } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
 import { fc } from '../../tools/fast-check.ts'

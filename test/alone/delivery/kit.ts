@@ -260,6 +260,7 @@ export function setUpWith<Hooks extends ApplicationHooks>(
     resultStore: results,
     suspicion,
     positionHook,
+    trust: new Saved(0),
     clock,
     random,
     maxBatchCommands: 1000,

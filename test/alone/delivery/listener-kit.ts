@@ -15,6 +15,7 @@ export type Answer = readonly [status: number, body?: string, retryAfter?: strin
 export function setUp(position = 0) {
   const log = Object.assign(new FakeLog(), {
     commandBeforeLog: 0 as number | null,
+    unskippedBeforeLog: null,
     hasAllCommandsAfter: () => false,
     savedCommitIndex: Infinity,
   })

@@ -11,6 +11,7 @@ function compacting(through: number, commandBeforeLog: number | null): ListenerS
   const source = {
     firstIndex: 1,
     commandBeforeLog,
+    kept: null,
     read(index: number) {
       if (index < source.firstIndex) return []
       if (index === 3) source.firstIndex = through + 1

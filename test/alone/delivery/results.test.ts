@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodePart, encodePart } from '../../../src/server/delivery/snapshots/application-part.ts'
+import { decodePart, encodePart } from '../../../src/server/storage/snapshots/application-part.ts'
 import { collect, FakeSnapshot } from '../../tools/delivery/fixtures.ts'
 import { entry } from '../../tools/entries.ts'
 import { command, MemoryResults, setUp, setUpAt } from './kit.ts'

@@ -52,6 +52,7 @@ async function runNode({ inputs, seed, progress }: FuzzOptions): Promise<void> {
     maxBatchBytes: 1024 * 1024,
     cursor: { load: () => 0, save: async () => {} },
     suspicion: { load: () => null, save: async () => {} },
+    trust: { load: () => 0, save: async () => {} },
     positionHook: { load: () => false, save: async () => {} },
     acquired: { load: () => 0, save: async () => {} },
     startTerm: 0,

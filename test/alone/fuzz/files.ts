@@ -7,8 +7,8 @@ import { logReport, logScreen } from '../../../src/cli/offline/log-report.ts'
 import { since } from '../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, InvalidSnapshotError, ProposalError } from '../../../src/server/base/errors.ts'
 import { beginningAfter } from '../../../src/server/founding/beginning.ts'
-import { checkContents } from '../../../src/server/recovery/check-backup.ts'
-import { checkBackup, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { checkBackup, checkContents } from '../../../src/server/recovery/check-backup.ts'
+import { restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
 import { type Inspection, inspectDirectory } from '../../../src/server/storage/directory/inspect-directory.ts'
 import { Cursor } from '../../../src/server/storage/small-files/cursor.ts'
 import { KnownPeersFile } from '../../../src/server/storage/small-files/known-peers.ts'
@@ -121,12 +121,12 @@ async function restore(backup: Buffer): Promise<void> {
   const disk = diskOf(new Map([[backupPath, backup]]))
   try {
     const checked = await checkBackup(disk, backupPath)
-    await checkContents(disk, checked)
+    await checkContents(disk, checked, async () => {})
     await disk.makeDirectory(directory)
     const identity = { cluster: 'c', name: 'n1', incarnation: 'ffeeddccbbaa9988', peerAddress: 'a:1' }
     const state = await OpenSnapshot.open(disk, backupPath, checked.verified)
     const after = beginningAfter(checked.verified.metadata.lastIncluded, Date.now())
-    const log = { after, entries: nothing(), position: 0, segmentBytes: 4096 }
+    const log = { after, entries: [], segmentBytes: 4096 }
     await restoreDirectory({ disk, directory, identity, state, ...log, mayGoOn: () => {} })
     await state.close()
   } catch (error) {
@@ -135,8 +135,6 @@ async function restore(backup: Buffer): Promise<void> {
   }
   await mustWork(await TimelessNode.open(disk))
 }
-
-async function* nothing(): AsyncGenerator<never> {}
 
 function diskOf(files: Files) {
   return MemoryDisk.holding(files).mount()

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
 import { FatalError, InvalidSnapshotError, StorageFullError } from '../../../src/server/base/errors.ts'
-import { checkBackup, refuseUsed, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { checkBackup } from '../../../src/server/recovery/check-backup.ts'
+import { refuseUsed, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
 import { inspectDirectory } from '../../../src/server/storage/directory/inspect-directory.ts'
 import type { Disk } from '../../../src/server/storage/disk/disk.ts'
 import { nodeDisk } from '../../../src/server/storage/disk/node-disk.ts'
@@ -60,10 +61,14 @@ interface Details {
 async function restoreOn(disk: Disk, { path = directory, source = file, ...details }: Details = {}) {
   const backup = await checkBackup(disk, source)
   const state = await OpenSnapshot.open(disk, backup.path, backup.verified)
-  async function* following() {
-    yield* tail
+  const more = {
+    state,
+    after,
+    entries: tail,
+    delivered: { position: 41, trustedFrom: 1, place: null },
+    segmentBytes: 4096,
+    mayGoOn: () => {},
   }
-  const more = { state, after, entries: following(), position: 41, segmentBytes: 4096, mayGoOn: () => {} }
   return restoreDirectory({ disk, directory: path, identity, ...more, ...details }).finally(() => state.close())
 }
 

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { crc32 } from 'node:zlib'
 import { StorageFullError } from '../../../src/server/base/errors.ts'
-import { checkBackup, refuseUsed, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { checkBackup } from '../../../src/server/recovery/check-backup.ts'
+import { refuseUsed, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
 import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
 import {
   type HeldDirectory,
@@ -84,10 +85,13 @@ function nodeOf(incarnation: string) {
 
 async function restoreInto(held: HeldDirectory, path: string, incarnation: string) {
   const state = await OpenSnapshot.open(held.disk, backup, (await checkBackup(held.disk, backup)).verified)
-  async function* tail() {
-    yield* entries(1001, 1006, 7, 1000)
-  }
-  await restoreDirectory({ ...held, ...nodeOf(incarnation), directory: path, state, entries: tail() })
+  await restoreDirectory({
+    ...held,
+    ...nodeOf(incarnation),
+    directory: path,
+    state,
+    entries: entries(1001, 1006, 7, 1000),
+  })
 }
 
 async function replace(held: HeldDirectory, create: (path: string) => Promise<unknown>) {
@@ -98,10 +102,10 @@ const forms = {
   restore: (held: HeldDirectory) => replace(held, (path) => restoreInto(held, path, 'b')),
   async recover(held: HeldDirectory) {
     const { snapshot: state, entriesAfter } = await openSurvivor(held.disk, directory)
+    const kept = []
+    for await (const entry of entriesAfter(1000)) kept.push(entry)
     assert.ok(state)
-    await replace(held, (path) =>
-      restoreDirectory({ ...held, ...nodeOf('c'), directory: path, state, entries: entriesAfter(1000) }),
-    )
+    await replace(held, (path) => restoreDirectory({ ...held, ...nodeOf('c'), directory: path, state, entries: kept }))
   },
   reset: (held: HeldDirectory) => replace(held, (path) => markJoinOnly(held.disk, path)),
   async undo(held: HeldDirectory) {

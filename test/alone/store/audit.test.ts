@@ -4,9 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../src/common/cluster-version.ts'
 import { maxAuditLines, maxSilenceMs } from '../../../src/server/store/audit/audit.ts'
-import { type Signature, signatureOf, signed } from '../../../src/server/store/audit/signature.ts'
-import { parseStoreCommand, type StoreCommand } from '../../../src/server/store/command.ts'
-import { renumbered } from '../../../src/server/store/renumber.ts'
+import { type Signature, signed } from '../../../src/server/store/audit/signature.ts'
+import type { StoreCommand } from '../../../src/server/store/command.ts'
 import { DrivenStore, newest } from '../../tools/store/driven-store.ts'
 import { commandOf, storeFrom, textOf } from '../../tools/store/store-kit.ts'
 
@@ -103,16 +102,4 @@ test('an earlier cluster version ignores a signature, as its releases do', () =>
   kit.run({ op: 'version', version: since.audit - 1 })
   kit.add()
   assert.deepEqual([run(kit, cancelTwo), linesOf(kit)], [{ ok: true, count: 1 }, []])
-})
-
-test('a renumbered command keeps its signature', () => {
-  const conditions = [{ op: 'key', key: 'a', modifiedIndex: 5 }] as const
-  const payload = signed(commandOf({ op: 'transactions', list: [{ conditions, changes: [] }] }), ana)
-  const moved = renumbered(
-    payload,
-    (index) => index + 1,
-    () => 'digest',
-  )
-  assert.deepEqual(signatureOf(moved), ana)
-  assert.match(JSON.stringify(parseStoreCommand(moved)), /"modifiedIndex":6/)
 })

@@ -8,7 +8,6 @@ import { commandDigest } from '../../../src/server/storage/command-digest.ts'
 import { signed } from '../../../src/server/store/audit/signature.ts'
 import type { Transaction } from '../../../src/server/store/commands/transaction.ts'
 import { checksumOf } from '../../../src/server/store/meaning.ts'
-import { renumbered } from '../../../src/server/store/renumber.ts'
 import { Store } from '../../../src/server/store/store.ts'
 import { encodeLines } from '../../../src/server/store/transaction-lines.ts'
 import { Random } from '../../tools/random.ts'
@@ -104,13 +103,9 @@ test('a repeat may have another signature, another node and another order of set
   }
 })
 
-test('a repeat matches its numbered command after `recover` has rewritten that twice', () => {
-  const rewritten = (payload: Uint8Array) => renumbered(payload, (index) => index && index + 100, commandDigest)
-  const [long, ...short] = formsOf('1') as [Uint8Array, ...Uint8Array[]]
-  for (const first of [long, ...short])
-    for (const repeat of formsOf('1')) assert.equal(matches(storeWith(rewritten(rewritten(first))), repeat), true)
-  for (const first of short) assert.equal(matches(storeWith(rewritten(first)), formsOf('2')[2] as Uint8Array), false)
-  const store = storeWith(rewritten(rewritten(setOf('k', '1', 7))))
+test('a repeat matches its numbered command that `recover` of release 0.8 has rewritten', () => {
+  const digest = commandDigest('store', setOf('k', '1', 7))
+  const store = storeWith(Buffer.from(`${JSON.stringify({ op: 'set', key: 'k', ifModifiedIndex: 107, digest })}\n1`))
   assert.deepEqual([matches(store, setOf('k', '1', 7)), matches(store, setOf('k', '2', 7))], [true, false])
 })
 

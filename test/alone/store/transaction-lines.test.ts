@@ -6,14 +6,12 @@ import { since } from '../../../src/common/cluster-version.ts'
 import { parseStoreCommand, storeCommandProblem } from '../../../src/server/store/command.ts'
 import { limits } from '../../../src/server/store/commands/limits.ts'
 import type { Transaction, TransactionChange } from '../../../src/server/store/commands/transaction.ts'
-import { checksumOf } from '../../../src/server/store/meaning.ts'
-import { renumbered } from '../../../src/server/store/renumber.ts'
 import { encodeLines } from '../../../src/server/store/transaction-lines.ts'
 import { fc } from '../../tools/fast-check.ts'
 import { Random } from '../../tools/random.ts'
 import { DrivenStore, refused, set } from '../../tools/store/driven-store.ts'
 import { randomCommand } from '../../tools/store/random-commands.ts'
-import { commandOf, digest, storeFrom, textOf } from '../../tools/store/store-kit.ts'
+import { commandOf, storeFrom, textOf } from '../../tools/store/store-kit.ts'
 
 const head = '{"op":"transaction-lines"}'
 const versions = [since.shortTransactions, since.unescapedLines]
@@ -87,16 +85,6 @@ test('the data of any transaction has no escapes from cluster version 9 on', () 
   kit.run({ op: 'version', version: since.unescapedLines })
   assert.equal(kit.apply({ kind: 'store', payload: unescaped })?.ok, true)
   assert.equal(kit.store.get('l')?.valueJson, '0')
-})
-
-test('`recover` moves no transaction into the form of another cluster version', () => {
-  for (const version of versions) {
-    const payload = encodeLines(withOptions, version)
-    assert.deepEqual(
-      renumbered(payload, (index) => index, digest),
-      payload,
-    )
-  }
 })
 
 test('every transaction means the same in both forms', () => {
@@ -186,10 +174,6 @@ for (const [version, bytes] of [
         const { list } = parseStoreCommand(payload) as { list: readonly Transaction[] }
         for (const change of list.flatMap(({ changes }) => changes))
           if ('json' in change) JSON.parse(change.json ?? '0')
-        const again = renumbered(payload, (index) => index, digest)
-        // `recover` drops unknown fields.
-        const known = list.map(({ conditions, changes }) => ({ conditions, changes }))
-        assert.deepEqual(read(again), JSON.parse(JSON.stringify({ op: 'transactions', list: known })))
         assert.equal(kit.apply({ kind: 'store', payload })?.ok, true)
       }
     }
@@ -198,12 +182,3 @@ for (const [version, bytes] of [
     assert.equal(loaded.sizeBytes, kit.store.sizeBytes)
   })
 }
-
-test('`recover` gives tokens their new indexes, and keeps the form', () => {
-  const moved = renumbered(example, (index) => index && index + 100, digest)
-  const [head, , ...others] = example.toString().replace('\t7\t', '\t107\t').split('\n')
-  const [movedHead, , ...movedOthers] = Buffer.from(moved).toString().split('\n')
-  assert.deepEqual([movedHead, movedOthers], [head, others])
-  const [first] = read(example).list
-  assert.deepEqual(read(moved).list[0], { ...first, conditions: [], checksum: checksumOf('store', example) })
-})

@@ -375,6 +375,7 @@ export class Machine {
       cursor: new CursorSaver(cursor, clock, logger),
       suspicion: cursor.suspicion,
       positionHook: cursor.positionHook,
+      trust: cursor.trust,
       clock,
       random: () => this.#random.next(),
       maxBatchCommands,

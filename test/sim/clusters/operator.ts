@@ -1,16 +1,16 @@
 // Runs `restore` and `recover` with the production code, as an operator does. Some runs use `--force` although other
 // nodes object, because an operator cannot always tell whether the other machines are lost or only unreachable.
 
-import { nothing } from '../../../src/cli/offline/new-cluster.ts'
 import { exitCodes, FatalError, messageOf, SnapshotError } from '../../../src/server/base/errors.ts'
-import { beginningAfter } from '../../../src/server/founding/beginning.ts'
 import type { EntryId } from '../../../src/server/raft/entry.ts'
-import { checkBackup, type RestoreOptions, restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
+import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
 import { type Asked, considerOthers } from '../../../src/server/recovery/others.ts'
-import { recoveryOf } from '../../../src/server/recovery/recover.ts'
+import type { ClusterPlan } from '../../../src/server/recovery/plan.ts'
+import { planRecovery } from '../../../src/server/recovery/recover.ts'
+import type { NestedDisk } from '../../../src/server/recovery/replace-files.ts'
+import { planRestore } from '../../../src/server/recovery/restore.ts'
 import { openSurvivor } from '../../../src/server/recovery/survivor.ts'
 import { createDurably, type Disk } from '../../../src/server/storage/disk/disk.ts'
-import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import type { Random } from '../world/random.ts'
 import type { Owner, World } from '../world/world.ts'
@@ -26,9 +26,12 @@ interface Backup {
 
 /** What a new cluster begins with. */
 interface Beginning {
-  readonly options: Pick<RestoreOptions, 'state' | 'after' | 'entries' | 'position'>
-  readonly inherited: Inheritance
+  readonly plan: ClusterPlan
+  readonly others: EntryId
+  readonly inherited: Omit<Inheritance, 'through'>
 }
+
+const nextTurn = async () => {}
 
 export class Operator {
   readonly #world: World
@@ -63,15 +66,12 @@ export class Operator {
     if (backup === null) return
     await this.#begin(machine, 'restored', async (disk, owner) => {
       await createDurably(disk, '/backup', 'file', (file) => file.write(backup.bytes, 0))
-      const { path, verified } = await checkBackup(disk, '/backup/file')
-      const last = await this.#agree(machine, owner, verified.metadata.lastIncluded)
-      if (last === null) return null
-      const state = await OpenSnapshot.open(disk, path, verified)
-      const after = beginningAfter(last, this.#unixMs())
+      const plan = await planRestore(disk, '/backup/file', nextTurn)
+      const others = await this.#agree(machine, owner, plan.last)
+      if (others === null) return null
       const { cluster, index } = backup
       const held = (reader: WriteReader) => cluster.writesOf(reader, index)
-      const inherited = { store: held('store'), application: held('application'), through: after.index }
-      return { options: { state, after, entries: nothing(), position: 0 }, inherited }
+      return { plan, others, inherited: { store: held('store'), application: held('application') } }
     })
   }
 
@@ -81,13 +81,9 @@ export class Operator {
     if (cluster === null) return
     await this.#begin(machine, 'recovered', async (disk, owner) => {
       const survivor = await openSurvivor(disk, directory)
-      const { hardState, lastIndex, base, termRuns } = survivor.recovered
-      const lastTerm = termRuns.at(-1)?.term ?? base.term
-      const last = await this.#agree(machine, owner, { index: lastIndex, term: lastTerm })
-      if (last === null) return null
-      const known = { index: last.index, term: Math.max(last.term, hardState.currentTerm) }
-      const after = beginningAfter(known, this.#unixMs())
-      const recovery = recoveryOf(survivor, after, async () => {}, digestOf)
+      const others = await this.#agree(machine, owner, survivor.last)
+      if (others === null) return null
+      const plan = await planRecovery(survivor, { digest: digestOf, nextTurn, onProgress: () => {} })
       const from = survivor.snapshot?.metadata.lastIncluded.index ?? 0
       const texts = new Map<number, string>()
       for await (const { index, payload } of survivor.entriesAfter(from))
@@ -98,17 +94,8 @@ export class Operator {
           if (of === reader && texts.get(index)?.includes(`"${write}"`)) writes.add(write)
         return writes
       }
-      const through = after.index + lastIndex - recovery.state.metadata.lastIncluded.index
-      return {
-        options: { ...recovery, after },
-        inherited: { store: held('store'), application: held('application'), through },
-      }
+      return { plan, others, inherited: { store: held('store'), application: held('application') } }
     })
-  }
-
-  /** Both commands add up to 100 ms, so that clusters of the same moment begin apart. */
-  #unixMs(): number {
-    return todayMs + this.#world.nowMs + this.#random.between(0, 100)
   }
 
   /** Asks the other machines first. Returns the last entry that is known, or null when the operator gives up. */
@@ -144,11 +131,18 @@ export class Operator {
       const directory = machine.nextDirectory
       const { nodeId: name, address: peerAddress } = machine
       const identity = { cluster: clusterName, name, peerAddress, incarnation: machine.randomId() }
-      await restoreDirectory({ ...beginning.options, disk, directory, identity, segmentBytes, mayGoOn: () => {} })
+      const held = { disk: disk as NestedDisk, directory, mayGoOn: () => {} }
+      const after = await beginCluster(beginning.plan, {
+        ...{ held, identity, segmentBytes, others: beginning.others, oldName: null, isPaused: false },
+        ...{ unixMs: todayMs + this.#world.nowMs, random: this.#random.between(0, 1) },
+      })
       const { store, application } = beginning.inherited
       const writes = [...(machine.cluster?.acknowledged.keys() ?? [])]
       if (writes.some((write) => !store.has(write) && !application.has(write))) this.#world.excuse('lost by a restore')
-      machine.use(directory, this.#truth.begin(`${how} on ${machine.name}`, beginning.inherited))
+      machine.use(
+        directory,
+        this.#truth.begin(`${how} on ${machine.name}`, { store, application, through: after.index }),
+      )
     } catch (error) {
       if (!(error instanceof FatalError) || error.exitCode === exitCodes.software) throw error
       this.#world.tell(machine.name, error.message)

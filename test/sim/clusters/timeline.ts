@@ -2,17 +2,15 @@
 // recorded, so that a restore is compared with the past itself.
 
 import assert from 'node:assert/strict'
-import { nothing } from '../../../src/cli/offline/new-cluster.ts'
-import { beginningAfter } from '../../../src/server/founding/beginning.ts'
 import type { RaftNode } from '../../../src/server/node/node.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
-import { restoreDirectory } from '../../../src/server/recovery/new-directory.ts'
-import { type Continuation, continueUntil, type Point } from '../../../src/server/recovery/until.ts'
+import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
+import type { NestedDisk } from '../../../src/server/recovery/replace-files.ts'
+import { type Point, planUntil, type UntilPlan } from '../../../src/server/recovery/until.ts'
 import { createDurably, type Disk, readWhole } from '../../../src/server/storage/disk/disk.ts'
-import { OpenSnapshot } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { versionAt } from '../../../src/server/store/application.ts'
 import { encodeStoreCommand } from '../../../src/server/store/command.ts'
-import { decodeStore, encodeStore, type StoreCopy } from '../../../src/server/store/snapshot.ts'
+import { encodeStore, type StoreCopy } from '../../../src/server/store/snapshot.ts'
 import { Store } from '../../../src/server/store/store.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 import type { Random } from '../world/random.ts'
@@ -220,7 +218,7 @@ export class Timeline {
   }
 
   /** Restores the first machine, and empties the other nodes. The applications keep their states. */
-  goBack(point: Point): Continuation & { readonly beginning: number } {
+  goBack(point: Point): UntilPlan & { readonly beginning: number } {
     const [host, ...others] = this.hosts
     try {
       const restored = this.result(this.#restore(host, host.disk.of(host.reserve() as Owner), point))
@@ -235,10 +233,14 @@ export class Timeline {
     for (const { index, bytes } of this.backups)
       await createDurably(disk, '/backups', `${index}`, (file) => file.write(bytes, 0))
     const backups = this.random.shuffled(this.backups).map(({ index }) => `/backups/${index}`)
-    const plan = await continueUntil({
-      ...{ disk, backups, directory: host.directory, point, digest: digestOf, nextTurn, onProgress: () => {} },
-      loadStore: async ({ path, verified }) =>
-        decodeStore((await OpenSnapshot.open(disk, path, verified)).store(), verified.metadata, nextTurn),
+    const plan = await planUntil({
+      disk,
+      backups,
+      directory: host.directory,
+      point,
+      digest: digestOf,
+      nextTurn,
+      onProgress: () => {},
     })
     const directory = host.nextDirectory
     const identity = {
@@ -247,9 +249,11 @@ export class Timeline {
       peerAddress: host.address,
       incarnation: host.randomId(),
     }
-    const after = beginningAfter(plan.known, todayMs + this.world.nowMs)
-    const beginning = { state: await plan.open(), after, entries: nothing(), position: 0 }
-    await restoreDirectory({ ...beginning, disk, directory, identity, segmentBytes, mayGoOn: () => {} })
+    const held = { disk: disk as NestedDisk, directory, mayGoOn: () => {} }
+    const after = await beginCluster(plan, {
+      ...{ held, identity, segmentBytes, others: plan.last, oldName: null, isPaused: false },
+      ...{ unixMs: todayMs + this.world.nowMs, random: 0 },
+    })
     host.use(directory, this.#truth.begin('gone back'))
     return { ...plan, beginning: after.index }
   }

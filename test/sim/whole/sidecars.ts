@@ -142,6 +142,7 @@ export class Sidecars implements Stack {
       acquired: cursor.leadership,
       suspicion: cursor.suspicion,
       positionHook: cursor.positionHook,
+      trust: cursor.trust,
       startTerm: storage.recovered.hardState.currentTerm,
       results: await ResultsFile.open(files),
       replacedStates: replacedStatesIn(disk, directory),

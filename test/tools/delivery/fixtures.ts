@@ -1,7 +1,6 @@
 // Entries, a clock, a log and snapshots for the tests of delivery.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { encodePart } from '../../../src/server/delivery/snapshots/application-part.ts'
 import type {
   DeliverySource,
   InstanceRules,
@@ -11,6 +10,7 @@ import type {
 } from '../../../src/server/node/ports.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
+import { encodePart } from '../../../src/server/storage/snapshots/application-part.ts'
 import { entry } from '../entries.ts'
 
 export const someUnixMs = Date.UTC(2026, 10, 23, 5, 0, 0, 123)
@@ -119,6 +119,7 @@ export class FakeRules implements InstanceRules {
 
 /** A committed log in memory that records its reads, with the newest snapshot. */
 export class FakeLog implements DeliverySource {
+  readonly kept = null
   readonly entries: Entry[] = []
   readonly rules = new FakeRules()
   readonly reads: { readonly from: number; readonly through: number; readonly maxBytes: number }[] = []

@@ -172,6 +172,10 @@ export class FakeStorage implements Storage {
     return []
   }
 
+  async keptCommands(): Promise<null> {
+    return null
+  }
+
   holdSnapshot(): null {
     return null
   }

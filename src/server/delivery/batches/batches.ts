@@ -130,7 +130,7 @@ export function rangeOf({ commands }: Batch): Range {
   return { first: commands[0]?.index ?? 0, last: commands.at(-1)?.index ?? 0 }
 }
 
-function held(index: number): Stop {
+export function held(index: number): Stop {
   const reason = `Delivery waits before command ${index} until the cluster has decided whether to skip it`
   return { type: 'stop', kind: 'held', reason }
 }
@@ -143,6 +143,6 @@ function rejected({ index, reason }: Rejection): Stop {
   }
 }
 
-function waysOut(index: number): string {
+export function waysOut(index: number): string {
   return `Fix the application, or run "raft-sidecar skip ${index}" to skip the command on every node`
 }

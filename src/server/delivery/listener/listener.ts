@@ -6,6 +6,7 @@ import { Sleeper } from '../../base/sleeper.ts'
 import type {
   Clock,
   DeliveryOutcome,
+  KeptCommands,
   Listener,
   ListenerEvents,
   ListenerProgress,
@@ -219,7 +220,9 @@ export class ListenerDelivery implements Listener {
   /** The log no longer has the next entries. */
   async #passGap(source: ListenerSource): Promise<void> {
     const { clock, logger } = this.#options
-    const { beginning } = source
+    const { beginning, kept } = source
+    const { index, position } = this.#place.now
+    if (kept !== null && index > 0 && index >= kept.from) return await this.#readKept(kept, beginning.index)
     if (source.hasAllCommandsAfter(this.#place.now.index)) {
       this.#batches.advance(source.firstIndex - 1)
       return this.#place.move({ index: source.firstIndex - 1 })
@@ -227,16 +230,24 @@ export class ListenerDelivery implements Listener {
     const start = await oldestStart(source, this.#commitIndex)
     if (start === null) return await this.#sleeper.sleep(pollMs)
     this.#batches.advance(start.index)
-    const { index, position } = this.#place.now
     const isWhole = beginning.isEmpty && start.index === beginning.index
     // Position 0 proves nothing, because the store does not know the commands from before release 0.7.
     if (isWhole || (start.position === position && position > 0)) return this.#place.move(start)
-    const isFirstDelivery = index === 0 || index < beginning.index
+    // After a recovery, a place before the kept commands is this listener's own.
+    const isFirstDelivery = index === 0 || (index < beginning.index && kept === null)
     if (isFirstDelivery || start.position === position) return this.#place.move({ ...start, missed: 1 })
     this.#place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
     const sentence = `The listener misses the commands after ${position} through ${start.position}, which have left the log`
     logger.warn({ event: 'listener-missed' }, sentence)
     this.#redelivery.report({ outcome: 'failing', reason: sentence })
+  }
+
+  /** The commands that a restore or a recovery has kept come before the log. */
+  async #readKept(kept: KeptCommands, beginningIndex: number): Promise<void> {
+    const { maxBatchBytes, maxBatchCommands } = this.#options
+    const commands = await kept.read(this.#place.now.index + 1, maxBatchBytes)
+    if (commands.length > 0) this.#batches.add(commands.slice(0, maxBatchCommands))
+    else if (kept.isStored()) this.#place.move({ index: beginningIndex })
   }
 
   async #read(source: ListenerSource): Promise<void> {

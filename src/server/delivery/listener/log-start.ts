@@ -1,7 +1,7 @@
 // Where delivery to a listener can continue, given what is left of the log.
 
 import type { ListenerSource } from '../../node/ports.ts'
-import { isCommand } from '../../raft/entry.ts'
+import { type Entry, isCommand } from '../../raft/entry.ts'
 import type { SavedPlace } from './place.ts'
 
 export type Start = Pick<SavedPlace, 'index' | 'position'>
@@ -14,7 +14,10 @@ const entriesPerStep = 1000
  * command. Null when the log has changed meanwhile, or when that command is after `commitIndex`.
  */
 export async function oldestStart(source: ListenerSource, commitIndex: number): Promise<Start | null> {
-  const { firstIndex, commandBeforeLog } = source
+  const { firstIndex, commandBeforeLog, kept } = source
+  if (kept !== null && kept.after !== null) return { index: Math.max(kept.from, 1), position: kept.after }
+  const [first] = (await kept?.read(0, 0)) ?? []
+  if (first !== undefined) return { index: first.index, position: first.index }
   if (commandBeforeLog !== null) return { index: firstIndex - 1, position: commandBeforeLog }
   for (let from = firstIndex; from <= commitIndex; ) {
     const entries = await source.read(from, commitIndex, maxReadBytes)
@@ -24,6 +27,12 @@ export async function oldestStart(source: ListenerSource, commitIndex: number): 
     from += entries.length
   }
   return null
+}
+
+/** The entry at this index, from the log or among the kept commands. Null when there is none. */
+export async function entryAt(source: ListenerSource, index: number): Promise<Entry | null> {
+  const [entry] = (await (index < source.firstIndex ? source.kept?.read(index, 0) : source.read(index, index, 0))) ?? []
+  return entry?.index === index ? entry : null
 }
 
 /** Position 0 on a shortened log proves nothing, because the store does not know the commands from before 0.7. */
@@ -55,9 +64,17 @@ export async function startAfter(
   commitIndex: number,
 ): Promise<Start | 'gone' | 'ahead' | 'foreign'> {
   if (position > commitIndex) return 'ahead'
-  const [entry] = position < source.firstIndex ? [] : await source.read(position, position, 0)
-  if (entry !== undefined) return isCommand(entry) ? { index: position, position } : 'foreign'
+  const entry = await entryAt(source, position)
+  if (entry !== null) return isCommand(entry) ? { index: position, position } : 'foreign'
+  const { kept, commandBeforeLog, unskippedBeforeLog } = source
   const index = source.firstIndex - 1
-  if (position === index || position === source.commandBeforeLog) return { index, position }
+  /** Whether only skipped commands lie between the position and this last index. */
+  const isAtEnd = (unskipped: number | null, last: number) =>
+    position === unskipped ||
+    position === last ||
+    (unskipped !== null && position > unskipped && position < last && source.isSkipped(position))
+  if (kept !== null && isAtEnd(kept.after, kept.from)) return { index: Math.max(kept.from, 1), position }
+  if (position === index || (commandBeforeLog !== null && isAtEnd(unskippedBeforeLog, commandBeforeLog)))
+    return { index, position }
   return position > 0 && position <= source.beginning.index ? 'foreign' : 'gone'
 }

@@ -5,7 +5,7 @@ import type { ListenerSource } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
 import type { NamedPosition } from '../http/answers.ts'
 import { type FailedAttempt, failed } from '../shared/obstacle.ts'
-import { oldestStart, type Start, startAfter } from './log-start.ts'
+import { entryAt, oldestStart, type Start, startAfter } from './log-start.ts'
 import type { Place, SavedPlace } from './place.ts'
 
 type Verdict =
@@ -31,13 +31,14 @@ export async function judgePosition(
     if (committed === null) return unconfirmed(position)
     if (position > committed) return await refuse()
   }
-  const isInLog = position >= source.firstIndex && position <= commitIndex()
-  const [entry] = isInLog ? await source.read(position, position, 0) : []
+  const entry = (position <= commitIndex() && (await entryAt(source, position))) || undefined
   if (timestampMs !== undefined && entry !== undefined && entry.timestampMs !== timestampMs) {
     const [named, logged] = [timestampMs, entry.timestampMs].map((ms) => new Date(ms).toISOString())
     const check = 'First check that it saves the timestamp with its zone and its milliseconds'
     return await refuse(`. Its positionTimestamp is ${named}, but that entry has ${logged}. ${check}`)
   }
+  if (entry !== undefined && timestampMs === undefined && isUnsure(position, source) && place.takenIndex === 0)
+    return await refuse('. It may have another command under that index, which only a positionTimestamp can rule out')
   if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
   // Only the right timestamp shows that the listener has got another database, which is at the same index.
   if (wasRefused && entry !== undefined && timestampMs === undefined) {
@@ -52,6 +53,15 @@ export async function judgePosition(
   const oldest = (await oldestStart(source, commitIndex()))?.position ?? 0
   const next = oldest > position ? Math.min(oldest, place.now.position) : place.now.position
   return failed('unreadable', whyGone(position, next, source))
+}
+
+/** After a recovery, the machines that join may have got other commands under the last indexes of the old log. */
+function isUnsure(position: number, { kept }: ListenerSource): boolean {
+  return (
+    kept !== null &&
+    position <= kept.through &&
+    !kept.sure.some(([first, last]) => first <= position && position <= last)
+  )
 }
 
 /** `next` is the oldest position from which delivery can continue. The advice gives up nothing that is in the log. */
@@ -76,13 +86,23 @@ function hasTaken(position: number, place: SavedPlace, source: ListenerSource): 
   return place.index < source.firstIndex - 1
 }
 
-function whyForeign(position: number, place: SavedPlace, { beginning }: ListenerSource): string {
+function whyForeign(position: number, place: SavedPlace, source: ListenerSource): string {
+  const { beginning } = source
   const state = `The listener is at ${position}`
   if (position > place.renumberedAfter && position <= place.renumberedThrough) {
     const moved = position - place.renumberedAfter + beginning.index
     return `${state}, and the recovery has given that command another index. Set its position to ${moved}`
   }
   const history = 'belongs to another cluster, or to this one before it was restored or a disk went back'
-  const manual = 'If no instance works, see "After a restore or a recovery" in docs/reference/problems.md'
-  return `${state}, which ${history}. ${copy}. ${manual}`
+  const manual = 'If no instance works, see "After a restore or a recovery" in docs/webhooks/listeners.md'
+  const dump = beginning.isEmpty || position > beginning.index ? '' : neededDump(source)
+  return `${state}, which ${history}. ${copy}${dump}. ${manual}`
+}
+
+/** Which database a restored cluster can continue, as the end of a sentence. */
+function neededDump({ kept, unskippedBeforeLog }: ListenerSource): string {
+  if (kept === null) return unskippedBeforeLog ? `, or load a dump whose position is ${unskippedBeforeLog}` : ''
+  const first = kept.after ?? kept.from + 1
+  const last = Math.max(first, kept.through)
+  return `, or load a dump whose position is ${first === last ? first : `between ${first} and ${last}`}`
 }

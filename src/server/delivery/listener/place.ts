@@ -15,7 +15,7 @@ export interface SavedPlace {
   readonly missed: number
   /** Unix time of the last gap of which the status warns, or 0. */
   readonly missedAtMs: number
-  /** The old indexes of the entries with which `recover` has begun this node's log. Otherwise 0. */
+  /** The old indexes of the entries with which `recover` of release 0.8 has begun this node's log. Otherwise 0. */
   readonly renumberedAfter: number
   readonly renumberedThrough: number
   /** The newest command that the listener was known to have before the last move. A redelivery does not lower it. */

@@ -4,7 +4,7 @@
 import { RedeliveryError } from '../../base/errors.ts'
 import type { Clock, ListenerSource, Redelivered } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
-import { mayHideGap, oldestStart, type Start } from './log-start.ts'
+import { entryAt, mayHideGap, oldestStart, type Start } from './log-start.ts'
 import type { Place } from './place.ts'
 
 interface Order {
@@ -89,7 +89,10 @@ export class Redelivery {
     const notReady = 'this node has not caught up with the cluster yet. Try again in a moment'
     if (commitIndex < Math.max(position, source.firstIndex - 1)) return notReady
     if (after <= position) {
-      const [entry] = after < source.firstIndex ? [] : await source.read(after, after, 0)
+      const entry = await entryAt(source, after)
+      const { kept } = source
+      if (after === kept?.after) return { index: Math.max(kept.from, 1), position: after }
+      if (entry && kept && after <= kept.through) return { index: after, position: after }
       if (after === source.commandBeforeLog) return { index: source.firstIndex - 1, position: after }
       // The log may have been compacted during the read.
       if (entry && isCommand(entry) && after >= source.firstIndex - 1) return { index: after, position: after }

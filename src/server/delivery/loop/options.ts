@@ -23,6 +23,8 @@ export interface LoopOptions {
   readonly suspicion: SuspicionStore
   /** Remembers whether the application has GET /position, because this node may start amid a deployment. */
   readonly positionHook: { load(): boolean; save(hasHook: boolean): Promise<void> }
+  /** From this position on, the application is known to follow this cluster's history. 0: not known. */
+  readonly trust: { load(): number; save(trustedFrom: number): Promise<void> }
   readonly clock: Pick<Clock, 'after' | 'defer' | 'monotonicMs'>
   /** Returns a random number in [0, 1). */
   readonly random: () => number

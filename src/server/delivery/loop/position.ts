@@ -91,6 +91,11 @@ export class ApplicationPosition {
     this.#events.applied(appliedIndex, commands, results)
   }
 
+  /** The application is on its way through the kept commands. No client waits for those. */
+  replayed(position: number): void {
+    this.#move(position, position)
+  }
+
   /** No entry up to `appliedIndex` is left for the application. */
   skipTo(appliedIndex: number): void {
     this.advance(appliedIndex, [], [])

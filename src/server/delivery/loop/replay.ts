@@ -1,14 +1,15 @@
-// Sends the commands that follow the state in a snapshot of `restore --until`. They have their first indexes and
+// Sends the commands that a restore or a recovery has kept. They have their first indexes and
 // versions. After a failure, the next attempt continues at the position that the application reports.
 
 import type { Entry } from '../../raft/entry.ts'
 import { BatchSize } from '../batches/batch-size.ts'
+import { held, waysOut } from '../batches/batches.ts'
 import type { ApplyOutcome } from '../hooks.ts'
 import { maxRequestBytes, requestBytesOf } from '../http/apply-request.ts'
 import { unanswered } from '../http/no-answer.ts'
 import { outdated } from '../release/machine.ts'
-import { type FailedAttempt, failed } from '../shared/obstacle.ts'
-import type { LaterCommands } from '../snapshots/application-part.ts'
+import { type FailedAttempt, failed, pollMs } from '../shared/obstacle.ts'
+import type { KeptRecords } from '../snapshots/restoration.ts'
 import type { DeliveryParts } from './parts.ts'
 
 export class Replay {
@@ -17,20 +18,31 @@ export class Replay {
   /** The last batch that has failed. Its commands go alone, so that the status can name the one that fails. */
   #suspects = { first: 0, last: 0 }
 
+  #rejectedIndex = 0
+
   constructor(parts: DeliveryParts) {
     this.#parts = parts
   }
 
-  /** Sends the commands after `position`. Resolves with null when the application has all of them. */
-  async send(later: LaterCommands, position: number, onProgress: (at: number) => void): Promise<FailedAttempt | null> {
-    const { hooks, source, release, results, state } = this.#parts
+  /** Sends the commands after `position`. Resolves with the application's position once it has all of them. */
+  async send(kept: KeptRecords, position: number, onProgress: (at: number) => void): Promise<FailedAttempt | number> {
+    const { hooks, source, release, results, state, at, batches } = this.#parts
     const { rules } = source
     let after = position
-    for await (const commands of this.#batches(later, position)) {
+    at.replayed(after)
+    for await (const batch of this.#batches(kept, position)) {
       if (state.phase !== 'running') return failed('restoring', 'This node is closing')
       onProgress(after)
       const obstacle = await this.#checkRelease()
       if (obstacle !== null) return obstacle
+      // A hold must stop the command from the moment that the store has it, so nothing is awaited after this check.
+      const heldAt = batch.findIndex(({ index }) => source.isHeld(index))
+      const commands = batch
+        .slice(0, heldAt === -1 ? undefined : heldAt)
+        .filter(({ index }) => !source.isSkipped(index))
+      const stop = heldAt === -1 ? null : waiting((batch[heldAt] as Entry).index)
+      if (commands.length === 0 && stop !== null) return stop
+      if (commands.length === 0) continue
       const answer = await hooks.apply(after, commands, release.machine === null ? undefined : rules.versionAt)
       this.#size.answered(commands.length, answer.load ?? 0)
       if (answer.type !== 'applied') return this.#failure(answer, commands)
@@ -38,11 +50,14 @@ export class Replay {
       results.sweep(source)
       results.trim(source.store.oldestKeyIndex)
       after = commands.at(-1)?.index ?? after
+      at.replayed(after)
+      batches.advance(after)
+      if (stop !== null) return stop
     }
-    return null
+    return after
   }
 
-  async *#batches({ commands }: LaterCommands, position: number): AsyncGenerator<readonly Entry[]> {
+  async *#batches({ commands }: KeptRecords, position: number): AsyncGenerator<readonly Entry[]> {
     const { maxBatchCommands, maxBatchBytes } = this.#parts
     let batch: Entry[] = []
     let [bytes, requestBytes] = [0, 0]
@@ -66,7 +81,7 @@ export class Replay {
   }
 
   #isSuspect({ index }: Entry): boolean {
-    return index >= this.#suspects.first && index <= this.#suspects.last
+    return index === this.#rejectedIndex || (index >= this.#suspects.first && index <= this.#suspects.last)
   }
 
   /** A deployment may bring back an older release between two batches. */
@@ -84,18 +99,36 @@ export class Replay {
   }
 
   #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
+    const { at } = this.#parts
+    // Without GET /position, only this answer shows that a crash has left the saved cursor behind.
+    if (outcome.type === 'elsewhere' && at.usesCursor) at.replayed(outcome.position)
     if (outcome.type === 'elsewhere')
       return failed('unavailable', `The application has moved to ${outcome.position} while it was being restored`)
-    if (outcome.type === 'rejected') return failed('rejected', failsOn(outcome.index, outcome.reason))
+    if (outcome.type === 'rejected') return this.#rejected(outcome.index, outcome.reason)
     if (outcome.cause === 'refused' || outcome.kind === 'misconfigured') return outcome
     const [first, last] = [commands[0], commands.at(-1)] as [Entry, Entry]
-    if (this.#isSuspect(first)) return { ...outcome, reason: failsOn(first.index, outcome.reason) }
+    if (this.#isSuspect(first)) {
+      this.#parts.batches.suspects.failed({ first: first.index, last: first.index })
+      return { ...outcome, reason: failsOn(first.index, outcome.reason) }
+    }
     this.#suspects = { first: first.index, last: last.index }
     return outcome
   }
+
+  /** The next batch ends before this command, so that the application gets all earlier ones. */
+  #rejected(index: number, reason: string): FailedAttempt {
+    const { source, batches, clock } = this.#parts
+    const isFirstTime = this.#rejectedIndex !== index
+    this.#rejectedIndex = index
+    batches.reject(index, reason, clock.monotonicMs())
+    return source.isHeld(index) ? waiting(index) : failed('rejected', failsOn(index, reason), isFirstTime ? 0 : null)
+  }
 }
 
-/** The command is not in the log of this cluster, so `skip` cannot help. */
+function waiting(index: number): FailedAttempt {
+  return failed('held', held(index).reason, pollMs)
+}
+
 function failsOn(index: number, reason: string): string {
-  return `The application fails on command ${index}, which the restore has kept: ${reason}. Fix the application, or restore again with --until ${index - 1}`
+  return `The application fails on command ${index}, which the restore has kept: ${reason}. ${waysOut(index)}`
 }

@@ -62,7 +62,7 @@ export class Restorer {
 
   /** Resolves with whether a snapshot has replaced the state. */
   async restore(isRepair = false): Promise<boolean> {
-    const { hooks, source, at, release, state, batches, clock } = this.#parts
+    const { hooks, source, at, release, state, batches, clock, trust } = this.#parts
     const before = state.stage
     const askedMs = clock.monotonicMs()
     let snapshotIndex: number | null = null
@@ -80,16 +80,17 @@ export class Restorer {
       hooks,
       source,
       at,
+      trust,
       machine: release.machine,
       isRepair,
       begun: (index) => {
         snapshotIndex = index
         show('')
       },
-      replay: (later, position) => {
+      replay: (kept, position) => {
         isUploaded = true
-        return this.#replay.send(later, position, (reached) => {
-          if (clock.monotonicMs() - shownMs >= progressEveryMs) show(`, with ${later.through - reached} entries to go`)
+        return this.#replay.send(kept, position, (reached) => {
+          if (clock.monotonicMs() - shownMs >= progressEveryMs) show(`, with ${kept.through - reached} entries to go`)
         })
       },
       saveReplaced: (index) => this.#saveReplaced(index),

@@ -85,7 +85,8 @@ export class DeliveryState {
     this.#stage = { type: 'paused', mayBeRestarted: isFailure || isDoubted(this.#stage), untilCommitted }
     if (isFailure) this.#options.gate?.doubt()
     if (isFailure) this.#release.forget()
-    this.#options.confirmations.refuse('urgent', reason)
+    // In these two cases the application answers, so a skip can still learn its position.
+    if (kind !== 'held' && kind !== 'rejected') this.#options.confirmations.refuse('urgent', reason)
     this.block(kind, reason)
     this.obstacle.retry(retryAfterMs, () => this.resume())
   }

@@ -4,16 +4,19 @@
 import { FatalError, messageOf } from '../../base/errors.ts'
 import type { DeliverySource, StoredSnapshot } from '../../node/ports.ts'
 import type { Capabilities } from '../../node/shared/application-views.ts'
+import { type ApplicationPart, decodePart } from '../../storage/snapshots/application-part.ts'
 import type { ApplicationHooks } from '../hooks.ts'
+import type { LoopOptions } from '../loop/options.ts'
 import type { ApplicationPosition } from '../loop/position.ts'
 import { outdated } from '../release/machine.ts'
 import { type FailedAttempt, firstBackoffMs, slowRetryMs } from '../shared/obstacle.ts'
-import { decodePart, type LaterCommands } from './application-part.ts'
 
 /** A person may empty or restore the application at any time, and expects it to get commands then. */
 const checkEveryMs = 1000
 
-export interface RestorationOptions {
+export type KeptRecords = NonNullable<ApplicationPart['kept']>
+
+export interface RestorationOptions extends Pick<LoopOptions, 'trust'> {
   readonly hooks: ApplicationHooks
   readonly source: DeliverySource
   /** Position of the application (see loop/position.ts). */
@@ -27,7 +30,7 @@ export interface RestorationOptions {
   /** Called before a disputed state replaces that of the application, with the entry that says so. Never rejects. */
   readonly saveReplaced: (index: number) => Promise<void>
   /** See Replay.send. */
-  readonly replay: (later: LaterCommands, position: number) => Promise<FailedAttempt | null>
+  readonly replay: (kept: KeptRecords, position: number) => Promise<FailedAttempt | number>
   /** Whether this process is closing. Then the rest of the snapshot is not read. */
   readonly isClosing: () => boolean
 }
@@ -84,20 +87,24 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     return withoutSnapshot(options, `the newest snapshot ends at ${appliedIndex}`)
   }
   const part = await decodePart(stored.application())
-  if (part === null) {
+  const isDoubted = mayBeOfOtherHistory(options, part, appliedIndex)
+  const canContinue = part !== null && !isRepair && !isDoubted
+  const isOnTheWay = canContinue && (await leadsThrough(stored, part, options))
+  if (part === null || (part.origin === 'none' && !isOnTheWay)) {
     const kept =
       'If this node has run without APP_URL, a file replaced-state-INDEX in DATA_DIR has the state from before'
     return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application. ${kept}`)
   }
-  const { state, later } = part
-  const position = later?.through ?? state.position
-  if (at.position === position && !isRepair) return { type: 'not-behind', appliedIndex }
+  const { state, later, kept } = part
+  const position = later?.through ?? (part.origin === 'none' ? (kept?.through ?? 0) : state.position)
+  if (canContinue && at.position === position) {
+    await trust(options)
+    return { type: 'not-behind', appliedIndex }
+  }
   // There is no command between `position` and the end of the snapshot. An application that is there has the state of
   // another cluster, or of this one before it was restored. It must not continue with that state.
-  if (position === 0 && !isRepair) return foreign(at.position, false)
-  const isOnTheWay = later !== undefined && !isRepair && !at.usesCursor && (await leadsThrough(stored, at.position))
-  // No instance has made the state with which a cluster is founded, so no instance can load it.
-  const isBlank = later !== undefined && state.position === 0 && part.takenBy === undefined
+  if (position === 0 && !isRepair && !isOnTheWay) return foreign(at.position, false)
+  const isBlank = later !== undefined && part.origin === 'empty'
   if (isBlank && !isOnTheWay && at.position > 0) return foreign(at.position, false)
   // A snapshot of the leader may have raised the version while this one was being opened.
   const version = source.rules.versionAt(appliedIndex)
@@ -110,9 +117,12 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     return { type: 'failed', kind: 'restoring', reason, retryAfterMs: firstBackoffMs }
   }
   begun(appliedIndex)
-  const finish = async (commands: LaterCommands, after: number) =>
-    (await options.replay(commands, after)) ?? (await verify(options, appliedIndex, position))
-  if (isOnTheWay || isBlank) return await finish(later, at.position)
+  const finish = async (commands: KeptRecords, after: number) => {
+    await trust(options)
+    const reached = await options.replay(commands, after)
+    return typeof reached === 'number' ? await verify(options, appliedIndex, reached) : reached
+  }
+  if (kept !== undefined && (isOnTheWay || isBlank)) return await finish(kept, at.position)
   if (disputedAt !== null && at.position > 0) await options.saveReplaced(disputedAt)
   const outcome = await hooks.restore({
     position: state.position,
@@ -122,7 +132,10 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   switch (outcome.type) {
     case 'restored': {
       const verified = await verify(options, appliedIndex, state.position)
-      return later === undefined || verified.type === 'failed' ? verified : await finish(later, state.position)
+      if (verified.type === 'failed') return verified
+      if (later !== undefined && kept !== undefined) return await finish(kept, state.position)
+      await trust(options)
+      return verified
     }
     case 'not-offered':
       // Each attempt opens a connection and begins to send the state, so it is not repeated every second.
@@ -134,12 +147,42 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   }
 }
 
-/** Whether the later commands of the snapshot continue an application at this position. */
-async function leadsThrough(stored: StoredSnapshot, position: number): Promise<boolean> {
-  const part = await decodePart(stored.application())
-  if (part?.later === undefined || position > part.later.through) return false
-  if (position <= part.state.position) return position === part.state.position
-  for await (const { index } of part.later.commands) if (index >= position) return index === position
+/**
+ * After a recovery, an application on another machine may have other commands under the same indexes. Its position
+ * then proves nothing. A saved cursor is always from this node's own deliveries.
+ */
+function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart | null, index: number): boolean {
+  const { at, source } = options
+  const { position } = at
+  if (at.usesCursor || position === 0 || position > source.beginning.index) return false
+  const trustedFrom = options.trust.load()
+  if (trustedFrom > 0 && position >= trustedFrom) return false
+  const sure = (part?.kept ?? source.kept)?.sure
+  // A first snapshot without kept commands is a backup. A later one no longer says which indexes were sure.
+  if (sure === undefined) return index > source.beginning.index
+  return !sure.some(([first, last]) => first <= position && position <= last)
+}
+
+/** The application follows this cluster's history. If that cannot be saved, a restart only doubts it again. */
+async function trust({ source, trust: saved }: RestorationOptions): Promise<void> {
+  if (!source.beginning.isEmpty && saved.load() !== 1) await saved.save(1).catch(() => {})
+}
+
+/** Whether the kept commands of the snapshot continue the application at its position. */
+async function leadsThrough(
+  stored: StoredSnapshot,
+  { kept, later, origin, state }: ApplicationPart,
+  { at }: RestorationOptions,
+): Promise<boolean> {
+  const { position } = at
+  if (kept === undefined || (later === undefined && origin !== 'none')) return false
+  // A cursor of 0 says nothing about the application's state.
+  if (position === 0 && at.usesCursor && origin === 'instance') return false
+  if (origin === 'none' && (position === kept.after || position === kept.from)) return true
+  if (origin !== 'none' && position <= state.position) return position === state.position
+  if (position > kept.through) return false
+  const commands = (await decodePart(stored.application()))?.kept?.commands ?? []
+  for await (const { index } of commands) if (index >= position) return index === position
   return false
 }
 

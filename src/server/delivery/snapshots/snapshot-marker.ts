@@ -3,8 +3,8 @@
 
 import { messageOf } from '../../base/errors.ts'
 import type { KeptResult } from '../../node/ports.ts'
+import { encodePart } from '../../storage/snapshots/application-part.ts'
 import type { ApplicationHooks, ApplicationState } from '../hooks.ts'
-import { encodePart } from './application-part.ts'
 
 interface Request {
   readonly index: number

@@ -21,8 +21,8 @@ import type { Lags } from '../shared/lag.ts'
 import { some } from '../shared/problem.ts'
 
 type Uses = CoreWith<
-  'beginning' | 'firstIndex' | 'listenerDelays' | 'members' | 'peer' | 'raft' | 'startedMs' | 'store',
-  'clock' | 'listener' | 'storage'
+  'beginning' | 'firstIndex' | 'kept' | 'listenerDelays' | 'members' | 'peer' | 'raft' | 'startedMs' | 'store',
+  'clock' | 'delivery' | 'listener' | 'storage'
 >
 
 const warnOfGapMs = 24 * 60 * 60 * 1000
@@ -89,10 +89,14 @@ export class Listeners {
 
   /**
    * The snapshot that this member should get. Also one without a listener gets the held one, because it may lead later.
-   * A new machine gets the newest, because it may have to replace a voter soon.
+   * A new machine gets the newest, because it may have to replace a voter soon. But only the first snapshot has the
+   * kept commands, so every machine gets that one, unless the newest has the state of hooks.
    */
   snapshotFor(id: NodeId): 'held' | 'newest' {
     this.#holdSnapshot()
+    const { kept, beginning, options } = this.#core
+    if (kept !== null && this.#heldIndex === beginning.index)
+      return options.storage.hasApplicationState ? 'newest' : 'held'
     const { role = 'joining' } = this.#core.members.find((member) => member.id === id) ?? {}
     const safeIndex = this.#safeIndexOf(id)
     const isNew = role === 'joining' && (safeIndex === 0 || safeIndex === Number.POSITIVE_INFINITY)
@@ -211,9 +215,12 @@ export class Listeners {
   }
 
   #holdSnapshot(): void {
-    const { members, firstIndex, options } = this.#core
-    const through = this.#lull?.through ?? 0
-    const isNeeded = this.#keepsLog && members.some(({ id }) => this.#safeIndexOf(id) < through)
+    const { members, firstIndex, kept, beginning, options } = this.#core
+    // A full disk may take the first snapshot back, unless it is the only copy of the application's state.
+    const isReplaced = options.delivery === null || options.storage.hasApplicationState
+    const holdsFirst = kept !== null && !(isReplaced && options.storage.isFull)
+    const through = holdsFirst ? beginning.index : (this.#lull?.through ?? 0)
+    const isNeeded = holdsFirst || (this.#keepsLog && members.some(({ id }) => this.#safeIndexOf(id) < through))
     this.#heldIndex = options.storage.holdSnapshot(isNeeded ? { from: firstIndex - 1, through } : null)
   }
 

@@ -14,7 +14,7 @@ import type { Readers } from './readers.ts'
 import type { StoreDigests } from './store-digests.ts'
 
 type Uses = CoreWith<
-  'fail' | 'guard' | 'nextTurn' | 'readLog' | 'schedule' | 'state' | 'store',
+  'beginning' | 'fail' | 'guard' | 'loadedKept' | 'nextTurn' | 'readLog' | 'schedule' | 'state' | 'store',
   'clock' | 'observer' | 'storage'
 >
 
@@ -69,7 +69,9 @@ export class StoreApplier {
     const { metadata } = stored
     try {
       const contents = await decodeStore(stored.store(), metadata, this.#core.nextTurn)
+      const kept = this.#core.beginning.isEmpty || this.#isStopped ? null : await storage.keptCommands()
       if (this.#generation !== generation) return
+      this.#core.loadedKept = kept
       this.#core.store = new Store(digest, contents)
       this.#checkVersion()
       this.#tellActions(0)

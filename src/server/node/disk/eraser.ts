@@ -10,7 +10,7 @@ import { some } from '../shared/problem.ts'
 import type { Installation } from './installation.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 
-type Uses = CoreWith<'beginning' | 'fail' | 'firstIndex' | 'gate' | 'store', 'delivery' | 'storage'>
+type Uses = CoreWith<'beginning' | 'fail' | 'firstIndex' | 'gate' | 'kept' | 'store', 'delivery' | 'storage'>
 
 interface Neighbours {
   readonly snapshotTaker: SnapshotTaker
@@ -57,7 +57,7 @@ export class Eraser implements Duty {
     installation.dropBefore(index)
     this.#isRemoving = true
     this.#core.options.storage
-      .erase(index, () => forgetAnswers(index))
+      .erase(index, () => forgetAnswers(index), this.#core.store.erasureIndex)
       .then(
         (copies) => {
           this.#isRemoving = false
@@ -67,16 +67,17 @@ export class Eraser implements Duty {
       )
   }
 
-  /** The first snapshot after `restore --until` may hold commands from before the erasure, so it must go too. */
+  /** The first snapshot of a restored cluster must go too, unless all its commands are known to be later. */
   get #index(): number {
-    const { store, beginning } = this.#core
-    return store.erasureIndex === 0 ? 0 : Math.max(store.erasureIndex, beginning.index + 1)
+    const { store, beginning, kept } = this.#core
+    const { erasureIndex } = store
+    return erasureIndex <= (kept?.from ?? 0) ? erasureIndex : Math.max(erasureIndex, beginning.index + 1)
   }
 
   #delay(): ErasureDelay | null {
     if (this.#core.firstIndex <= this.#index) return this.#delayOfLog()
     const { index, copies } = this.#erased
-    if (index < this.#index) return { reason: 'It is removing old files', remedy: null }
+    if (index < this.#core.store.erasureIndex) return { reason: 'It is removing old files', remedy: null }
     if (copies.length === 0) return null
     const remedy =
       'That may be the only copy of what was replaced. Delete it when you are sure that you need none of it'

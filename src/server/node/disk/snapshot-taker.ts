@@ -18,7 +18,7 @@ import type { SnapshotTurns } from './snapshot-turns.ts'
 import { viewOf } from './snapshots.ts'
 
 type Uses = CoreWith<
-  'beginning' | 'enqueue' | 'fail' | 'gate' | 'nextTurn' | 'raft' | 'state' | 'store',
+  'beginning' | 'enqueue' | 'fail' | 'gate' | 'kept' | 'nextTurn' | 'raft' | 'state' | 'store',
   'clock' | 'delivery' | 'listener' | 'observer' | 'storage' | 'transport'
 >
 
@@ -106,7 +106,17 @@ export class SnapshotTaker implements Duty {
   get #lacksState(): boolean {
     const { beginning, options } = this.#core
     // The log may begin with a snapshot that holds nothing.
-    return options.delivery !== null && this.#newestIndex > beginning.index && !options.storage.hasApplicationState
+    return options.delivery !== null && this.#newestIndex > beginning.index && !this.#hasState
+  }
+
+  /** Whether the newest snapshot has the state of an instance. The first one may have only kept commands. */
+  get #hasState(): boolean {
+    return this.#core.options.storage.hasApplicationState && !this.#hasOnlyCommands
+  }
+
+  get #hasOnlyCommands(): boolean {
+    const { kept, beginning } = this.#core
+    return kept?.statePosition === null && this.#newestIndex === beginning.index
   }
 
   /**
@@ -167,7 +177,9 @@ export class SnapshotTaker implements Duty {
     if (storage.isFull) return this.#newestIndex + 1
     if (this.#isDueAfterUpgrade) return this.#newestIndex + 1
     // The newest snapshot may be from before the cluster had an application. Only another one shows that.
-    const mayAsk = this.#lacksState && !this.#isHookMissing && delivery?.blocked === null
+    // After a recovery without a state, a joining instance that is beyond the kept commands needs one too.
+    const isAfterKept = this.#hasOnlyCommands && (delivery?.appliedIndex ?? 0) > this.#newestIndex
+    const mayAsk = (this.#lacksState || isAfterKept) && !this.#isHookMissing && delivery?.blocked === null
     if (mayAsk && this.#applicationDifference() === null) return Math.max(this.#newestIndex + 1, this.#notBefore)
     const isLogSmall = this.#logBytes + smallBytes < (storage.newestSnapshot?.sizeBytes ?? 0)
     return isLogSmall ? Number.POSITIVE_INFINITY : Math.max(this.#newestIndex + snapshots.threshold, this.#notBefore)
@@ -214,8 +226,7 @@ export class SnapshotTaker implements Duty {
    * it.
    */
   get neededFrom(): number {
-    const { delivery, storage } = this.#core.options
-    return delivery === null || storage.hasApplicationState ? Number.POSITIVE_INFINITY : 1
+    return this.#core.options.delivery === null || this.#hasState ? Number.POSITIVE_INFINITY : 1
   }
 
   /** Metadata for a snapshot through this entry. Throws SnapshotError when no snapshot can be taken there. */
@@ -369,7 +380,7 @@ export class SnapshotTaker implements Duty {
   async *#applicationPart(
     application: Promise<AsyncIterable<Uint8Array> | null>,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const { storage, delivery, clock } = this.#core.options
+    const { delivery, clock } = this.#core.options
     const givenUp = new Promise<never>((_resolve, reject) => {
       this.#wait = { sinceMs: clock.monotonicMs(), giveUp: reject }
     })
@@ -378,7 +389,7 @@ export class SnapshotTaker implements Duty {
     })
     // Keep the newest snapshot, because the log no longer holds the commands that led to the application's state. The
     // answer may have come from a proxy or from another release of the application.
-    if (part === null && delivery !== null && storage.hasApplicationState) {
+    if (part === null && delivery !== null && this.#hasState) {
       const sentence = 'the application no longer offers its state, and the newest snapshot is the only copy of it'
       throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${sentence}`)
     }

@@ -1,24 +1,20 @@
-// Reads of the committed log, and linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all
+// Linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all
 // reads that arrive meanwhile share the next one. Then each read waits until its reader on this node has applied the
 // index in the answer. A read under a lease needs no question.
 
-import { CompactedError, ReadError } from '../../base/errors.ts'
-import { isCommand } from '../../raft/entry.ts'
-import { dueOf } from '../../store/schedules.ts'
-import type { CommittedRead, DeliveredBarrier, LoggedCommand, Reader, ReadMode } from '../contract.ts'
+import { ReadError } from '../../base/errors.ts'
+import type { DeliveredBarrier, Reader, ReadMode } from '../contract.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { IndexWaits, stopping } from './index-waits.ts'
 
 type Uses = CoreWith<
   | 'appliedIndex'
-  | 'beginning'
   | 'firstIndex'
   | 'gate'
   | 'leaseReadIndex'
   | 'listenerDelays'
   | 'raft'
-  | 'readLog'
   | 'schedule'
   | 'store'
   | 'wakeBy',
@@ -316,59 +312,4 @@ export class Reads implements Duty {
     this.#questions = this.#questions.filter(({ through }) => through >= this.#asking.oldest)
     if (this.#questions.at(-1) !== youngest) this.#isPatient = false
   }
-}
-
-/** Limit for one read, so that a long range without commands does not block the event loop. */
-const maxEntries = 10_000
-
-/** The application's commands in order, as far as the store has applied the log. See Node.readCommitted. */
-export async function readCommitted(
-  core: Uses,
-  after: number,
-  limit: number,
-  maxBytes: number,
-): Promise<CommittedRead> {
-  const { beginning } = core
-  if (after > 0 && after < beginning.index) throw foreign(after, core.firstIndex)
-  let through = after === 0 && beginning.isEmpty ? beginning.index : after
-  const commands: LoggedCommand[] = []
-  while (commands.length === 0 && through < core.store.appliedIndex) {
-    const from = through + 1
-    const last = Math.min(core.store.appliedIndex, through + Math.min(maxEntries, Math.max(limit, 1)))
-    const entries = from < core.firstIndex ? [] : await core.readLog(from, last, maxBytes)
-    if (entries.length === 0 && from < core.firstIndex) throw compacted(from, core.firstIndex)
-    const end = entries.at(-1)
-    if (end === undefined || entries[0]?.index !== from) break
-    for (const entry of entries) {
-      if (!isCommand(entry)) continue
-      const { index, term, timestampMs, kind, payload, key, traceparent } = entry
-      const skipped = core.store.skips.skipOf(index) !== null
-      const schedule = dueOf(entry)
-      commands.push({
-        index,
-        term,
-        timestampMs,
-        kind,
-        payload,
-        key,
-        traceparent,
-        skipped,
-        ...(schedule && { schedule }),
-      })
-    }
-    through = end.index
-  }
-  return { commands, through }
-}
-
-function foreign(index: number, firstIndex: number): CompactedError {
-  const sentence =
-    `Cannot read the log after ${index}: this position is from another cluster, or from this one before it was restored. ` +
-    'Discard what you have from there, and read from 0 or from a snapshot'
-  return new CompactedError(firstIndex, sentence)
-}
-
-function compacted(index: number, firstIndex: number): CompactedError {
-  const sentence = `Cannot read the log from ${index}: it begins at ${firstIndex}, because a snapshot has replaced the earlier entries`
-  return new CompactedError(firstIndex, sentence)
 }

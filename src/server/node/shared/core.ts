@@ -18,6 +18,7 @@ import type {
   Caches,
   Clock,
   HookReceiver,
+  KeptCommands,
   KnownConfigurations,
   KnownPeerStore,
   Listener,
@@ -153,6 +154,8 @@ export class Core {
   readonly listenerDelays = new ListenerDelays()
   /** Only applying/store-applier.ts changes or replaces it. */
   store: Store
+  /** Loaded with the store. Read it through `kept`. */
+  loadedKept: KeptCommands | null = null
   /** See members/leaving.ts. */
   leaving: 'no' | 'asked' | 'confirmed' = 'no'
   /** The process was told to stop, but still serves. See services/sessions/stopping-workers.ts. */
@@ -180,6 +183,12 @@ export class Core {
     this.store = new Store(options.digest, null)
     this.#loop = loop
     this.#ownIndex = options.joinedIndex
+  }
+
+  /** See DeliverySource. */
+  get kept(): KeptCommands | null {
+    const kept = this.loadedKept
+    return kept?.isStored() && this.firstIndex === this.beginning.index + 1 ? kept : null
   }
 
   /** Returns a random integer from 1 to 2^48 - 1. */

@@ -22,8 +22,17 @@ const defaultStepBytes = 16 * MiB
  * real limit would understate a size that the user has set, and our own advice would never be enough.
  */
 export function usableHeapBytes(heapLimitBytes: number, nodeOptions: string): number {
-  const oldMiB = Number([...nodeOptions.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
-  return oldMiB === 0 ? heapLimitBytes : Math.max(heapLimitBytes, oldMiB * MiB + youngBytes)
+  const givenBytes = givenOldSpaceBytes(nodeOptions)
+  return givenBytes === 0 ? heapLimitBytes : Math.max(heapLimitBytes, givenBytes + youngBytes)
+}
+
+/** The part of the heap that can hold lasting objects. A small machine has less room for new ones. */
+export function oldSpaceBytes(heapLimitBytes: number, nodeOptions: string): number {
+  return givenOldSpaceBytes(nodeOptions) || Math.max(heapLimitBytes - youngBytes, 0.75 * heapLimitBytes)
+}
+
+function givenOldSpaceBytes(nodeOptions: string): number {
+  return MiB * Number([...nodeOptions.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
 }
 
 /** The largest MAX_STORE_BYTES that this heap holds, with the reserve. */

@@ -1,5 +1,6 @@
 // What delivery and a listener read from the node.
 
+import { lastUnskipped } from '../../store/listeners.ts'
 import { instanceRules } from '../application/rules.ts'
 import type { DeliverySource, ListenerSource } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
@@ -9,6 +10,9 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
   const { reads, storeApplier, listeners } = parts
   return {
     beginning: core.beginning,
+    get kept() {
+      return core.kept
+    },
     rules: instanceRules(core, parts),
     read: (from, through, maxBytes) => core.readLog(from, through, maxBytes),
     get firstIndex() {
@@ -17,15 +21,22 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
     get commandBeforeLog() {
       return listeners.commandBeforeLog
     },
+    get unskippedBeforeLog() {
+      const command = listeners.commandBeforeLog
+      return command && lastUnskipped(core.store.listeners, command)
+    },
     hasAllCommandsAfter: (index) => listeners.hasAllCommandsAfter(index),
     get savedCommitIndex() {
       return core.options.storage.savedCommitIndex
     },
     openSnapshot: async () => {
       await storeApplier.loaded()
-      return core.state === 'stopped' ? null : await core.options.storage.openSnapshot()
+      if (core.state === 'stopped') return null
+      const { storage } = core.options
+      // Without a snapshot hook, only the first snapshot has the commands from before the log.
+      return (!storage.hasApplicationState && (await core.kept?.openSnapshot())) || (await storage.openSnapshot())
     },
-    isSkipped: (index) => core.store.skips.skipOf(index) !== null,
+    isSkipped: (index) => core.store.skips.skipOf(index) !== null || core.loadedKept?.skipped.has(index) === true,
     isHeld: (index) => core.store.skips.holdOf(index) !== null,
     confirmCommitted: () => reads.barrier('store', Number.POSITIVE_INFINITY, 'read-index'),
     get store() {

@@ -15,9 +15,10 @@ import type { Reads } from '../reads/reads.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { Questions } from '../shared/questions.ts'
 import type { Routing } from './routing.ts'
+import { unskippedBefore } from './unskipped.ts'
 
 type Uses = CoreWith<
-  'members' | 'raft' | 'readLog' | 'receiver' | 'store',
+  'beginning' | 'firstIndex' | 'kept' | 'members' | 'raft' | 'readLog' | 'receiver' | 'store',
   'clock' | 'delivery' | 'storage' | 'transport'
 >
 
@@ -51,6 +52,7 @@ export class Skipping {
     if (index > store.appliedIndex) await this.#neighbours.reads.barrier('store', leftMs(), 'read-index')
     await this.#mustBeSkippable(index)
     if (mode === 'strict') this.#mustBeNext(index)
+    const after = await unskippedBefore(this.#core, index)
     const hold = await this.#propose({ op: 'hold', index }, leftMs())
     if (!isDone(hold)) throw notSkippable(index, 'it is skipped already')
     // Leave half of the time for the decision.
@@ -68,7 +70,7 @@ export class Skipping {
     }
     const { rejected } = delivery ?? { rejected: null }
     const reason = rejected?.index === index ? rejected.reason : 'no reason is known'
-    const decision = await this.#propose({ op: 'skip', index, heldAt: hold.index, reason }, leftMs())
+    const decision = await this.#propose({ op: 'skip', index, heldAt: hold.index, reason, ...after }, leftMs())
     if (!isDone(decision)) {
       throw new SkipError('member-unreachable', `Cannot skip command ${index}: the decision took too long. Try again`)
     }
@@ -96,14 +98,17 @@ export class Skipping {
   }
 
   async #mustBeSkippable(index: number): Promise<void> {
-    const { store } = this.#core
-    if (store.skips.skipOf(index) !== null) throw notSkippable(index, 'it is skipped already')
+    const { store, kept } = this.#core
+    if (store.skips.skipOf(index) !== null || kept?.skipped.has(index))
+      throw notSkippable(index, 'it is skipped already')
     if (index > store.appliedIndex) throw notSkippable(index, 'no such command is committed')
-    const [entry] = await this.#core.readLog(index, index, Number.POSITIVE_INFINITY)
+    const isKept = kept !== null && index > kept.from && index <= kept.through
+    const [entry] = await (isKept ? kept.read(index, 0) : this.#core.readLog(index, index, Number.POSITIVE_INFINITY))
     if (entry === undefined) {
       throw new SkipError('already-applied', `Cannot skip command ${index}: the log begins after that index`)
     }
-    if (!isCommand(entry)) throw notSkippable(index, 'the entry at this index is not a command of the application')
+    if (entry.index !== index || !isCommand(entry))
+      throw notSkippable(index, 'the entry at this index is not a command of the application')
   }
 
   /** An index that is mistyped by one would otherwise drop a good command that waits after the failing one. */
@@ -153,7 +158,10 @@ export class Skipping {
     // An application that has restarted without its state gets it back from the newest snapshot, with this command.
     await this.#neighbours.snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
-    return index <= snapshotIndex ? 'applied' : state
+    // The first snapshot holds the commands after its state, and not their effect.
+    const { kept, beginning } = this.#core
+    const stateIndex = kept !== null && snapshotIndex === beginning.index ? (kept.statePosition ?? 0) : snapshotIndex
+    return index <= stateIndex ? 'applied' : state
   }
 
   #propose(command: Exclude<StoreCommand, { readonly op: 'set' }>, timeoutMs: number): Promise<AppliedCommand> {

@@ -12,7 +12,7 @@ import { tornTailOf } from '../log/recover-log.ts'
 import { segmentNumber } from '../log/segment.ts'
 import { readCursor } from '../small-files/cursor.ts'
 import { checkKnownPeers } from '../small-files/known-peers.ts'
-import { readListenerPosition } from '../small-files/listener-file.ts'
+import { readListenerPlace } from '../small-files/listener-file.ts'
 import type { MetafileContent } from '../small-files/metafile.ts'
 import { metafileFormat, metafileName } from '../small-files/metafile.ts'
 import type { SlotState } from '../small-files/slot-file.ts'
@@ -97,7 +97,7 @@ async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspectio
     // The node also opens these files. Its results file is not checked, because the node can start without it.
     await checkKnownPeers(disk, directory)
     await readCursor(disk, directory)
-    await readListenerPosition(disk, directory)
+    await readListenerPlace(disk, directory)
     isLogSuperseded = judged?.isLogSuperseded ?? false
     const tail = tornTailOf(directory, judged?.scanned.torn ?? null)
     if (judged === null) verdict = { kind: 'new' }

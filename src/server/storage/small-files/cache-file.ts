@@ -51,15 +51,16 @@ export function cacheFile({ disk, directory, incarnation, warn }: CacheFileOptio
       })
     },
 
-    decode(bytes: Buffer) {
-      const content = bytes.subarray(0, format.checksumOffset(bytes))
-      if (!format.encodeChecksum(crc32(content)).equals(bytes.subarray(content.length)))
-        throw new Error('it is damaged')
-      const end = content.indexOf('\n')
-      const fields = fieldsOf<Record<string, unknown>>(parseJson(content.toString('utf8', 0, end)))
-      const { version, incarnation: writer } = fields
-      if (version !== 1 || writer !== incarnation) throw new Error('another node or version wrote it')
-      return { fields, body: content.subarray(end + 1) }
-    },
+    decode: (bytes: Buffer) => decodeCache(format, incarnation, bytes),
   }
+}
+
+export function decodeCache(format: CacheFormat, incarnation: string, bytes: Buffer) {
+  const content = bytes.subarray(0, format.checksumOffset(bytes))
+  if (!format.encodeChecksum(crc32(content)).equals(bytes.subarray(content.length))) throw new Error('it is damaged')
+  const end = content.indexOf('\n')
+  const fields = fieldsOf<Record<string, unknown>>(parseJson(content.toString('utf8', 0, end)))
+  const { version, incarnation: writer } = fields
+  if (version !== 1 || writer !== incarnation) throw new Error('another node or version wrote it')
+  return { fields, body: content.subarray(end + 1) }
 }

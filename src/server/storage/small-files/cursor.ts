@@ -8,7 +8,16 @@ import { NumbersFile, readNumbers } from './numbers-file.ts'
 export const cursorName = 'delivery'
 
 /** `detached` is 1 after a run without APP_URL. */
-const names = ['position', 'acquiredTerm', 'first', 'last', 'stopsAt', 'detached', 'positionHook'] as const
+const names = [
+  'position',
+  'acquiredTerm',
+  'first',
+  'last',
+  'stopsAt',
+  'detached',
+  'positionHook',
+  'trustedFrom',
+] as const
 const format = { file: cursorName, title: 'the delivery cursor', names }
 const noSuspicion = { first: 0, last: 0, stopsAt: 0 }
 
@@ -50,6 +59,12 @@ export class Cursor {
     save: (hasHook: boolean): Promise<void> => this.#file.save({ positionHook: Number(hasHook) }),
   }
 
+  /** From this position on, the application is known to follow this cluster's history. 0: not known. */
+  readonly trust = {
+    load: (): number => this.#file.load().trustedFrom,
+    save: (trustedFrom: number): Promise<void> => this.#file.save({ trustedFrom }),
+  }
+
   /** See delivery/batches/suspects.ts. */
   readonly suspicion = {
     load: (): typeof noSuspicion | null => {
@@ -65,8 +80,9 @@ export class Cursor {
 }
 
 /** Returns or throws what `open` and `load` would, but only reads. */
-export async function readCursor(disk: ReadOnlyDisk, directory: string): Promise<number> {
-  return (await readNumbers(disk, directory, format))?.position ?? 0
+export async function readCursor(disk: ReadOnlyDisk, directory: string) {
+  const { position = 0, trustedFrom = 0 } = (await readNumbers(disk, directory, format)) ?? {}
+  return { position, trustedFrom }
 }
 
 /** Whether APP_URL was set at the last run. */

@@ -1,7 +1,7 @@
 // How far the log was delivered to the listener. delivery/listener/place.ts describes the numbers.
 
 import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
-import { NumbersFile, readNumbers } from './numbers-file.ts'
+import { type Numbers, NumbersFile, readNumbers } from './numbers-file.ts'
 
 export const listenerName = 'delivery-listener'
 
@@ -22,7 +22,10 @@ export function openListenerFile(disk: Disk, directory: string): Promise<Numbers
   return NumbersFile.open(disk, directory, format)
 }
 
-/** The last command that the listener is known to have, or 0. */
-export async function readListenerPosition(disk: ReadOnlyDisk, directory: string): Promise<number> {
-  return (await readNumbers(disk, directory, format))?.position ?? 0
+export type ListenerPlace = Numbers<(typeof names)[number]>
+
+/** Only reads. Null before the first delivery. */
+export async function readListenerPlace(disk: ReadOnlyDisk, directory: string): Promise<ListenerPlace | null> {
+  const place = await readNumbers(disk, directory, format)
+  return place?.index ? place : null
 }

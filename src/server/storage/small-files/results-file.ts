@@ -2,7 +2,8 @@
 // JSON for each command: [index, result]. The checksum is in decimal digits.
 
 import type { KeptResult } from '../../node/ports.ts'
-import { type CacheFile, type CacheFileOptions, type CacheFormat, cacheFile } from './cache-file.ts'
+import { type ReadOnlyDisk, readWhole } from '../disk/disk.ts'
+import { type CacheFile, type CacheFileOptions, type CacheFormat, cacheFile, decodeCache } from './cache-file.ts'
 
 export const resultsName = 'results'
 
@@ -43,12 +44,25 @@ export class ResultsFile {
     if (!(await this.#file.exists())) return
     const bytes = await this.#file.read()
     await this.#file.remove()
-    const lines = this.#file.decode(bytes).body.toString().split('\n').slice(0, -1)
-    this.#found = lines.map((line) => {
-      const [index, resultJson] = JSON.parse(line) as [number, string]
-      return { index, resultJson }
-    })
+    this.#found = decode(this.#file.decode(bytes).body)
   }
+}
+
+/** What a stopped node has saved. Only reads, and never rejects: without the file, results are only unknown. */
+export async function readResults(disk: ReadOnlyDisk, directory: string, incarnation: string): Promise<KeptResult[]> {
+  try {
+    return decode(decodeCache(format, incarnation, await readWhole(disk, `${directory}/${resultsName}`)).body)
+  } catch {
+    return []
+  }
+}
+
+function decode(body: Buffer): KeptResult[] {
+  const lines = body.toString().split('\n').slice(0, -1)
+  return lines.map((line) => {
+    const [index, resultJson] = JSON.parse(line) as [number, string]
+    return { index, resultJson }
+  })
 }
 
 function* encode(results: readonly KeptResult[]): Iterable<Buffer> {

@@ -8,11 +8,12 @@ import { StorageFullError } from '../../base/errors.ts'
 import type { IncomingSnapshot, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
 import type { EntryId } from '../../raft/entry.ts'
 import type { SnapshotMetadata } from '../../raft/snapshot.ts'
-import { DamageError } from '../damage.ts'
+import { DamageError, diskFailure } from '../damage.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { createTemporary, isDiskFull, temporaryEnding } from '../disk/disk.ts'
 import { SteadyWriter } from '../disk/steady-writer.ts'
 import { IncomingFile, type IncomingOptions } from './incoming-snapshot.ts'
+import type { FirstSnapshot } from './kept-commands.ts'
 import { type RecoveredSnapshots, verifyNamed } from './recover-snapshots.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
 import { hasApplicationState, SnapshotEncoder, SnapshotFileError, snapshotId, snapshotName } from './snapshot-file.ts'
@@ -114,6 +115,25 @@ export class SnapshotStore {
       }
     }
     return null
+  }
+
+  /** The snapshot through this index. Null when there is none. */
+  find(index: number): FirstSnapshot | null {
+    const id = this.#stored.find((each) => each.index === index)
+    if (id === undefined) return null
+    const found: Held = { id, verified: id === this.#stored.at(-1) ? this.#newest : null }
+    const isStored = () => this.#stored.includes(id)
+    const open = async () => {
+      try {
+        return isStored()
+          ? await OpenSnapshot.open(this.#options.reading, this.#path(id), await this.#verify(found))
+          : null
+      } catch (error) {
+        if (isStored()) throw diskFailure(`open ${this.#path(id)}`, error)
+        return null
+      }
+    }
+    return { isStored, open }
   }
 
   /** A start verifies only the newest snapshot, because a held one is rarely needed. */

@@ -5,7 +5,14 @@ import type { SnapshotMetadata } from '../../raft/snapshot.ts'
 import { damaged, diskFailure } from '../damage.ts'
 import { type ReadOnlyDisk, type ReadOnlyFile, withFile } from '../disk/disk.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
-import { chunkAt, chunkContent, chunkHeadBytes, SnapshotFileError, SnapshotVerifier } from './snapshot-file.ts'
+import {
+  chunkAt,
+  chunkContent,
+  chunkHeadBytes,
+  maxChunkBytes,
+  SnapshotFileError,
+  SnapshotVerifier,
+} from './snapshot-file.ts'
 
 const readBytes = 256 * 1024
 
@@ -84,8 +91,15 @@ export class OpenSnapshot implements StoredSnapshot {
     return this.#contents('store', this.#verified.storeOffset, this.#verified.applicationOffset)
   }
 
-  application(): AsyncGenerator<Uint8Array> {
-    return this.#contents('application', this.#verified.applicationOffset, Number.POSITIVE_INFINITY)
+  /** Begins at this offset within the part. Every chunk but the last is full, so the chunks before it are not read. */
+  async *application(offset = 0): AsyncGenerator<Uint8Array> {
+    const from =
+      this.#verified.applicationOffset + Math.floor(offset / maxChunkBytes) * (chunkHeadBytes + maxChunkBytes)
+    let skippedBytes = offset % maxChunkBytes
+    for await (const content of this.#contents('application', from, Number.POSITIVE_INFINITY)) {
+      yield content.subarray(skippedBytes)
+      skippedBytes = 0
+    }
   }
 
   /** Content of the chunks from one offset to another, or to the end. */

@@ -7,11 +7,10 @@ import { InvalidSnapshotError } from '../../../../src/server/base/errors.ts'
 import { storeCommandProblem } from '../../../../src/server/store/command.ts'
 import { jobStates } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Job } from '../../../../src/server/store/jobs/job.ts'
-import { renumbered } from '../../../../src/server/store/renumber.ts'
 import type { Store } from '../../../../src/server/store/store.ts'
 import { fc } from '../../../tools/fast-check.ts'
 import { Random } from '../../../tools/random.ts'
-import { DrivenStore, hourMs, set } from '../../../tools/store/driven-store.ts'
+import { DrivenStore, hourMs } from '../../../tools/store/driven-store.ts'
 import { randomCommand, withOddValue } from '../../../tools/store/random-commands.ts'
 import { linesOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
 
@@ -119,14 +118,6 @@ test('no command that a leader accepts makes the store throw, or changes in a sn
       const payload = Buffer.from(withOddValue(random, JSON.stringify(randomCommand(random, kit.store))))
       if (storeCommandProblem(payload, kit.store.version) !== null) continue
       kit.apply({ kind: 'store', payload })
-      kit.apply({
-        kind: 'store',
-        payload: renumbered(
-          payload,
-          (index) => index,
-          () => 'digest',
-        ),
-      })
     }
     assert.deepEqual(contentsOf(await storeFrom(await textOf(kit.store), kit.index)), contentsOf(kit.store))
   }))
@@ -144,30 +135,6 @@ test('a snapshot with an odd value is refused, or gives a store that works', () 
       for (const entry of kit.log.slice(index)) loaded.apply(entry)
       await textOf(loaded)
     }
-  }))
-
-test('a log that `recover` has renumbered gives the same contents', () =>
-  forAnyLog(async (kit, later) => {
-    const { index } = kit
-    for (const random of later) kit.runAny(random)
-    const unreachable = [{ op: 'key', key: 'a', modifiedIndex: Number.MAX_SAFE_INTEGER }] as const
-    kit.run({ op: 'transactions', list: [{ conditions: unreachable, changes: [] }, { changes: [set('last')] }] })
-    const recovered = new DrivenStore()
-    for (const entry of kit.log.slice(1, index)) recovered.store.apply(entry)
-    for (let n = 0; n < 7; n++) recovered.apply({ kind: 'noop' })
-    for (const { kind, payload, clusterTimeMs, timestampMs } of kit.log.slice(index)) {
-      recovered.apply({
-        kind,
-        clusterTimeMs,
-        timestampMs,
-        payload: renumbered(
-          payload,
-          (old) => (old > index ? old + 7 : old),
-          () => 'digest',
-        ),
-      })
-    }
-    assert.deepEqual(contentsOf(recovered.store), contentsOf(kit.store))
   }))
 
 /** Everything that users see, without indexes. */

@@ -1,0 +1,92 @@
+// Reads the application's commands in order, as far as the store has applied the log. Invariant: a reader never
+// continues from a position of another history.
+
+import { CompactedError } from '../../base/errors.ts'
+import { type Entry, isCommand } from '../../raft/entry.ts'
+import { dueOf } from '../../store/schedules.ts'
+import type { CommittedRead, LoggedCommand } from '../contract.ts'
+import type { KeptCommands } from '../ports.ts'
+import type { CoreWith } from '../shared/core.ts'
+
+type Uses = CoreWith<'beginning' | 'firstIndex' | 'kept' | 'readLog' | 'store'>
+
+interface Page {
+  readonly after: number
+  readonly limit: number
+  readonly maxBytes: number
+}
+
+/** Limit for one read, so that a long range without commands does not block the event loop. */
+const maxEntries = 10_000
+/** No log has a longer end that is not known to be committed. */
+const maxUnsureEntries = 1_000_000
+
+/** See Node.readCommitted. */
+export async function readCommitted(
+  core: Uses,
+  after: number,
+  limit: number,
+  maxBytes: number,
+): Promise<CommittedRead> {
+  const { beginning, kept } = core
+  let through = after === 0 && beginning.isEmpty ? beginning.index : after
+  if (kept !== null && after < beginning.index) {
+    const page = await readKept(core, kept, { after, limit, maxBytes })
+    if (page !== null && page.commands.length > 0) return page
+    through = page?.through ?? after
+  }
+  if (through > 0 && through < beginning.index) throw foreign(after, core.firstIndex)
+  const commands: LoggedCommand[] = []
+  while (commands.length === 0 && through < core.store.appliedIndex) {
+    const from = through + 1
+    const last = Math.min(core.store.appliedIndex, through + Math.min(maxEntries, Math.max(limit, 1)))
+    const entries = from < core.firstIndex ? [] : await core.readLog(from, last, maxBytes)
+    if (entries.length === 0 && from < core.firstIndex) throw compacted(from, core.firstIndex)
+    const end = entries.at(-1)
+    if (end === undefined || entries[0]?.index !== from) break
+    for (const entry of entries) addCommand(commands, entry, core)
+    through = end.index
+  }
+  return { commands, through }
+}
+
+/**
+ * The next commands from before a restore or a recovery. Null when the position is not known to be among them.
+ *
+ * A position in the unsure end of a recovered log may be from a machine that had other commands there. So a page that
+ * ends there names an unused index instead. It lies as far before the new log as its command lies before the last one.
+ */
+async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<CommittedRead | null> {
+  const { after, limit, maxBytes } = page
+  const shift = core.beginning.index - kept.through
+  const lastSure = Math.max(kept.sure.at(-1)?.[1] ?? 0, kept.through - maxUnsureEntries)
+  const isShifted = after - shift > lastSure
+  const isSure = kept.sure.some(([first, last]) => first <= after && after <= last)
+  if (!isShifted && !(isSure && (after >= kept.from || after === kept.after))) return null
+  const entries = (await kept.read((isShifted ? after - shift : after) + 1, maxBytes)).slice(0, Math.max(limit, 1))
+  if (entries.length === 0 && !kept.isStored()) return null
+  const commands: LoggedCommand[] = []
+  for (const entry of entries) addCommand(commands, entry, core)
+  const last = entries.at(-1)?.index ?? kept.through
+  return { commands, through: last > lastSure || last === kept.through ? last + shift : last }
+}
+
+function addCommand(commands: LoggedCommand[], entry: Entry, { store, kept }: Uses): void {
+  if (!isCommand(entry)) return
+  const { index, term, timestampMs, kind, payload, key, traceparent } = entry
+  const skipped = store.skips.skipOf(index) !== null || kept?.skipped.has(index) === true
+  const schedule = dueOf(entry)
+  commands.push({ index, term, timestampMs, kind, payload, key, traceparent, skipped, ...(schedule && { schedule }) })
+}
+
+function foreign(index: number, firstIndex: number): CompactedError {
+  const sentence =
+    `Cannot read the log after ${index}: this position is from another cluster, or from this one before it was restored. ` +
+    'Discard what you have from there, and read from 0 or from a snapshot'
+  return new CompactedError(firstIndex, sentence)
+}
+
+function compacted(index: number, firstIndex: number): CompactedError {
+  const sentence = `Cannot read the log from ${index}: it begins at ${firstIndex}, because a snapshot has replaced the earlier entries`
+  return new CompactedError(firstIndex, sentence)
+}

@@ -1,0 +1,39 @@
+// Finds the command at which listeners stand when the next one is skipped. The store remembers it, because a backup
+// has no log in which to look it up.
+
+import { since } from '../../../common/cluster-version.ts'
+import { type Entry, isCommand } from '../../raft/entry.ts'
+import type { CoreWith } from '../shared/core.ts'
+
+type Uses = CoreWith<'beginning' | 'firstIndex' | 'kept' | 'readLog' | 'store'>
+
+const entriesPerStep = 1000
+const maxReadBytes = 1024 * 1024
+
+/** The field `after` of the skip. Empty when no listener needs it, or when the log does not show it. */
+export async function unskippedBefore(core: Uses, index: number): Promise<{ readonly after?: number }> {
+  const { store, kept, beginning } = core
+  if (store.version < since.skippedEnds || store.listeners.members.length === 0) return {}
+  const isUnskipped = (entry: Entry) =>
+    entry.index < index && isCommand(entry) && !store.skips.skipOf(entry.index) && !kept?.skipped.has(entry.index)
+  for (let last = index - 1; last >= core.firstIndex; last -= entriesPerStep) {
+    const first = Math.max(last - entriesPerStep + 1, core.firstIndex)
+    let after = 0
+    for (let from = first; from <= last; ) {
+      const entries = await core.readLog(from, last, maxReadBytes)
+      if (entries.length === 0) return {}
+      after = entries.findLast(isUnskipped)?.index ?? after
+      from += entries.length
+    }
+    if (after > 0) return { after }
+  }
+  if (kept === null) return beginning.isEmpty && core.firstIndex === beginning.index + 1 ? { after: 0 } : {}
+  let { after } = kept
+  for (let from = 0; from < Math.min(index, kept.through + 1); ) {
+    const commands = await kept.read(from, maxReadBytes)
+    if (commands.length === 0) break
+    after = commands.findLast(isUnskipped)?.index ?? after
+    from = (commands.at(-1) as Entry).index + 1
+  }
+  return after === null || !kept.isStored() ? {} : { after }
+}

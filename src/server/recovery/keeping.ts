@@ -1,0 +1,143 @@
+// Decides what the first snapshot holds for the application. Only the application can apply commands, so the old
+// cluster's commands are kept there, after the newest state that leads to them.
+
+import { emptyState } from '../founding/empty-state.ts'
+import type { KeptResult, StoredSnapshot } from '../node/ports.ts'
+import { type Entry, isCommand } from '../raft/entry.ts'
+import {
+  type ApplicationPart,
+  decodePart,
+  encodeFirstPart,
+  type KeptHead,
+} from '../storage/snapshots/application-part.ts'
+import { versionAt } from '../store/application.ts'
+import { lastUnskipped } from '../store/listeners.ts'
+import type { Earlier, OldLog } from './old-log.ts'
+import { type OldWrites, type Replayed, type ReplayOptions, readOldLog } from './replay.ts'
+
+export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'> {
+  /** The snapshot with which the replay has begun. */
+  readonly start: Earlier
+  /** The commands after this entry are kept. It is not after `start`. */
+  readonly from: number
+}
+
+export interface Kept {
+  readonly application: StoredSnapshot['application']
+  /** Whether an empty instance with hooks can get its whole state. */
+  readonly hasState: boolean
+  /** Numbers of the commands that are kept, and that are left out of these as skipped. */
+  readonly kept: number
+  readonly skipped: number
+  /** A listener can continue from each position in this range. Null when there is none. */
+  readonly positions: { readonly first: number; readonly last: number } | null
+}
+
+export async function keepCommands(options: ReplayOptions, keeping: Keeping, replayed: Replayed): Promise<Kept> {
+  const { log, lastIndex, without } = keeping
+  const { store, copy, skips } = replayed
+  const state = await stateOf(options, keeping)
+  const from = Math.min(keeping.from, state?.index ?? keeping.from)
+  // If the log begins with the first snapshot of an earlier restore, that snapshot's commands come first.
+  const source = [keeping.start, log.first].find((each) => each?.index === from)
+  const earlier = async () => (source ? (await decodePart(source.application()))?.kept : undefined)
+  const isSkipped = (index: number) => skips.has(index) || store.skips.skipOf(index) !== null
+  async function* commands(step: string): AsyncGenerator<Entry> {
+    for (const list of [
+      (await earlier())?.commands ?? [],
+      readOldLog(options, log, { step, after: from, through: lastIndex }),
+    ])
+      for await (const entry of list) if (isCommand(entry) && !without.includes(entry.index)) yield entry
+  }
+  const before = await earlier()
+  const skippedBefore = new Set(before?.skipped)
+  const isLeftOut = ({ index }: Entry) => isSkipped(index) || skippedBefore.has(index)
+  // A listener may have a skipped command, and then names it as its position. Hooks of release 0.8 would apply it.
+  const isWritten = (command: Entry) => state === null || !isLeftOut(command)
+  const found = { kept: 0, first: 0, through: 0, skipped: [] as number[] }
+  for await (const command of commands('Counting the commands')) {
+    if (isLeftOut(command)) found.skipped.push(command.index)
+    else found.kept++
+    if (!isWritten(command)) continue
+    found.first ||= command.index
+    found.through = command.index
+  }
+  const known = new Set(copy.skipped.map(({ index }) => index))
+  const head: KeptHead = {
+    from: before?.from ?? from,
+    after: before ? before.after : commandBefore(from, keeping, replayed),
+    through: found.through,
+    sure: sureRanges(before?.sure ?? [], { from, log, lastIndex, hasHooks: state !== null }, replayed),
+    skipped: state === null ? found.skipped.filter((index) => !known.has(index)) : [],
+  }
+  const results = (await log.results()).filter(
+    ({ index }) => index > store.erasureIndex && index <= lastIndex && !isSkipped(index),
+  )
+  async function* application(): AsyncGenerator<Uint8Array> {
+    // A cluster that has never had a command needs no part.
+    if (state === null && head.after === 0 && head.through === 0) return
+    async function* written() {
+      for await (const command of commands('Writing the commands')) if (isWritten(command)) yield command
+    }
+    const version = state?.part.later?.version ?? versionAt(store.application, state?.index ?? from)
+    yield* encodeFirstPart({
+      state: state && { bytes: state.application, version },
+      results: merged(state?.part.results ?? [], results),
+      kept: { ...head, commands: written() },
+    })
+  }
+  const first = head.after ?? found.first
+  const last = Math.max(first, head.through)
+  const positions = last === 0 ? null : { first, last }
+  return { application, hasState: state !== null, kept: found.kept, skipped: found.skipped.length, positions }
+}
+
+/**
+ * The newest state of an application with hooks. Without a snapshot hook, that is the empty state before the log.
+ * Null when there is no such application, or when its state is not in these files.
+ */
+async function stateOf({ nextTurn }: ReplayOptions, { log, start }: Keeping) {
+  const empty = log.isWhole ? { index: log.baseIndex, application: emptyState(nextTurn).application } : null
+  for (const each of [start, log.first, empty]) {
+    const part = each && (await decodePart(each.application()))
+    if (each && part && hasHooks(part, log)) return { ...each, part }
+  }
+  return null
+}
+
+/** Every cluster is founded with the empty state, so that state alone does not show an application. */
+function hasHooks({ origin, later }: ApplicationPart, log: OldLog): boolean {
+  return origin === 'instance' || (origin === 'empty' && (log.hadHooks || later !== undefined))
+}
+
+/** The last command through this entry that is not skipped, or 0 when there is none. Null when it is unknown. */
+function commandBefore(from: number, { log, start }: Keeping, { listenersBefore }: Replayed): number | null {
+  if (log.isWhole && from === log.baseIndex) return 0
+  const { lastCommand, lull } = listenersBefore
+  if (lastCommand <= from && from <= start.index) return lastUnskipped(listenersBefore, lastCommand)
+  const { place } = log
+  if (place !== null && place.missed === 0 && place.position <= from && from <= place.index) return place.position
+  return lull !== undefined && lull.after <= from && from < (lull.nextCommand ?? 0) ? lull.after : null
+}
+
+/** The indexes that mean the same on every machine of the old cluster. */
+function sureRanges(
+  before: KeptHead['sure'],
+  { from, log, lastIndex, hasHooks }: Pick<Keeping, 'from' | 'log' | 'lastIndex'> & { readonly hasHooks: boolean },
+  { store, skips }: Replayed,
+): KeptHead['sure'] {
+  // Other instances may have decided otherwise about a command whose skip is not known to be committed.
+  const undecided = [
+    ...store.skips.held.map(({ index }) => index),
+    ...[...skips].flatMap(([command, entry]) => (entry > log.commitIndex ? [command] : [])),
+  ]
+  const limits = hasHooks ? undecided.map((index) => index - 1) : []
+  const last = limits.reduce((a, b) => Math.min(a, b), Math.min(log.commitIndex, lastIndex))
+  const ranges = [...before, [before.length === 0 ? 0 : from, last] as const]
+  return ranges.flatMap(([first, end]) => (first > last ? [] : [[first, Math.min(end, last)] as const]))
+}
+
+function merged(own: readonly KeptResult[], later: readonly KeptResult[]): readonly KeptResult[] {
+  const byIndex = new Map([...later, ...own].map((result) => [result.index, result]))
+  return [...byIndex.values()].sort((a, b) => a.index - b.index)
+}

@@ -1,0 +1,62 @@
+// Carries out a plan: begins a new cluster whose only member is this node. The others join it with empty directories.
+
+import { since } from '../../common/cluster-version.ts'
+import { beginningAfter, latestOf, spread } from '../founding/beginning.ts'
+import type { EntryId } from '../raft/entry.ts'
+import { encodeEntry } from '../storage/log/record.ts'
+import { encodeStoreCommand } from '../store/command.ts'
+import { lastEntryIn } from './last-entry.ts'
+import { type RestoreOptions, restoreDirectory } from './new-directory.ts'
+import type { ClusterPlan, Moment } from './plan.ts'
+import { type HeldDirectory, replaceFiles } from './replace-files.ts'
+
+export interface NewCluster extends Pick<RestoreOptions, 'identity' | 'segmentBytes'> {
+  readonly held: HeldDirectory
+  /** Name of the old directory for the current files. Null: the directory must be unused. */
+  readonly oldName: string | null
+  /** Other data directories of this machine, whose indexes must not repeat either. */
+  readonly sources?: readonly string[]
+  /** The last entry that other nodes have named. See others.ts. */
+  readonly others: EntryId
+  /** Whether the queues and schedules wait for `resume`. */
+  readonly isPaused: boolean
+  readonly unixMs: number
+  /** A random number in [0, 1). */
+  readonly random: number
+  /** Called when the new files are written, before a node can start with them. */
+  readonly onWritten?: (path: string) => Promise<void>
+}
+
+/** Resolves with the entry after which the new log begins. After any failure, the command may be repeated. */
+export async function beginCluster(plan: ClusterPlan, options: NewCluster): Promise<EntryId> {
+  const { held, oldName, identity, segmentBytes } = options
+  const { disk, mayGoOn } = held
+  let known = latestOf(plan.known, options.others)
+  // After an undo, the cluster that was given up has the highest fencing tokens.
+  for (const directory of [held.directory, ...(options.sources ?? [])])
+    known = await lastEntryIn(disk, directory, known)
+  const after = spread(beginningAfter(known, options.unixMs), options.random)
+  const { index, term, timestampMs, clusterTimeMs } = plan.last
+  const metadata = { lastIncluded: { index, term }, timestampMs, clusterTimeMs }
+  const state = { metadata, store: plan.store, application: plan.application }
+  const create = async (directory: string) => {
+    const entries = options.isPaused ? pausing(plan.last, after) : []
+    const common = { disk, directory, identity, segmentBytes, mayGoOn }
+    await restoreDirectory({ ...common, state, after, entries, delivered: plan.delivered })
+    await options.onWritten?.(directory)
+  }
+  await (oldName === null ? create(held.directory) : replaceFiles(held, oldName, create))
+  return after
+}
+
+/**
+ * The first entries of the new log, so no job starts and no due time runs before them. This node is the only member, so
+ * it may raise the cluster version of an earlier release's backup, as it would as the first leader.
+ */
+function pausing({ term, timestampMs, clusterTimeMs }: Moment, after: EntryId) {
+  const common = { term, timestampMs, clusterTimeMs, origin: 0, sequence: 0, key: null, traceparent: null }
+  const commands = [{ op: 'version', version: since.pausedRestores }, { op: 'pause-all' }] as const
+  return commands.map((command, at) =>
+    encodeEntry({ ...common, index: after.index + at + 1, kind: 'store', payload: encodeStoreCommand(command) }),
+  )
+}

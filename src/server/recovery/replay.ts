@@ -1,0 +1,143 @@
+// The one replay behind `recover` and `restore --until`: a snapshot, continued with the log of a stopped member.
+// Only reads. Invariant: every entry keeps its index and its time, because values and the application's state may
+// depend on them.
+
+import { newestVersion } from '../../common/cluster-version.ts'
+import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
+import { type Entry, isCommand } from '../raft/entry.ts'
+import type { NextTurn, StoreCopy } from '../store/snapshot.ts'
+import { type Digest, Store } from '../store/store.ts'
+import type { Tables } from '../store/tables.ts'
+import type { OldLog } from './old-log.ts'
+
+export interface ReplayOptions {
+  readonly digest: Digest
+  readonly nextTurn: NextTurn
+  /** Called for each entry that a step reads, with the share of the step that is done. */
+  readonly onProgress: (step: string, share: number) => void
+}
+
+export interface OldWrites {
+  readonly log: OldLog
+  /** The store with which the replay begins. Each call must return new tables. Null: the empty store. */
+  readonly loadStore: () => Promise<Tables | null>
+  /** The last entry that the new cluster keeps. */
+  readonly lastIndex: number
+  /** Entries at which the store throws, and which are left out. */
+  readonly without: readonly number[]
+}
+
+export interface Replayed {
+  /** The store at the last kept entry. */
+  readonly copy: StoreCopy
+  /** The store after the whole replay, which may have passed that entry. */
+  readonly store: Store
+  /** What the store knew of commands and listeners before the replay. */
+  readonly listenersBefore: Store['listeners']
+  /** The commands that the replayed entries skip, each with the index of the entry that skips it. */
+  readonly skips: ReadonlyMap<number, number>
+  /** Number of committed commands after the last kept entry. */
+  readonly lost: number
+}
+
+/** The store throws at an entry that the new cluster would keep. */
+export class FailingEntryError extends FatalError {
+  readonly index: number
+
+  constructor(index: number, cause: unknown, advice: string) {
+    const what = `The store cannot apply entry ${index}, because of a bug: ${messageOf(cause)}`
+    super(exitCodes.dataError, `${what}. Nothing was changed. ${advice}.`, { cause })
+    this.index = index
+  }
+}
+
+/** Rejects with FatalError. */
+export async function replayLog(options: ReplayOptions, given: OldWrites): Promise<Replayed> {
+  const leftOut = new Set<number>()
+  for (;;) {
+    const outcome = await replayOnce(options, given, leftOut)
+    if ('copy' in outcome) {
+      const sound = given.without.find((index) => !leftOut.has(index))
+      if (sound === undefined) return outcome
+      const why = 'the store does not fail at it in this replay, so acknowledged writes may depend on it'
+      throw refusal(`Cannot leave out entry ${sound}: ${why}`, 'Give only an entry that a node or `recover` has named')
+    }
+    const { index, cause } = outcome
+    const back = `go back with \`raft-sidecar restore --until ${index - 1}\``
+    if (leftOut.has(index)) throw new FailingEntryError(index, cause, `Leaving it out does not help, so ${back}`)
+    const list = [...leftOut, index].join(',')
+    const advice = `Leave it out with \`raft-sidecar recover --without ${list}\`, or ${back}`
+    if (!given.without.includes(index)) throw new FailingEntryError(index, cause, advice)
+    // The entry may have changed half of what it meant to, so the replay begins again.
+    leftOut.add(index)
+  }
+}
+
+/** The store continues after the last kept entry, because a kept command may have been skipped later. */
+async function replayOnce(
+  options: ReplayOptions,
+  { log, loadStore, lastIndex }: OldWrites,
+  leftOut: ReadonlySet<number>,
+): Promise<Replayed | { readonly index: number; readonly cause: unknown }> {
+  const store = new Store(options.digest, await loadStore())
+  const listenersBefore = { ...store.listeners }
+  const skips = new Map<number, number>()
+  let copy = store.appliedIndex === lastIndex ? store.copy() : null
+  let lost = 0
+  const range = { step: 'Replaying the log', after: store.appliedIndex, through: Math.max(log.commitIndex, lastIndex) }
+  let hasFailed = false
+  refuseNewer(store)
+  for await (const entry of readOldLog(options, log, range)) {
+    const { index } = entry
+    if (index > lastIndex && isCommand(entry)) lost++
+    if (hasFailed) continue
+    try {
+      const result = store.apply(leftOut.has(index) ? emptied(entry) : entry)
+      if (result !== null && 'skippedIndex' in result) skips.set(result.skippedIndex, index)
+    } catch (cause) {
+      if (copy === null) return { index, cause }
+      hasFailed = true
+    }
+    refuseNewer(store)
+    if (index === lastIndex) copy = store.copy()
+  }
+  if (copy === null) throw new Error(`The log no longer holds entry ${lastIndex}`)
+  return { copy, store, listenersBefore, skips, lost }
+}
+
+/** The entry keeps its idempotency key. Otherwise the retry of its client would stop the new cluster too. */
+function emptied(entry: Entry): Entry {
+  const { index, term, timestampMs, clusterTimeMs, origin, sequence, key, record } = entry
+  const payload = Buffer.from('{"op":"left-out"}')
+  const traceparent = null
+  return { index, term, timestampMs, clusterTimeMs, origin, sequence, key, record, traceparent, kind: 'store', payload }
+}
+
+function refuseNewer({ version }: Store): void {
+  if (version <= newestVersion) return
+  const why = `The data has cluster version ${version}, and this release supports versions up to ${newestVersion}`
+  throw refusal(why, 'Install the release that has written it')
+}
+
+function refusal(why: string, advice: string): FatalError {
+  return new FatalError(exitCodes.dataError, `${why}. Nothing was changed. ${advice}.`)
+}
+
+/** The caller gets a turn after this many bytes of the log. */
+const bytesInTurn = 256 * 1024
+
+export async function* readOldLog(
+  { onProgress, nextTurn }: ReplayOptions,
+  log: OldLog,
+  { step, after, through }: { readonly step: string; readonly after: number; readonly through: number },
+): AsyncGenerator<Entry> {
+  let bytes = 0
+  for await (const entry of log.entries(after, through)) {
+    onProgress(step, (entry.index - after) / (through - after))
+    yield entry
+    bytes += entry.record.length
+    if (bytes < bytesInTurn) continue
+    bytes = 0
+    await nextTurn()
+  }
+}

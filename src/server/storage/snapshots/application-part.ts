@@ -1,0 +1,249 @@
+// The application's part of a snapshot:
+//
+//   {"format":"raft-sidecar-application","version":1,"position":41,"takenBy":"n1"}
+//   [12,"{\"ok\":true}"]        a kept result: the command's index, and its result as JSON text
+//   (an empty line)
+//   the application's state, as the application sent it
+//
+// The first snapshot of a restored or recovered cluster also has `kept` in its head, and ends with the records of the
+// kept commands. With a state, it has version 2 and `"later":{"through":57,"version":1,"stateBytes":900}`. Without one,
+// it has version 1 and position 0, which release 0.8 takes for an empty part.
+//
+// The snapshot's own checksum covers all of it.
+
+import { InvalidSnapshotError } from '../../base/errors.ts'
+import { fieldsOf, isIndex, maxAnswerDepth, parseJson } from '../../json/json.ts'
+import type { KeptRange, KeptResult } from '../../node/ports.ts'
+import type { Entry } from '../../raft/entry.ts'
+import { decodeRecordAt, maxRecordBytes, recordHeaderBytes } from '../log/record.ts'
+
+export interface ApplicationPart {
+  readonly state: { readonly position: number; readonly body: AsyncIterable<Uint8Array> }
+  /** Where the state is from. No instance can load the `empty` state, with which a cluster is founded. */
+  readonly origin: 'instance' | 'empty' | 'none'
+  readonly results: readonly KeptResult[]
+  /** The member whose instance had this state. Missing before release 0.7. */
+  readonly takenBy?: string | undefined
+  /** Set when kept commands follow the state, so that `state` alone is older than the snapshot. */
+  readonly later?: Later
+  readonly kept?: KeptHead & {
+    /** Where the records begin within the part. */
+    readonly offset: number
+    /** Reading them skips what is unread of the state. */
+    readonly commands: AsyncIterable<Entry>
+  }
+}
+
+interface Later {
+  /** Index of the last command. */
+  readonly through: number
+  /** The application version of the state. */
+  readonly version: number
+}
+
+export interface KeptHead extends KeptRange {
+  /** The kept commands that were skipped after the point of the restore, so that the store does not know of it. */
+  readonly skipped: readonly number[]
+}
+
+interface Head extends Pick<ApplicationPart, 'takenBy'> {
+  readonly position: number
+  readonly later?: Later & { readonly stateBytes: number }
+  readonly kept?: KeptHead
+}
+
+const format = 'raft-sidecar-application'
+const versions = { plain: 1, continued: 2 }
+const resultsInChunk = 100
+/** Limit for one line. A kept result is always much shorter. */
+const maxLineBytes = 1024 * 1024
+const newline = 0x0a
+
+/**
+ * Callers must read the bytes to their end or call `return` of the iterator. Until then the state keeps its connection.
+ */
+export function encodePart({
+  state,
+  results,
+  takenBy,
+}: Pick<ApplicationPart, 'state' | 'results' | 'takenBy'>): AsyncIterableIterator<Uint8Array> {
+  const head = encodeHead({ position: state.position, takenBy }, results)
+  const body = state.body[Symbol.asyncIterator]()
+  // This is not a generator, because `return` must close the body even when nothing was read.
+  return {
+    async next() {
+      const step = head.next()
+      return step.done === true ? await body.next() : step
+    },
+    async return() {
+      await body.return?.()
+      return { done: true, value: undefined }
+    },
+    [Symbol.asyncIterator]() {
+      return this
+    },
+  }
+}
+
+/** The part of a first snapshot. `state.bytes` is the part of an earlier snapshot, whose state is copied. */
+export async function* encodeFirstPart(given: {
+  readonly state: { readonly bytes: () => AsyncIterable<Uint8Array>; readonly version: number } | null
+  readonly results: readonly KeptResult[]
+  readonly kept: KeptHead & { readonly commands: AsyncIterable<Entry> }
+}): AsyncGenerator<Uint8Array> {
+  const { state, results } = given
+  const { commands, ...kept } = given.kept
+  const part = state && (await decodePart(state.bytes()))
+  if (state === null || part === null) yield* encodeHead({ position: 0, kept }, results)
+  else {
+    let stateBytes = 0
+    for await (const piece of (await decodePart(state.bytes()))?.state.body ?? []) stateBytes += piece.length
+    const { position, body } = part.state
+    const later = { through: Math.max(position, kept.through), version: state.version, stateBytes }
+    yield* encodeHead({ position, takenBy: part.takenBy, later, kept }, results)
+    yield* body
+  }
+  for await (const { record } of commands) yield record
+}
+
+function* encodeHead(head: Head, results: readonly KeptResult[]): Generator<Uint8Array, void, undefined> {
+  const version = head.later === undefined ? versions.plain : versions.continued
+  yield Buffer.from(`${JSON.stringify({ format, version, ...head })}\n`)
+  for (let from = 0; from < results.length; from += resultsInChunk) {
+    const lines = results
+      .slice(from, from + resultsInChunk)
+      .map(({ index, resultJson }) => `${JSON.stringify([index, resultJson])}\n`)
+    yield Buffer.from(lines.join(''))
+  }
+  yield Buffer.from('\n')
+}
+
+/**
+ * Reads the part up to the state, which the caller reads. Null when the snapshot has no application part. Throws
+ * InvalidSnapshotError.
+ */
+export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null> {
+  const chunks = bytes[Symbol.asyncIterator]()
+  const results: KeptResult[] = []
+  let head: Head | null = null
+  let headBytes = 0
+  let rest: Buffer = Buffer.alloc(0)
+  while (true) {
+    const end = rest.indexOf(newline)
+    if (end === -1) {
+      const { done, value } = await chunks.next()
+      if (done === true && head === null && rest.length === 0) return null
+      if (done === true || rest.length > maxLineBytes) throw invalid('its head is truncated')
+      rest = Buffer.concat([rest, value])
+      continue
+    }
+    const line = rest.toString('utf8', 0, end)
+    rest = rest.subarray(end + 1)
+    headBytes += end + 1
+    if (head === null) head = decodeHead(line)
+    else if (line === '') return partOf({ ...head, headBytes }, results, following(rest, chunks))
+    else results.push(decodeResult(line))
+  }
+}
+
+async function* following(first: Uint8Array, chunks: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  if (first.length > 0) yield first
+  yield* { [Symbol.asyncIterator]: () => chunks }
+}
+
+function partOf(
+  { position, takenBy, later, kept, headBytes }: Head & { readonly headBytes: number },
+  results: readonly KeptResult[],
+  bytes: AsyncGenerator<Uint8Array>,
+): ApplicationPart {
+  const isEmpty = position === 0 && takenBy === undefined
+  const origin = kept !== undefined && later === undefined ? 'none' : isEmpty ? 'empty' : 'instance'
+  if (kept === undefined) return { state: { position, body: bytes }, origin, results, takenBy }
+  const stateBytes = later?.stateBytes ?? 0
+  let unreadBytes = stateBytes
+  let rest: Uint8Array = new Uint8Array()
+  async function* state() {
+    while (unreadBytes > 0) {
+      const { done, value } = await bytes.next()
+      if (done === true) throw invalid('it ends within the state')
+      rest = value.subarray(unreadBytes)
+      const piece = value.subarray(0, unreadBytes)
+      unreadBytes -= piece.length
+      yield piece
+    }
+  }
+  async function* commands(through: number) {
+    for await (const _ of state());
+    yield* decodeCommands(following(rest, bytes), through)
+  }
+  return {
+    ...{ state: { position, body: state() }, results, takenBy },
+    origin,
+    ...(later && later.through > position && { later: { through: later.through, version: later.version } }),
+    kept: { ...kept, offset: headBytes + stateBytes, commands: commands(kept.through) },
+  }
+}
+
+/** The commands in these records, of which the last has the index `through`. */
+export async function* decodeCommands(bytes: AsyncIterable<Uint8Array>, through: number): AsyncGenerator<Entry> {
+  const chunks = bytes[Symbol.asyncIterator]()
+  let rest: Buffer = Buffer.alloc(0)
+  async function fill(wantedBytes: number): Promise<void> {
+    const pieces: Uint8Array[] = [rest]
+    for (let size = rest.length; size < wantedBytes; ) {
+      const { done, value } = await chunks.next()
+      if (done === true) throw invalid(`it ends before command ${through}`)
+      pieces.push(value)
+      size += value.length
+    }
+    rest = Buffer.concat(pieces)
+  }
+  for (let index = 0; index < through; ) {
+    if (rest.length < recordHeaderBytes) await fill(recordHeaderBytes)
+    const size = Math.min(rest.readUInt32LE(4), maxRecordBytes)
+    if (rest.length < size) await fill(size)
+    const command = decodeRecordAt(rest.subarray(0, size), 0)
+    rest = rest.subarray(size)
+    index = command.index
+    yield command
+  }
+}
+
+function decodeHead(line: string): Head {
+  const head = fieldsOf<Record<'format' | 'version' | keyof Head, unknown>>(parseJson(line))
+  const { position } = head
+  if (head.format !== format || !isIndex(position)) throw invalid(`it does not begin with ${format}`)
+  const takenBy = typeof head.takenBy === 'string' ? head.takenBy : undefined
+  const given = head.kept === undefined ? null : decodeKept(head.kept)
+  if (head.version === versions.plain) return { position, takenBy, ...(given && { kept: given }) }
+  if (head.version !== versions.continued)
+    throw invalid(`it has version ${JSON.stringify(head.version)}, and this release reads 1 and 2`)
+  const { through, version, stateBytes } = fieldsOf<Record<'through' | 'version' | 'stateBytes', unknown>>(head.later)
+  if (!isIndex(through) || !isIndex(version) || !isIndex(stateBytes)) throw invalid('it does not describe its commands')
+  // Release 0.8 kept only committed commands after the state.
+  const kept = given ?? { from: position, after: position, through, sure: [[0, through] as const], skipped: [] }
+  return { position, takenBy, later: { through, version, stateBytes }, kept }
+}
+
+function decodeKept(value: unknown): KeptHead {
+  const { from, after, through, sure, skipped } = fieldsOf<Record<keyof KeptHead, unknown>>(value)
+  const isList = (list: unknown): list is number[] => Array.isArray(list) && list.every(isIndex)
+  const isRange = (range: unknown): range is [number, number] => isList(range) && range.length === 2
+  const hasIndexes = isIndex(from) && isIndex(through) && (after === null || isIndex(after))
+  if (hasIndexes && Array.isArray(sure) && sure.every(isRange) && isList(skipped))
+    return { from, after, through, sure, skipped }
+  throw invalid('it does not describe its commands')
+}
+
+function decodeResult(line: string): KeptResult {
+  const fields = parseJson(line)
+  const [index, resultJson] = Array.isArray(fields) ? (fields as readonly unknown[]) : []
+  if (!isIndex(index) || typeof resultJson !== 'string' || parseJson(resultJson, maxAnswerDepth) === undefined) {
+    throw invalid('one of its results is not [index, "JSON text"]')
+  }
+  return { index, resultJson }
+}
+
+function invalid(why: string): InvalidSnapshotError {
+  return new InvalidSnapshotError(`Cannot read the application's part of the snapshot: ${why}.`)
+}

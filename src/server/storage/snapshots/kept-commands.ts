@@ -1,0 +1,55 @@
+// Reads the kept commands from the first snapshot of a restored or recovered cluster. A read begins near its command,
+// so that a reader of all commands passes through the file once.
+
+import type { KeptCommands } from '../../node/ports.ts'
+import type { Entry } from '../../raft/entry.ts'
+import { decodeCommands, decodePart } from './application-part.ts'
+import { maxChunkBytes } from './snapshot-file.ts'
+import type { OpenSnapshot } from './stored-snapshot.ts'
+
+export interface FirstSnapshot {
+  readonly isStored: () => boolean
+  /** Resolves with null once the file is removed. */
+  readonly open: () => Promise<OpenSnapshot | null>
+}
+
+/** Null when the snapshot keeps no commands, and either has the application's state or no part for it. */
+export async function readKeptCommands(first: FirstSnapshot): Promise<KeptCommands | null> {
+  const part = await using(first, (stored) => decodePart(stored.application()))
+  if (!part || (part.kept === undefined && part.origin === 'instance')) return null
+  // Release 0.8 recovered an application without snapshots like this: the empty state, and all commands in the log.
+  const none = { from: 0, after: null, through: 0, sure: [], skipped: [], offset: 0 }
+  const { from, after, through, sure, skipped, offset: firstOffset } = part.kept ?? none
+  /** Every command before `offset` has at most this index. */
+  const marks = [{ index: 0, offset: firstOffset }]
+
+  async function read(stored: OpenSnapshot, fromIndex: number, maxBytes: number): Promise<Entry[]> {
+    let { offset } = marks.findLast(({ index }) => index < fromIndex) ?? { offset: firstOffset }
+    const commands: Entry[] = []
+    let bytes = 0
+    for await (const command of decodeCommands(stored.application(offset), through)) {
+      const { index, record } = command
+      offset += record.length
+      if (offset - (marks.at(-1)?.offset ?? 0) >= maxChunkBytes) marks.push({ index, offset })
+      if (index < fromIndex) continue
+      bytes += record.length
+      if (commands.length > 0 && bytes > maxBytes) break
+      commands.push(command)
+    }
+    return commands
+  }
+
+  return {
+    ...{ from, after, through, sure, skipped: new Set(skipped) },
+    statePosition: part.origin === 'instance' ? part.state.position : null,
+    isStored: first.isStored,
+    openSnapshot: first.open,
+    read: async (fromIndex, maxBytes) =>
+      fromIndex > through ? [] : ((await using(first, (stored) => read(stored, fromIndex, maxBytes))) ?? []),
+  }
+}
+
+async function using<T>(first: FirstSnapshot, use: (stored: OpenSnapshot) => Promise<T>) {
+  const stored = await first.open()
+  return stored && (await use(stored).finally(() => stored.close()))
+}
