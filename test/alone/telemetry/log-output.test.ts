@@ -44,3 +44,19 @@ test('a late reader gets every line in order, also the one before the exit', asy
   }
   assert.equal(expected, count + 1)
 })
+
+test('the line before the exit comes last, even while the other threads of the process are busy', async () => {
+  const busy = `const { createLogger } = await import('./src/server/telemetry/logger.ts')
+    const { pbkdf2 } = await import('node:crypto')
+    const logger = createLogger({ level: 'info', cluster: 'orders', node: 'n1' })
+    for (let thread = 0; thread < 4; thread++) pbkdf2('a', 'b', 200_000, 64, 'sha512', () => {})
+    logger.info('earlier')
+    setImmediate(() => {
+      logger.fatal('last')
+      process.exit(70)
+    })`
+  const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', busy])
+  const messages: string[] = []
+  for await (const line of createInterface(child.stdout)) messages.push(JSON.parse(line).msg)
+  assert.deepEqual(messages, ['earlier', 'last'])
+})
