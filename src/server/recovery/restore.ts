@@ -1,7 +1,7 @@
 // The plan of a plain `restore`: one backup, as it is.
 
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
-import { decodePart } from '../storage/snapshots/application-part.ts'
+import { tryDecodePart } from '../storage/snapshots/application-part.ts'
 import { OpenSnapshot } from '../storage/snapshots/stored-snapshot.ts'
 import { lastUnskipped } from '../store/listeners.ts'
 import type { NextTurn } from '../store/snapshot.ts'
@@ -21,12 +21,12 @@ export async function planRestore(disk: ReadOnlyDisk, path: string, nextTurn: Ne
   const { listeners } = await checkContents(disk, backup, nextTurn)
   const opened = await OpenSnapshot.open(disk, path, backup.verified)
   try {
-    const part = await decodePart(opened.application())
+    const part = await tryDecodePart(opened.application())
     const { lastIncluded, timestampMs, clusterTimeMs } = opened.metadata
     const last = lastUnskipped(listeners, listeners.lastCommand)
     return {
       ...{ backup, last: { ...lastIncluded, timestampMs, clusterTimeMs }, known: lastIncluded },
-      hasState: part !== null && part.origin !== 'none',
+      hasState: part !== null && part?.origin !== 'none',
       hasListeners: listeners.members.length > 0,
       positions: last === 0 ? null : { first: part?.kept?.after ?? last, last },
       store: () => opened.store(),

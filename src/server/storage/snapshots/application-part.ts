@@ -146,6 +146,14 @@ export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<Appl
   }
 }
 
+/** The same, but undefined when the part cannot be read. That stops only the application, whose delivery says why. */
+export function tryDecodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null | undefined> {
+  return decodePart(bytes).catch((error: unknown) => {
+    if (error instanceof InvalidSnapshotError) return undefined
+    throw error
+  })
+}
+
 async function* following(first: Uint8Array, chunks: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
   if (first.length > 0) yield first
   yield* { [Symbol.asyncIterator]: () => chunks }

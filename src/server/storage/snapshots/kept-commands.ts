@@ -3,7 +3,7 @@
 
 import type { KeptCommands } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
-import { decodeCommands, decodePart } from './application-part.ts'
+import { decodeCommands, tryDecodePart } from './application-part.ts'
 import { maxChunkBytes } from './snapshot-file.ts'
 import type { OpenSnapshot } from './stored-snapshot.ts'
 
@@ -15,7 +15,7 @@ export interface FirstSnapshot {
 
 /** Null when the snapshot keeps no commands, and either has the application's state or no part for it. */
 export async function readKeptCommands(first: FirstSnapshot): Promise<KeptCommands | null> {
-  const part = await using(first, (stored) => decodePart(stored.application()))
+  const part = await using(first, (stored) => tryDecodePart(stored.application()))
   if (!part || (part.kept === undefined && part.origin === 'instance')) return null
   // Release 0.8 recovered an application without snapshots like this: the empty state, and all commands in the log.
   const none = { from: 0, after: null, through: 0, sure: [], skipped: [], offset: 0 }

@@ -175,8 +175,8 @@ test('an unknown authority names NODE_EXTRA_CA_CERTS, and blames no command', as
   assert.doesNotMatch(await problem(/NODE_EXTRA_CA_CERTS/), /skip|stops at/)
 })
 
-test('a recovery names the commands that it cannot deliver, and the status explains why barriers then wait', async (t) => {
-  const { cluster, call, problem } = await start(t, 1, () => ({ MAX_LOG_ENTRIES: '1' }))
+test('a recovery keeps the command that a listener lacks, although a snapshot has passed it', async (t) => {
+  const { cluster, call, problem, route } = await start(t, 1, () => ({ MAX_LOG_ENTRIES: '1' }))
   const node = cluster.get('n1')
   // While the first segment exists, a recovery keeps the whole log.
   for (let count = 0; count < 25; count++) await call('PUT /v1/kv/a?timeout=60s', `"${'x'.repeat(200_000)}"`)
@@ -186,8 +186,28 @@ test('a recovery names the commands that it cannot deliver, and the status expla
   await until('a shorter log', async () => (await call('GET /v1/status')).firstIndex >= first.index)
   await cluster.kill('n1', 'SIGTERM')
   const { out } = await command(node, 'recover', node.dataDir, `${node.dataDir}.new`, '--accept-loss')
-  assert.match(out, new RegExp(`has not acknowledged the commands ${index} to ${index}`))
+  assert.doesNotMatch(out, /listener/)
   node.env = { ...node.env, DATA_DIR: `${node.dataDir}.new` }
+  cluster.start('n1')
+  await cluster.serve()
+  await problem(new RegExp(`${index}`))
+  const heard: string[] = []
+  route.answer = (_request, response, commands) => {
+    heard.push(...commands)
+    response.end()
+  }
+  await call(`POST /v1/commands?${delivered}`, '"b"')
+  assert.deepEqual(heard, ['bad', 'b'])
+})
+
+test('after a restore, the status explains why the barriers of a listener wait', async (t) => {
+  const { cluster, call, problem } = await start(t, 1)
+  const node = cluster.get('n1')
+  await call(`POST /v1/commands?${delivered}`, '"a"')
+  await command(node, 'snapshot', `${node.dataDir}.snapshot`)
+  await cluster.kill('n1', 'SIGTERM')
+  const { error } = await command(node, 'restore', `${node.dataDir}.snapshot`, '--replace')
+  assert.match(error, /A listener continues if its saved position is \d+\./)
   cluster.start('n1')
   await cluster.serve()
   await until('the advice', async () =>

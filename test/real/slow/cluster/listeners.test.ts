@@ -76,7 +76,7 @@ test('every listener gets every command in order through a killed leader, and a 
   assert.deepEqual(cluster.surprises, [])
 })
 
-test('a listener with a position applies each command once through a recovery, if it follows the status', async (t) => {
+test('a listener with a position applies each command once through a recovery', async (t) => {
   let position = 0
   const applied: string[] = []
   const server = await startServer((_request, body, response) => {
@@ -100,8 +100,6 @@ test('a listener with a position applies each command once through a recovery, i
   cluster.start('n1')
   await cluster.serve()
   await propose(node, 'new')
-  const advice = async () => /Set its position to (\d+)/.exec((await cluster.status('n1'))?.diagnosis ?? '')?.[1]
-  position = Number(await until('the advice', advice))
   await until('the new command', () => applied.includes('new'))
   assert.deepEqual(applied, ['saved', 'unsaved', 'new'])
 })

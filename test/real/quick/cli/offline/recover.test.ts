@@ -1,25 +1,29 @@
 // `recover` creates a data directory from that of one member, or changes nothing.
 
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { chown, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { project } from '../../../../../scripts/build/compile.ts'
+import { replacing } from '../../../../../src/cli/offline/holding.ts'
 import { nodeName } from '../../../../../src/server/raft/configuration.ts'
 import type { Entry } from '../../../../../src/server/raft/entry.ts'
+import { putBack } from '../../../../../src/server/recovery/replace-files.ts'
 import { lockDirectory } from '../../../../../src/server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
 import { Cursor, readCursor } from '../../../../../src/server/storage/small-files/cursor.ts'
 import { encodePart } from '../../../../../src/server/storage/snapshots/application-part.ts'
 import type { DurableStorage } from '../../../../../src/server/storage/storage.ts'
 import { encodeSet } from '../../../../../src/server/store/command.ts'
+import { Store } from '../../../../../src/server/store/store.ts'
 import { type Outcome, runAt } from '../../../../tools/cli/command-line.ts'
 import { entry } from '../../../../tools/entries.ts'
 import {
   founding,
   open,
   pieces,
-  readAll,
   readSnapshot,
   readStore,
   snapshotMetadata,
@@ -38,7 +42,7 @@ const written: readonly Entry[] = [
   entry({ term: 1, index: 2, key: 'first' }),
   entry({ term: 1, index: 3, kind: 'configuration', payload: someMembers }),
   entry({ term: 2, index: 4 }),
-  entry({ term: 2, index: 5, kind: 'store', payload: encodeSet('k', Buffer.from('1'), 4) }),
+  entry({ term: 2, index: 5, kind: 'store', payload: encodeSet('k', Buffer.from('1'), null) }),
 ]
 
 /** The data directory of n1, whose application is at 4. */
@@ -58,71 +62,108 @@ async function machine(t: TestContext, prepare: (storage: DurableStorage) => Pro
   return { from, to, recover } satisfies Machine
 }
 
-/** What is in the new log, with indexes from the beginning of the log. */
+/** What the new directory begins with. */
 async function opened(directory: string) {
   const { storage } = await open(nodeDisk, { directory })
-  const { base, configurations, hardState } = storage.recovered
-  const entries = (await readAll(storage)).map(({ index, term, kind, key, timestampMs, payload }) => {
-    const text = Buffer.from(payload)
-      .toString()
-      .replace(String(base.index + 4), 'base + 4')
-      .replace(/"s[\w+/]{22}"/, 'digest')
-    return [index - base.index, term, kind, key, timestampMs, text]
-  })
+  const { base, lastIndex, configurations, hardState } = storage.recovered
+  const kept = await storage.keptCommands()
+  const commands = (await kept?.read(0, 1e6))?.map(({ index, term, key, timestampMs }) => [
+    index,
+    term,
+    key,
+    timestampMs,
+  ])
   const [state, content] = [await readSnapshot(storage), await readStore(storage)]
   await storage.close()
   return {
     names: configurations.map(({ configuration }) => configuration.members.map(({ id }) => nodeName(id))),
-    base,
-    currentTerm: hardState.currentTerm,
-    entries,
+    log: { base, lastIndex, currentTerm: hardState.currentTerm },
+    ...{ commands, sure: kept?.sure, statePosition: kept?.statePosition },
     state: state?.application,
     store: content,
-    position: await readCursor(nodeDisk, directory),
+    position: (await readCursor(nodeDisk, directory)).position,
   }
 }
 
-const command = (index: number, term: number) => `"command ${index} of term ${term}"`
+const commands = [
+  [2, 1, 'first', 1002],
+  [4, 2, null, 1004],
+]
 
-test('a whole log begins again before its first entry, and every entry gets another index', async (t) => {
+test('a whole log is replayed from the empty state, and every entry keeps its index and its time', async (t) => {
   const { to, recover } = await machine(t)
   const { exitCode, stdout, stderr } = await recover('--accept-loss', '--json')
   assert.deepEqual([exitCode, stderr], [0, ''])
   const { after, ...rest } = JSON.parse(stdout)
   const last = { index: 5, term: 2, timestamp: new Date(1005).toISOString() }
   assert.deepEqual(rest, { node: 'n1', cluster: 'orders', last, recovered: true, dataDir: to })
-  const found = await opened(to)
+  const { state, store, ...found } = await opened(to)
   assert.deepEqual(found, {
     names: [['n1']],
-    base: { index: after.index, term: 1 },
-    currentTerm: after.term,
-    entries: [
-      [1, 1, 'noop', null, 1001, ''],
-      [2, 1, 'json', 'first', 1002, command(2, 1)],
-      [3, 1, 'noop', null, 1003, ''],
-      [4, 2, 'json', null, 1004, command(4, 2)],
-      [5, 2, 'store', null, 1005, '{"op":"set","key":"k","ifModifiedIndex":base + 4,"digest":digest}\n1'],
-    ],
-    state: '{"format":"raft-sidecar-application","version":1,"position":0}\n\n',
-    store,
-    position: after.index + 4,
+    log: { base: { index: after.index, term: 2 }, lastIndex: after.index, currentTerm: after.term },
+    ...{ commands, sure: [[0, 0]], statePosition: null, position: 4 },
   })
+  assert.match(store ?? '', /\["k",5,5\]\t1\n/)
   assert(after.index > Date.now() && after.term > 1e9)
 })
 
-test("a log after a snapshot with the application's state begins again after it", async (t) => {
+test("the commands of the whole log follow the application's newest state", async (t) => {
   const part = encodePart({ state: { position: 2, body: pieces('state') }, results: [] })
   const { to, recover } = await machine(t, (storage) =>
     storage.takeSnapshot(snapshotMetadata(3, 1), pieces(store), part),
   )
   assert.equal((await recover('--accept-loss')).exitCode, 0)
   const found = await opened(to)
-  assert.deepEqual(
-    found.entries.map(([index]) => index),
-    [1, 2],
+  assert.deepEqual([found.commands, found.sure, found.statePosition, found.position], [commands, [[0, 3]], 2, 4])
+  assert.match(found.state ?? '', /}\n\nstate/)
+})
+
+test('--without leaves out an entry at which the store throws, and no other entry', async (t) => {
+  const { to, recover } = await machine(t)
+  const sound = await recover('--accept-loss', '--without', '5')
+  assert.deepEqual([sound.exitCode, /Cannot leave out entry 5: the store does not fail/.test(sound.stderr)], [65, true])
+  const { apply } = Store.prototype
+  t.mock.method(Store.prototype, 'apply', function (this: Store, given: Entry) {
+    const result = apply.call(this, given)
+    if (/"op":"set"|command 2/.test(Buffer.from(given.payload).toString())) throw new Error('planted')
+    return result
+  })
+  assert.match((await recover()).stderr, /cannot apply entry 2, because of a bug: planted.*recover --without 2`/)
+  assert.match((await recover('--without', '2')).stderr, /recover --without 2,5`/)
+  assert.match((await recover('--without', '2,4,5')).stderr, /Cannot leave out entry 4/)
+  await assert.rejects(readdir(to), /ENOENT/)
+  const { exitCode, stdout } = await recover('--accept-loss', '--without', '2, 5')
+  assert.deepEqual([exitCode, /Entry 2 is left out.*\nEntry 5 is left out/.test(stdout)], [0, true])
+  const found = await opened(to)
+  assert.deepEqual(found.commands, commands.slice(1))
+  assert.match(found.store ?? '', /^k \["first",2,/m, 'a retry must not bring the entry back')
+  assert.doesNotMatch(found.store ?? '', /\["k",/, 'the half of the entry that was applied is gone')
+})
+
+test('the new cluster begins above every old directory, even if the clock has gone back', async (t) => {
+  const { from } = await machine(t)
+  const recover = async () =>
+    JSON.parse((await runAt('', ['recover', from, '--replace', '--accept-loss', '--json'])).stdout)
+  const nowMs = Date.now()
+  const clock = t.mock.method(Date, 'now', () => nowMs + 86_400_000)
+  const { after: givenUp, oldDirectory } = await recover()
+  clock.mock.restore()
+  await replacing(from, assert.fail, (held) => putBack(held, { from: basename(oldDirectory), to: held.oldName }))
+  const { after, last } = await recover()
+  assert.deepEqual([last.index, after.index > givenUp.index, after.term > givenUp.term], [5, true, true])
+})
+
+test('a heap that is too small for the store is named, and nothing is changed', async (t) => {
+  const rows = Array.from({ length: 1500 }, (_, n) => `i ["k${n}",1,1]\t"${'x'.repeat(40_000)}"\n`)
+  const large = [store.replace('end 1\n', ''), ...rows, `end ${rows.length + 1}\n`]
+  const { from, to } = await machine(t, (storage) =>
+    storage.takeSnapshot(snapshotMetadata(3, 1), pieces(large.join('')), pieces()),
   )
-  assert.match(found.state ?? '', /"position":2}\n\nstate$/)
-  assert.equal(found.position, found.base.index + 1)
+  const program = [join(project, 'dist/main.js'), 'recover', from, to, '--accept-loss']
+  const { status, stderr } = spawnSync(process.execPath, ['--max-old-space-size=48', ...program], { encoding: 'utf8' })
+  assert.match(stderr, /heap of 48 MiB is too small.*NODE_OPTIONS=--max-old-space-size=96/)
+  assert.equal(status, 78)
+  await assert.rejects(readdir(to), /ENOENT/)
 })
 
 test('an application that has a command beyond the end of the log does not continue with the new one', async (t) => {

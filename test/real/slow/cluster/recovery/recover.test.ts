@@ -77,8 +77,8 @@ test('the last machine of a cluster continues alone, and nothing of the old clus
     n3.application.effects.map(({ command }) => command),
     ['first', 'second', 'third'],
   )
-  // Its application had a command under an index that no other application will ever see.
-  assert.equal(n3.application.restores, 1)
+  // Every command has kept its index, so this application continues where it was.
+  assert.equal(n3.application.restores, 0)
   assert.equal((await n3.client.kv.get('greeting'))?.value, 'good evening')
   for (const [key, result] of [
     ['first', { count: 1 }],
@@ -101,8 +101,10 @@ test('the last machine of a cluster continues alone, and nothing of the old clus
   )
   assert.equal((await watched.next()).value?.event, 'reset')
   abort.abort()
-  const stale = await failureOf(n3.client.kv.set('greeting', 'x', { ifMatch: modifiedIndex }))
-  assert.equal(stale.code, 'condition-failed')
+  assert.equal((await n3.client.kv.get('greeting'))?.modifiedIndex, modifiedIndex)
+  const missed: unknown[] = []
+  for await (const { command } of n3.client.watch({ after: 0 })) if (missed.push(command) === 3) break
+  assert.deepEqual(missed, ['first', 'second', 'third'])
 
   // The other survivor must not begin a third cluster.
   const again = await command(n1.sidecar, 'recover', stateDirectory('n1'), join(machines, 'again'), '--accept-loss')

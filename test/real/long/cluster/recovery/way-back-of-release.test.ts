@@ -1,0 +1,122 @@
+// Directories that release 0.8 has recovered or restored open, and its backups and logs can be restored.
+
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, before, describe, type TestContext, test } from 'node:test'
+import {
+  buildPreviousRelease,
+  type Release,
+  releaseOf,
+  versionOfRelease,
+} from '../../../../../scripts/harness/previous-release.ts'
+import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { command } from '../../../../tools/cluster/command.ts'
+import { startServer } from '../../../../tools/delivery/test-server.ts'
+
+const commit = releaseOf(versionOfRelease['0.8.0'])
+type Kind = 'hooks' | 'hooks without snapshots' | 'a listener'
+
+/** An application that saves its position with its orders. */
+async function startApplication(t: TestContext, kind: Kind) {
+  const application = { database: { position: 0, orders: [] as string[] } }
+  const server = await startServer(({ url, method, headers }, body, response) => {
+    const { position, orders } = application.database
+    if (url === '/position') return response.end(JSON.stringify({ position }))
+    if (url === '/snapshot' && kind === 'hooks') {
+      if (method === 'POST') return response.setHeader('raft-position', position).end(JSON.stringify(orders))
+      application.database = { position: Number(headers['raft-position']), orders: JSON.parse(String(body)) }
+      return response.end()
+    }
+    if (url !== '/apply') return response.writeHead(404).end()
+    const { after, commands } = JSON.parse(String(body))
+    if (after !== position) return response.writeHead(409).end(JSON.stringify({ position }))
+    application.database = {
+      position: commands.at(-1).index,
+      orders: [...orders, ...commands.map((each) => each.command)],
+    }
+    return response.end()
+  })
+  t.after(() => server.stop())
+  const env = kind === 'a listener' ? { APP_WEBHOOK_URL: `${server.url}/apply` } : { APP_URL: server.url }
+  return Object.assign(application, { env })
+}
+
+describe('the way back of release 0.8', { skip: commit === '' && 'needs release 0.8.0 in the history' }, () => {
+  let release: Release
+  before(async () => {
+    release = await buildPreviousRelease(commit)
+  })
+  after(() => rm(release.directory, { recursive: true }))
+
+  /** Release 0.8 takes the order "a", a backup, and the orders "b" and "c". Then it stops. */
+  async function runRelease(t: TestContext, kind: Kind) {
+    const application = await startApplication(t, kind)
+    const cluster = await ClusterProcesses.prepare({ size: 1, env: () => application.env })
+    t.after(() => cluster.close())
+    const node = cluster.start('n1', release.program)
+    const order = (name: string) =>
+      until(`the order ${name}`, async () => {
+        const headers = { 'content-type': 'application/json', 'idempotency-key': name }
+        const request = { method: 'POST', headers, body: JSON.stringify(name) }
+        const answer = await fetch(`${node.apiUrl}/v1/commands?wait=delivered`, request).catch(() => null)
+        return answer?.ok && ((await answer.json()).index as number)
+      })
+    const ofRelease = (...words: string[]) => {
+      const { status, stderr } = spawnSync(process.execPath, [release.program, ...words], { env: node.env })
+      assert.equal(status, 0, String(stderr))
+    }
+    const succeed = async (...words: string[]) => {
+      const { exitCode, error } = await command(node, ...words)
+      assert.equal(exitCode, 0, error)
+    }
+    /** The application begins with this database, and must have these orders in the end. */
+    const continues = async (database: typeof application.database, orders: string) => {
+      application.database = database
+      cluster.start('n1')
+      await order(orders.at(-1) as string)
+      assert.equal(application.database.orders.join(''), orders)
+      await succeed('snapshot', join(cluster.directory, `${orders}.snapshot`))
+      await cluster.kill('n1', 'SIGTERM')
+    }
+    const backup = join(cluster.directory, 'first.snapshot')
+    await order('a')
+    await succeed('snapshot', backup)
+    const dump = application.database
+    const point = String(await order('b'))
+    await order('c')
+    await cluster.kill('n1', 'SIGTERM')
+    return { application, node, backup, dump, point, ofRelease, succeed, continues }
+  }
+
+  const empty = { position: 0, orders: [] }
+
+  for (const kind of ['hooks', 'hooks without snapshots'] as const) {
+    test(`a directory that it has recovered runs with ${kind}, and can be recovered again`, async (t) => {
+      const { application, node, ofRelease, succeed, continues } = await runRelease(t, kind)
+      ofRelease('recover', node.dataDir, '--replace', '--accept-loss')
+      await continues(empty, 'abcd')
+      await succeed('recover', node.dataDir, '--replace', '--accept-loss')
+      await continues(application.database, 'abcde')
+      await continues(empty, 'abcdef')
+    })
+  }
+
+  test('a directory that it has restored to a point runs, and can be recovered', async (t) => {
+    const { application, node, backup, point, ofRelease, succeed, continues } = await runRelease(t, 'hooks')
+    ofRelease('restore', backup, '--replace', '--until', point)
+    await continues(application.database, 'abd')
+    await succeed('recover', node.dataDir, '--replace', '--accept-loss')
+    await continues(empty, 'abde')
+  })
+
+  for (const kind of ['hooks', 'hooks without snapshots', 'a listener'] as const) {
+    test(`its backup and its log go back to a point for ${kind}`, async (t) => {
+      const { backup, dump, point, succeed, continues } = await runRelease(t, kind)
+      await succeed('restore', backup, '--replace', '--until', point)
+      await continues(dump, 'abd')
+    })
+  }
+})
