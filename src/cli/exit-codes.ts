@@ -26,7 +26,7 @@ Exit codes:
   0   success
   1   the sidecar refused the request, and nothing was changed. For status, check-hooks, compare and repair: the check or repair failed. For snapshot --erase: a member still holds deleted data. For send: the message is late. For redeliver: the listener did not take the first request
   2   the command line is wrong
-  3   unknown outcome: the command may still be committed
+  3   unknown outcome: the command may still be committed. For snapshot FILE: no majority has confirmed the backup
   4   the key, job, queue or schedule does not exist, or the lock is not held
   5   the sidecar cannot be reached
   6   the command is committed, but this node has not applied it yet, or its result is lost

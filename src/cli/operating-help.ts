@@ -40,9 +40,15 @@ majority, only the node that took the action logs it.`,
 
   snapshot: `
 A backup has every write that was acknowledged before it began, unless the node
-cannot catch up with a majority within two seconds. It also works without a
-majority, but status then does not show it. A node refuses a backup while its
-hooks do not work, or while its instance is set aside.
+cannot catch up with a majority within 10 seconds. It is then unconfirmed: it
+warns, deletes no backup, and does not count for --max-age. With --keep, its name
+is TIME.unconfirmed.snapshot, with the time of its last write, and the exit code
+is 0. Otherwise the exit code is 3, and --force writes FILE.unconfirmed instead
+of replacing FILE.
+
+A backup with an invalid row is kept as FILE.INDEX.invalid, with exit code 65.
+Only \`verify\` finds faults between rows. A node refuses a backup while its hooks
+do not work, or while its instance is set aside.
 
 While no commands arrive, backups reuse the application's state from the last
 snapshot. Without a file, this command asks the application again.
@@ -50,9 +56,10 @@ snapshot. Without a file, this command asks the application again.
 --erase needs release 0.8 on every member, and you can repeat it at any time.
 
 On the file system of the node's data, --keep first deletes the oldest backups
-until a tenth of the disk is free, plus the size of two backups. It keeps the
-newest two. If that cannot make room, it deletes none and fails. Another Btrfs
-subvolume or ZFS dataset counts as another file system, so give it a quota.`,
+until a fifth of the disk is free, plus the size of two backups. It keeps the
+newest two. If a fifth is impossible, a tenth is enough. Otherwise it deletes none
+and fails. Another Btrfs subvolume or ZFS dataset counts as another file system,
+so give it a quota.`,
 
   verify: `
 This command and \`restore\` load the whole store. If your nodes have MAX_STORE_BYTES

@@ -402,7 +402,7 @@ After --accept, the results so far are no longer compared, and stopped instances
   program.commandsGroup('Backups and tools:').helpCommand(true)
 
   command('snapshot', 'take a snapshot on the node, or download one as a backup')
-    .argument('[file]', 'file for the backup; it is created only after every checksum is verified')
+    .argument('[file]', 'file for the backup; it is created only after every checksum and row is checked')
     .option('--force', 'replace the file if it exists')
     .option('--keep <count>', 'FILE is a directory: add a backup to it, and keep only this many', parseCount)
     .option(
@@ -411,6 +411,15 @@ After --accept, the results so far are no longer compared, and stopped instances
       parseMaxAge,
     )
     .option('--failed <reason>', 'only report a failure of your own step, such as the copy to another machine')
+    .addOption(
+      new Option('--copied', "only report that you have copied this machine's backups to another one").conflicts([
+        'force',
+        'keep',
+        'maxAge',
+        'failed',
+        'erase',
+      ]),
+    )
     .addOption(
       new Option('--erase', 'remove deleted data from the files of every member').conflicts([
         'force',

@@ -183,6 +183,8 @@ export const since = {
   comparedMeanings: 13,
   /** When the newest commands are skipped, the store remembers the command before them, at which listeners stand. */
   skippedEnds: 13,
+  /** The store records when each member has last copied its backups to another machine. */
+  backupCopies: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -729,6 +729,14 @@ export const problemNames = [
    */
   'backup-failed',
   /**
+   * The disk of this node was nearly full, so the node has removed the log after the newest backup. You can still
+   * restore a backup. But `restore --until` needs the log of another node.
+   *
+   * Free a fifth of the disk, or enlarge it. Then run `systemctl start raft-sidecar-backup@NAME`, or your own command.
+   * The warning ends with the next regular backup.
+   */
+  'past-log-removed',
+  /**
    * A timer of your state machine has thrown an error, and will not run again.
    *
    * Fix the command that the message names, and call it for the work that is missing. The warning ends a day after the

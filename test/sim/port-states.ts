@@ -22,6 +22,10 @@ export class StorageState {
     return this.#storage.pastBaseIndex
   }
 
+  get pastLackedRoom(): Storage['pastLackedRoom'] {
+    return this.#storage.pastLackedRoom
+  }
+
   get newestSnapshot(): Storage['newestSnapshot'] {
     return this.#storage.newestSnapshot
   }

@@ -229,3 +229,14 @@ test('the checker knows when the pause after a slow snapshot ends', () => {
     scene.until('the log is compacted', () => slow.hasCompacted(), 2000)
   })
 })
+
+test('a node that is cut off from the majority does not call its backup confirmed', () =>
+  Scene.play(calmProfile(3), (scene) => {
+    const leader = scene.untilManaged()
+    const alone = scene.members.find((member) => member !== leader) ?? assert.fail()
+    assert.equal(scene.result(alone.node?.openBackup()).unconfirmedAfter, null)
+    for (const { id } of scene.members) if (id !== alone.id) scene.network.block(id, alone.id, true)
+    assert.ok(scene.result(scene.write(leader)))
+    scene.result(alone.requestSnapshot(true).then(() => true))
+    assert.ok(scene.result(alone.node?.openBackup()).unconfirmedAfter)
+  }))

@@ -1,21 +1,31 @@
 // The directory of `snapshot --keep`: which backups go, and when. On the file system of the node's data, backups leave
-// a tenth of the disk free. On any other, a backup goes only after a newer one was saved.
+// room for the node. On any other, a backup goes only after a newer one was saved. Names decide what is older, and
+// never indexes: after an undo, the abandoned history has the highest.
 
+import type { Stats } from 'node:fs'
 import { lstat, readdir, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
+import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
+import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
 
 /** These names sort by time. The end `.part` marks a download that is in progress, or was killed. */
-const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z\.snapshot(\.part)?$/
+const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z(\.unconfirmed)?\.snapshot(\.part|\.\d+\.invalid)?$/
 /** A download fails after a minute without data, so it never leaves its file unchanged for this long. */
 const abandonedMs = 5 * 60_000
-const freeShare = 0.1
+/** Backups leave the wanted share free if they can, because the node keeps its past log only with that much room. */
+const freeShare = { wanted: 0.2, least: 0.1 }
 const alwaysKept = 2
 /** The node closes a download that reads nothing for a minute. */
 const pastWait = { everyMs: 200, times: 200 }
+
+interface DatedFile {
+  readonly path: string
+  readonly stats: Stats
+  readonly kind: 'confirmed' | 'unconfirmed' | 'invalid' | 'part'
+}
 
 export class BackupDirectory {
   readonly #client: Client
@@ -25,25 +35,32 @@ export class BackupDirectory {
   /** Number of backups that `makeRoom` has deleted. */
   deletedForRoom = 0
   #hasRotated = false
-  /** Size of the node's past segments on this disk, as `makeRoom` has found it. */
+  /** Size of the past segments that the node would delete on this disk, as `makeRoom` has found it. */
   #pastBytes = 0
 
   constructor(client: Client, path: string) {
     this.#client = client
     this.#path = path
-    this.file = join(path, `${new Date().toISOString().replaceAll(':', '-')}.snapshot`)
+    this.file = join(path, `${nameOf(new Date())}.snapshot`)
+  }
+
+  /** An unconfirmed backup has the time of its last write. So it sorts by what it holds, and a repeat replaces it. */
+  targetOf({ unconfirmedAfter }: Backup): BackupTarget {
+    if (unconfirmedAfter === null) return { path: this.file, force: false }
+    const path = join(this.#path, `${nameOf(new Date(unconfirmedAfter))}.unconfirmed.snapshot`)
+    return { path, force: true, part: `${this.file}.part` }
   }
 
   async deleteAbandoned(): Promise<void> {
-    for (const { path, isWhole, stats } of await this.#others())
-      if (!isWhole && Date.now() - stats.mtimeMs > abandonedMs) await rm(path, { force: true })
+    for (const { path, kind, stats } of await this.#others())
+      if (kind === 'part' && Date.now() - stats.mtimeMs > abandonedMs) await rm(path, { force: true })
   }
 
   /**
    * On the data's file system, deletes the oldest backups until this backup and the node's next snapshot fit. If that
    * cannot make room, deletes none and throws. Without `sizeBytes`, the newest backup gives the size.
    */
-  async makeRoom(sizeBytes?: number): Promise<void> {
+  async makeRoom(sizeBytes?: number, { mayDelete = true } = {}): Promise<void> {
     const data = await this.#client.dataDisk({ timeoutMs: 30_000 }).catch((error: unknown) => {
       // A node before release 0.8 does not say where its data is.
       if (error instanceof SidecarError && error.status === 404) return null
@@ -53,27 +70,23 @@ export class BackupDirectory {
     const { fileSystemId } = await import('../../server/sidecar/data-disk.ts')
     if (!data?.fileSystem || data.fileSystem !== (await fileSystemId(this.#path))) return
     this.#pastBytes = data.pastBytes
-    // Past segments count as free, because the node deletes them when space runs short.
-    const spareBytes = (await this.#spareBytes()) + data.pastBytes
-    const backups = (await this.#others()).filter(({ isWhole }) => isWhole)
-    let lackingBytes = 2 * (sizeBytes ?? backups.at(-1)?.stats.size ?? 0) - spareBytes
-    const oldest: string[] = []
-    for (const { path, stats } of backups.slice(0, -alwaysKept)) {
-      // Deleting a link frees nothing.
-      if (lackingBytes <= 0 || !stats.isFile() || stats.nlink > 1) continue
-      oldest.push(path)
-      lackingBytes -= stats.blocks * 512
-    }
+    const files = (await this.#others()).filter(({ kind }) => kind !== 'part')
+    // These past segments count as free, because the node deletes them when space runs short.
+    const neededBytes = 2 * (sizeBytes ?? files.at(-1)?.stats.size ?? 0) - data.pastBytes
+    const dispensable = mayDelete ? dispensableOf(files) : []
+    const plan = async (share: number) => filesFor(neededBytes - (await this.#spareBytes(share)), dispensable)
+    const wanted = await plan(freeShare.wanted)
+    const { paths, lackingBytes } = wanted.lackingBytes > 0 ? await plan(freeShare.least) : wanted
     if (lackingBytes > 0) throw this.#noRoom(lackingBytes)
-    for (const path of oldest) await rm(path, { force: true })
-    this.deletedForRoom += oldest.length
+    for (const path of paths) await rm(path, { force: true })
+    this.deletedForRoom += paths.length
   }
 
   /** Slows a download that needs the space of past segments, so that the node deletes them before the disk is full. */
   async *paced(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const bytes of body) {
       for (let waits = 0; this.#pastBytes > 0; waits++) {
-        const spareBytes = await this.#spareBytes()
+        const spareBytes = await this.#spareBytes(freeShare.least)
         if (spareBytes >= 0) break
         if (waits === pastWait.times) throw this.#noRoom(-spareBytes)
         await sleep(pastWait.everyMs)
@@ -82,13 +95,20 @@ export class BackupDirectory {
     }
   }
 
-  /** Call it after the new backup is saved. That one stays, even if the clock went back. */
+  /**
+   * Call it after a confirmed backup is saved. That one stays, even if the clock went back. Unconfirmed and invalid
+   * files do not count, and go when they are older than all backups that stay.
+   */
   async keepNewest(count: number): Promise<void> {
     const others = await this.#others()
-    const whole = others.filter(({ isWhole }) => isWhole)
-    const kept = new Set(whole.slice(Math.max(0, whole.length - count + 1)))
-    this.#hasRotated = kept.size < whole.length
-    for (const other of others) if (!kept.has(other)) await rm(other.path, { force: true })
+    const confirmed = others.filter(({ kind }) => kind === 'confirmed')
+    const kept = confirmed.slice(Math.max(0, confirmed.length - count + 1))
+    this.#hasRotated = kept.length < confirmed.length
+    for (const other of others) {
+      const isOlder = other.path < this.file && kept.every(({ path }) => other.path < path)
+      const goes = other.kind === 'confirmed' ? !kept.includes(other) : other.kind === 'part' || isOlder
+      if (goes) await rm(other.path, { force: true })
+    }
   }
 
   /** Tells the cluster which backups are left, so that its status promises no restore from a deleted one. */
@@ -96,34 +116,36 @@ export class BackupDirectory {
     const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
     const { readSnapshotHead } = await import('../../server/storage/snapshots/stored-snapshot.ts')
     const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
-    const others = (await this.#others().catch(() => [])).filter(({ isWhole }) => isWhole)
+    const others = (await this.#others().catch(() => [])).filter(({ kind }) => kind === 'confirmed')
+    let oldestIndex = Number.POSITIVE_INFINITY
+    // The oldest file may be from a history that an undo has abandoned. Its index would disown all later backups.
     for (const path of [...others.map((other) => other.path), this.file]) {
       const head = await readSnapshotHead(nodeDisk, path).catch(() => null)
-      if (head !== null) return { kept: { oldestIndex: head.metadata.lastIncluded.index, hasDeleted } }
+      if (head !== null) oldestIndex = Math.min(oldestIndex, head.metadata.lastIncluded.index)
     }
-    return {}
+    return Number.isFinite(oldestIndex) ? { kept: { oldestIndex, hasDeleted } } : {}
   }
 
   /** Files of other runs, oldest first. For a directory that is missing, the download reports the error. */
-  async #others() {
+  async #others(): Promise<readonly DatedFile[]> {
     const names = await readdir(this.#path).catch((error: unknown) => {
       if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return []
       throw error
     })
-    const files = []
+    const files: DatedFile[] = []
     for (const name of names.filter((name) => dated.test(name)).sort()) {
       const path = join(this.#path, name)
       // Another run may have renamed or deleted the file.
       const stats = await lstat(path).catch(() => null)
-      if (stats !== null && path !== this.file) files.push({ path, stats, isWhole: !name.endsWith('.part') })
+      if (stats !== null && path !== this.file) files.push({ path, stats, kind: kindOf(name) })
     }
     return files
   }
 
   /** Free space beyond the share that must stay free. */
-  async #spareBytes(): Promise<number> {
+  async #spareBytes(share: number): Promise<number> {
     const { bavail, blocks, bsize } = await statfs(this.#path)
-    return (bavail - blocks * freeShare) * bsize
+    return (bavail - blocks * share) * bsize
   }
 
   #noRoom(lackingBytes: number): FatalError {
@@ -131,4 +153,35 @@ export class BackupDirectory {
     const advice = `Free at least ${size(lackingBytes)}, or use another disk`
     return new FatalError(exitCodes.ioError, `Cannot save a backup in ${this.#path}: ${problem}. ${advice}`)
   }
+}
+
+function nameOf(time: Date): string {
+  return time.toISOString().replaceAll(':', '-')
+}
+
+function kindOf(name: string): DatedFile['kind'] {
+  if (name.endsWith('.part')) return 'part'
+  if (name.endsWith('.invalid')) return 'invalid'
+  return name.endsWith('.unconfirmed.snapshot') ? 'unconfirmed' : 'confirmed'
+}
+
+/** The files that may go for room. Invalid ones come first, so that a lasting fault does not cost all good backups. */
+function dispensableOf(files: readonly DatedFile[]): readonly DatedFile[] {
+  const invalid = files.filter(({ kind }) => kind === 'invalid')
+  const valid = files.filter(({ kind }) => kind !== 'invalid')
+  const kept = [...valid.filter(({ kind }) => kind === 'confirmed').slice(-alwaysKept), valid.at(-1)]
+  // Deleting a link frees nothing.
+  return [...invalid, ...valid].filter((file) => !kept.includes(file) && file.stats.isFile() && file.stats.nlink === 1)
+}
+
+/** The first files that free this much, and what is lacking after them. */
+function filesFor(bytes: number, files: readonly DatedFile[]): { paths: string[]; lackingBytes: number } {
+  const paths: string[] = []
+  let lackingBytes = bytes
+  for (const { path, stats } of files) {
+    if (lackingBytes <= 0) break
+    paths.push(path)
+    lackingBytes -= stats.blocks * 512
+  }
+  return { paths, lackingBytes }
 }

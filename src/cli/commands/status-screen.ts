@@ -36,6 +36,7 @@ export function statusScreen(status: Status, nowMs: number): string {
   const worstLines = problems[0] === undefined ? 0 : problemLines(problems[0], nowMs).length
   const instances = instanceFacts(status)
   const rest = [...instances, ...storeFacts(status), ...backupFacts(status).slice(0, 1), ...restoreFacts(status)]
+  if (status.members.length + instances.length < fewMembers) pushAll(rest, copyFacts(status))
   const members = memberReports(status, maxMembers.status, nowMs)
   const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...nodeFacts(status), ...indexes, ...rest])]
   // Two lines above the problems, one that points to `why`, and the prompt of the shell.
@@ -85,6 +86,7 @@ export function whyScreen(status: Status, nowMs: number, evidence: readonly stri
     ...storeFacts(status),
     ...backupFacts(status),
     ...restoreFacts(status),
+    ...copyFacts(status),
     ...roomFacts(status),
     ['Durable', `through entry ${status.durableIndex} of ${status.lastIndex}`],
     ['Store', `has applied ${status.storeIndex} of ${status.commitIndex} committed entries`],
@@ -334,6 +336,17 @@ function restoreFacts({ id, store, clusterVersion }: Status): Facts {
       `to any time since ${earliest.time}${earliest.member === id ? '' : `, with the backups of ${earliest.member}`}`,
     ],
   ]
+}
+
+/** The cluster knows only of the copies that are reported to it. */
+function copyFacts({ store, members }: Status): Facts {
+  const copies = store?.backups?.copies ?? null
+  if (copies === null) return []
+  const lacking = members.map(({ id }) => id).filter((id) => !copies.some(({ member }) => member === id))
+  if (lacking.length === 0) return [['Copies', 'every machine copies its backups elsewhere']]
+  if (lacking.length === members.length) return [['Copies', 'no machine reports that it copies its backups elsewhere']]
+  const more = lacking.length > 3 ? ` and ${lacking.length - 3} more` : ''
+  return [['Copies', `no copy of the backups is reported by ${lacking.slice(0, 3).join(', ')}${more}`]]
 }
 
 /** The largest parts of the store. A node of an earlier release does not report them. */

@@ -19,6 +19,11 @@ export type Snapshot = SnapshotResponse & {
 }
 
 export interface Backup extends Snapshot {
+  /**
+   * Null if a majority has confirmed the backup. Otherwise it may lack every write after this time, and must not
+   * replace another backup.
+   */
+  readonly unconfirmedAfter: string | null
   /** Suggested name for the file, with cluster and index. */
   readonly filename: string
   /**
@@ -46,7 +51,9 @@ export async function openBackup(caller: Caller, options: SnapshotOptions = {}):
     const disposition = headers.get('content-disposition') ?? ''
     const warning = headers.get('raft-snapshot-warning')
     const filename = /filename="([^"/\\]+)"/.exec(disposition)?.[1] ?? `${index}.snapshot`
-    about = { index, term: number('raft-snapshot-term'), sizeBytes: number('content-length'), filename, warning }
+    const [term, sizeBytes] = [number('raft-snapshot-term'), number('content-length')]
+    const unconfirmedAfter = headers.get('raft-snapshot-unconfirmed-after')
+    about = { index, term, sizeBytes, filename, warning, unconfirmedAfter }
   })
   await body.next()
   return { ...about, body: whole(body, about.sizeBytes) }

@@ -26,7 +26,7 @@ export interface AcceptOptions extends CallOptions {
 export interface Operations {
   /** The last thousand actions of operators, changes of many jobs or keys, and changes of settings, oldest first. */
   audit(options?: ReadOptions): Promise<readonly Action[]>
-  /** Tells the cluster that the file of `openBackup` is completely written and verified, or why it is not. */
+  /** Tells the cluster that the file of `openBackup` is written and verified, has failed, or was copied elsewhere. */
   reportBackup(report: BackupReport, options?: OnceOptions): Promise<void>
   /** Identifies the disk of the node's data, which backups must not fill. */
   dataDisk(options?: OnceOptions): Promise<DataDiskResponse>

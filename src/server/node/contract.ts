@@ -172,6 +172,8 @@ export interface TakenSnapshot extends SnapshotView {
 /** An open snapshot file. The caller must close it. */
 export interface OpenBackup {
   readonly snapshot: TakenSnapshot
+  /** No majority has confirmed the backup, so it may lack every write after this time. Otherwise missing or null. */
+  readonly unconfirmedAfter?: string | null
   /**
    * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
    * smaller than `into`. Rejects with FatalError when the disk fails.
@@ -381,7 +383,7 @@ export interface Node {
    * SnapshotError.
    */
   takeSnapshot(): Promise<TakenSnapshot>
-  /** Takes a snapshot like `takeSnapshot`, and opens it. Rejects with SnapshotError. */
+  /** Tries to catch up with a majority, takes a snapshot, and opens it. Rejects with SnapshotError. */
   openBackup(): Promise<OpenBackup>
   status(): NodeStatus
   counters(): ProposalCounters

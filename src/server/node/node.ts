@@ -3,7 +3,8 @@
 import { MembershipError, RedeliveryError, SnapshotError } from '../base/errors.ts'
 import { nodeName, withNames } from '../raft/configuration.ts'
 import type { Store } from '../store/store.ts'
-import type { NewCommand, Node, ProposalWait, TakenSnapshot } from './contract.ts'
+import type { NewCommand, Node, ProposalWait, Reader, ReadMode, TakenSnapshot } from './contract.ts'
+import { takeBackup } from './disk/backups.ts'
 import { viewOf } from './disk/snapshots.ts'
 import { transferLeadership } from './members/leadership-transfer.ts'
 import { leave } from './members/leaving.ts'
@@ -56,6 +57,10 @@ export function createNode(options: NodeOptions): RaftNode {
     return symptoms.watch(callOf(command), timeoutMs, routing.propose(command, waitFor(wait), timeoutMs))
   }
 
+  function readBarrier(reader: Reader, timeoutMs: number, mode: ReadMode = 'read-index') {
+    return symptoms.watch(reader === 'store' ? 'reads' : 'barriers', timeoutMs, reads.barrier(reader, timeoutMs, mode))
+  }
+
   async function takeSnapshot({ isBackup = false } = {}): Promise<TakenSnapshot> {
     if (core.state !== 'running')
       throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')
@@ -104,8 +109,7 @@ export function createNode(options: NodeOptions): RaftNode {
     appliedIndex: (reader) => core.appliedIndex(reader),
     noteLocalRead: () => reads.noteRead(),
     leaseReadIndex: () => core.leaseReadIndex(),
-    readBarrier: (reader, timeoutMs, mode = 'read-index') =>
-      symptoms.watch(reader === 'store' ? 'reads' : 'barriers', timeoutMs, reads.barrier(reader, timeoutMs, mode)),
+    readBarrier,
     deliveredBarrier: (timeoutMs, mode = 'read-index') =>
       symptoms.watch('barriers', timeoutMs, reads.deliveredBarrier(timeoutMs, mode)),
     waitApplied: (reader, index, timeoutMs) => reads.waitApplied(reader, index, timeoutMs),
@@ -156,11 +160,13 @@ export function createNode(options: NodeOptions): RaftNode {
 
     // Snapshots
     takeSnapshot,
-    async openBackup() {
-      const { warning = null } = await takeSnapshot({ isBackup: true })
-      const backup = await parts.snapshots.openBackup()
-      return { ...backup, snapshot: { ...backup.snapshot, warning } }
-    },
+    openBackup: () =>
+      takeBackup({
+        readBarrier,
+        lastWriteMs: () => core.store.now.timestampMs,
+        take: () => takeSnapshot({ isBackup: true }),
+        open: () => parts.snapshots.openBackup(),
+      }),
 
     // Status
     id,

@@ -102,6 +102,8 @@ export interface Storage {
   keepPast(rule: PastRule): void
   /** A restore finds all entries after this one on the disk. */
   readonly pastBaseIndex: number
+  /** Whether a lack of room has removed the entries just before those. */
+  readonly pastLackedRoom: boolean
   close(): Promise<void>
 }
 
@@ -110,6 +112,8 @@ export interface PastRule {
   readonly isWanted: boolean | null
   /** Entries from before this Unix time may go. */
   readonly oldestMs: number
+  /** The last entry of the newest backup, if there is one. Later entries go only when the disk is nearly full. */
+  readonly backupIndex?: number | undefined
 }
 
 export interface StoredSnapshot {

@@ -6,12 +6,16 @@ import { readdir, stat } from 'node:fs/promises'
 import { readBootId } from '../storage/directory/directory-lock.ts'
 import { isPastName } from '../storage/log/past-segments.ts'
 
-export async function describeDataDisk(directory: string): Promise<{ fileSystem: string | null; pastBytes: number }> {
+/** `neededBytes` of the past segments follow the newest backup, so the node does not give them up for another. */
+export async function describeDataDisk(
+  directory: string,
+  neededBytes = 0,
+): Promise<{ fileSystem: string | null; pastBytes: number }> {
   let pastBytes = 0
   // The node may delete a past segment meanwhile.
   for (const name of (await readdir(directory)).filter(isPastName))
     pastBytes += 512 * ((await stat(`${directory}/${name}`).catch(() => null))?.blocks ?? 0)
-  return { fileSystem: await fileSystemId(directory), pastBytes }
+  return { fileSystem: await fileSystemId(directory), pastBytes: Math.max(pastBytes - neededBytes, 0) }
 }
 
 /**

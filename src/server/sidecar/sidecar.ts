@@ -253,7 +253,7 @@ async function assemble(
       token: config.apiToken,
       tokens,
       openFileLimit,
-      dataDisk: () => describeDataDisk(config.dataDir),
+      dataDisk: () => describeDataDisk(config.dataDir, storage.neededPastBytes),
     })
     await tokenFile?.follow()
     const summary = () => {

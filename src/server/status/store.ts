@@ -124,6 +124,15 @@ const Backups = Type.Object({
       'The earliest point for `restore --until` with the log of this node; null when it continues no regular backup',
     ),
   ),
+  logLackedRoom: added(
+    Type.Boolean({ description: 'true: `earliestRestore` is null because a lack of room has removed that log' }),
+  ),
+  copies: added(
+    nullable(
+      arrayOf(Type.Object({ member: Type.String(), ageMs: Type.Integer() })),
+      'Members that have reported a copy of their backups to another machine within `maxAgeMs`; null without regular backups, and during an upgrade from release 0.8',
+    ),
+  ),
 })
 
 const MetaUsage = Type.Object({

@@ -29,7 +29,7 @@ import { eraseFiles } from './erasure.ts'
 import { Group } from './group.ts'
 import { Log, maxBatchBytes } from './log/log.ts'
 import { PastKeeper } from './log/past-keeper.ts'
-import { isPastName } from './log/past-segments.ts'
+import { isPastName, noRoomName } from './log/past-segments.ts'
 import { type TornTail, tornTailOf } from './log/recover-log.ts'
 import { type Identity, type Metafile, metafileFormat } from './small-files/metafile.ts'
 import { readKeptCommands } from './snapshots/kept-commands.ts'
@@ -122,6 +122,11 @@ async function openWithoutPast(options: StorageOptions, error: unknown): Promise
   if (past.length === 0) throw error
   for (const name of past) await disk.remove(`${directory}/${name}`)
   await disk.syncDirectory(directory)
+  try {
+    await (await disk.open(`${directory}/${noRoomName}`, 'create')).close()
+  } catch (again) {
+    if (!isDiskFull(again)) throw again
+  }
   return await openDirectory(options)
 }
 
@@ -227,6 +232,15 @@ export class DurableStorage implements Storage {
 
   get pastBaseIndex(): number {
     return Math.min(this.#past.baseIndex ?? Number.POSITIVE_INFINITY, this.#log.baseIndex)
+  }
+
+  get pastLackedRoom(): boolean {
+    return this.#past.lackedRoom
+  }
+
+  /** Size of the past segments after the newest backup. */
+  get neededPastBytes(): number {
+    return this.#past.neededBytes
   }
 
   save(save: Save): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { since } from '../../common/cluster-version.ts'
 import type { Ordered } from '../../common/ordered.ts'
-import { withReport } from './backups.ts'
+import { withCopy, withReport } from './backups.ts'
 import { copyTarget } from './commands/add-fields.ts'
 import { limits } from './commands/limits.ts'
 import type { RefusalCode } from './commands/refusals.ts'
@@ -191,6 +191,9 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
 
     case 'backup':
       tables.backups = withReport(tables.backups, command, now, tables.version)
+      return done
+    case 'backup-copied':
+      tables.backups = withCopy(tables.backups, command.member, now)
       return done
     case 'pause-all':
       return { ok: true, count: pauseAll(tables) }

@@ -10,7 +10,7 @@ import type { Now } from './entry-context.ts'
 import { flag, integer, listOf, object, optional, orNull, type ValueOf } from './shape.ts'
 
 /** A cluster has at most 200 members, but the names of an autoscaler's machines never repeat. */
-const maxFailing = 200
+const maxMembers = 200
 /** Enough for two days of hourly backups on twenty machines. */
 const maxKept = 1000
 
@@ -23,11 +23,13 @@ export const Backups = object({
   newest: orNull(object({ atMs: unixMs, member: name, index: isIndex, sizeBytes: isIndex, isComplete: flag })),
   lastFailure: orNull(Failure),
   /** The last failure of each member whose regular backup has not succeeded since, oldest first. */
-  failing: listOf(Failure, maxFailing),
+  failing: listOf(Failure, maxMembers),
   /** Null: no regular backups are expected. A single backup before a migration must not cause a warning a day later. */
   maxAgeMs: orNull(integer(1, limits.durationMs)),
   /** The complete regular backups that still exist according to the reports, oldest first. */
   kept: optional(listOf(Kept, maxKept)),
+  /** When each member has last copied its backups to another machine, oldest first. */
+  copies: optional(listOf(object({ atMs: unixMs, member: name }), maxMembers)),
 })
 export type Backups = ValueOf<typeof Backups>
 
@@ -37,6 +39,11 @@ export function withReport(before: Backups, report: BackupReport, now: Now, vers
   const after = withOutcome(before, report, now)
   if (version < since.pastSegments || report.maxAgeMs === undefined) return after
   return { ...after, kept: keptAfter(before.kept ?? [], report, now) }
+}
+
+export function withCopy(before: Backups, member: string, { timestampMs: atMs }: Now): Backups {
+  const others = (before.copies ?? []).filter((each) => each.member !== member)
+  return { ...before, copies: [...others, { atMs, member }].slice(-maxMembers) }
 }
 
 /** In doubt, a backup counts as deleted. */
@@ -63,11 +70,11 @@ function withOutcome(before: Backups, report: BackupReport, { timestampMs: atMs 
   }
   const lastFailure = { atMs, member, reason: outcome.reason }
   if (isRegular && maxAgeMs !== null) failing.push(lastFailure)
-  return { ...before, lastFailure, failing: failing.slice(-maxFailing), maxAgeMs }
+  return { ...before, lastFailure, failing: failing.slice(-maxMembers), maxAgeMs }
 }
 
 /** Leaves out unknown fields, which a snapshot from elsewhere may have. */
-export function loadBackups({ newest, lastFailure, failing, maxAgeMs, kept }: Backups): Backups {
+export function loadBackups({ newest, lastFailure, failing, maxAgeMs, kept, copies }: Backups): Backups {
   const failureOf = ({ atMs, member, reason }: ValueOf<typeof Failure>) => ({ atMs, member, reason })
   return {
     newest: newest && {
@@ -81,5 +88,6 @@ export function loadBackups({ newest, lastFailure, failing, maxAgeMs, kept }: Ba
     failing: failing.map(failureOf),
     maxAgeMs,
     ...(kept && { kept: kept.map(({ atMs, member, index }) => ({ atMs, member, index })) }),
+    ...(copies && { copies: copies.map(({ atMs, member }) => ({ atMs, member })) }),
   }
 }

@@ -42,7 +42,8 @@ export function hasChecksum({ kind, payload }: Command, checksum: string): boole
 
 /** The bytes that all attempts of the command share, apart from the form of a transaction. */
 export function meaningOf(payload: Uint8Array, command: StoreCommand | null): Uint8Array {
-  if (command?.op !== 'backup' && command?.op !== 'configure') return unsigned(payload)
+  if (command?.op !== 'backup' && command?.op !== 'backup-copied' && command?.op !== 'configure')
+    return unsigned(payload)
   return Buffer.from(JSON.stringify({ ...command, member: undefined }, withSortedFields))
 }
 

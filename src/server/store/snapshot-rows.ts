@@ -154,6 +154,51 @@ function isOneLine(json: string | null): json is string {
   return json !== null && !json.includes('\r')
 }
 
+interface RowKind {
+  /** The first cluster version that has such rows. */
+  readonly version: number
+  readonly isValid: (head: unknown, json: string | null, version: number) => boolean
+}
+
+function rowKind(version: number, isValid: RowKind['isValid']): RowKind {
+  return { version, isValid }
+}
+
+const rowKinds: Readonly<Record<string, RowKind>> = {
+  'n ': rowKind(since.tables, rowShapes.numbered),
+  'e ': rowKind(since.tables, rowShapes.session),
+  'l ': rowKind(since.tables, rowShapes.claim),
+  'c ': rowKind(since.tables, (head, json) => rowShapes.schedule(head) && isOneLine(json)),
+  'q ': rowKind(since.tables, rowShapes.queue),
+  'j ': rowKind(
+    since.tables,
+    (head, json, version) =>
+      isOneLine(json) && ((version >= since.shortJobRows && rowShapes.shortJob(head)) || rowShapes.job(head)),
+  ),
+  'f ': rowKind(since.laterJobRows, rowShapes.family),
+  'r ': rowKind(since.laterJobRows, (head, json) => rowShapes.link(head) && (head.ended !== 'done' || isOneLine(json))),
+  'x ': rowKind(since.laterJobRows, rowShapes.details),
+  'm ': rowKind(since.laterJobRows, (head, json) => rowShapes.name(head) && isOneLine(json)),
+  'p ': rowKind(since.laterJobRows, rowShapes.stopping),
+  'd ': rowKind(since.laterJobRows, rowShapes.keptId),
+  'a ': rowKind(since.laterJobRows, (head, json) => rowShapes.name(head) && isOneLine(json)),
+  'g ': rowKind(since.laterJobRows, rowShapes.group),
+  'b ': rowKind(since.backupReports, rowShapes.backups),
+  'u ': rowKind(since.audit, rowShapes.audit),
+  'o ': rowKind(since.roomRules, rowShapes.room),
+  'w ': rowKind(since.roomRules, rowShapes.refused),
+  'v ': rowKind(since.instances, rowShapes.application),
+  't ': rowKind(since.listeners, rowShapes.listeners),
+  'y ': rowKind(since.keptMembers, rowShapes.roster),
+  'z ': rowKind(since.erasures, isIndex),
+}
+
+/** The checks of `RowReader.read` that need no other row. A new kind of row needs a place in both. */
+export function hasRowShape(kind: string, head: unknown, json: string | null, version: number): boolean {
+  const known = rowKinds[kind]
+  return known !== undefined && version >= known.version && known.isValid(head, json, version)
+}
+
 /**
  * Refuses every row whose structure or references would break its table, because a snapshot may come from anywhere. It
  * checks no limit: row-shapes.ts says why.

@@ -16,7 +16,7 @@
 //
 // Writing and reading both return to the event loop after each chunk, whatever the size of the store.
 
-import { since } from '../../common/cluster-version.ts'
+import { newestVersion, since } from '../../common/cluster-version.ts'
 import { InvalidSnapshotError } from '../base/errors.ts'
 import { fieldsOf, isIndex, jsonProblem } from '../json/json.ts'
 import type { EntryId } from '../raft/entry.ts'
@@ -25,7 +25,8 @@ import type { KeyedCommand } from './idempotency-table.ts'
 import type { StoredValue } from './key-values.ts'
 import { rowShapes } from './row-shapes.ts'
 import { maxRowBytes, maxRowDepth, parseRow, textOfRow } from './row-text.ts'
-import { copyRows, encodeRows, RowReader } from './snapshot-rows.ts'
+import type { ValueOf } from './shape.ts'
+import { copyRows, encodeRows, hasRowShape, RowReader } from './snapshot-rows.ts'
 import { Tables } from './tables.ts'
 
 /** Resolves in a later turn of the event loop. */
@@ -116,13 +117,32 @@ function keyLine({ key, id, timestampMs, clusterTimeMs, digest, resultJson }: Ke
   return `k ${JSON.stringify([key, id.index, id.term, timestampMs, clusterTimeMs, digest])}\t${resultJson ?? ''}\n`
 }
 
+type StoreMetadata = Pick<SnapshotMetadata, 'lastIncluded' | 'clusterTimeMs'>
+
 /** Reads the store of a snapshot, or throws InvalidSnapshotError. */
 export async function decodeStore(
   chunks: AsyncIterable<Uint8Array>,
-  { lastIncluded, clusterTimeMs }: Pick<SnapshotMetadata, 'lastIncluded' | 'clusterTimeMs'>,
+  metadata: StoreMetadata,
   nextTurn: NextTurn,
 ): Promise<Tables> {
-  const reader = new StoreReader(lastIncluded, clusterTimeMs)
+  const contents = await readLines(chunks, new StoreReader(metadata, 'load'), nextTurn)
+  await contents.values.order(nextTurn)
+  return contents
+}
+
+/**
+ * Checks each line alone, or throws InvalidSnapshotError. Keeps no line, so its memory depends only on the longest one.
+ * Only `decodeStore` finds faults between lines, such as a job of an unknown session.
+ */
+export async function checkStoreLines(
+  chunks: AsyncIterable<Uint8Array>,
+  metadata: StoreMetadata,
+  nextTurn: NextTurn,
+): Promise<void> {
+  await readLines(chunks, new StoreReader(metadata, 'check'), nextTurn)
+}
+
+async function readLines(chunks: AsyncIterable<Uint8Array>, reader: StoreReader, nextTurn: NextTurn): Promise<Tables> {
   let carried: Buffer[] = []
   let carriedBytes = 0
   let bytesInTurn = 0
@@ -146,25 +166,28 @@ export async function decodeStore(
     if (carriedBytes > maxRowBytes) throw reader.invalid(tooLong)
   }
   if (carriedBytes > 0) throw reader.invalid('is truncated')
-  const contents = reader.end()
-  await contents.values.order(nextTurn)
-  return contents
+  return reader.end()
 }
+
+type SavedLifetime = ValueOf<typeof rowShapes.lifetime>
 
 class StoreReader {
   readonly #last: EntryId
   readonly #lastClusterTimeMs: number
   readonly #tables: Tables
   readonly #rows: RowReader
+  /** Otherwise the tables get only the head. */
+  readonly #loads: boolean
   #previousKey: EntryId = { index: 0, term: 0 }
   #lines = 0
   /** Where the next line begins. */
   #offset = 0
   #isComplete = false
 
-  constructor(last: EntryId, lastClusterTimeMs: number) {
+  constructor({ lastIncluded: last, clusterTimeMs }: StoreMetadata, purpose: 'load' | 'check') {
     this.#last = last
-    this.#lastClusterTimeMs = lastClusterTimeMs
+    this.#lastClusterTimeMs = clusterTimeMs
+    this.#loads = purpose === 'load'
     this.#tables = new Tables(last.index)
     this.#rows = new RowReader(this.#tables)
   }
@@ -221,6 +244,8 @@ class StoreReader {
     Object.assign(tables, { maxKeys, version, maxBytes, isDiskFull, resumedMs })
     Object.assign(tables.now, { clusterTimeMs, timestampMs })
     tables.queues.sequence = jobSequence
+    if (!this.#loads && tables.version > newestVersion)
+      throw this.invalid(`has cluster version ${tables.version}, whose rows only a later release can check`)
   }
 
   #key(content: Buffer): void {
@@ -240,6 +265,7 @@ class StoreReader {
     if (clusterTimeMs > now.clusterTimeMs) throw this.invalid('is newer than the log')
     if (resultJson !== null && jsonProblem(resultJson, maxRowDepth) !== null)
       throw this.invalid('has a result that is not valid JSON')
+    if (!this.#loads) return
     this.#previousKey = id
     const table = isNumbered ? numberedKeys : idempotencyKeys
     table.add({ key, id, timestampMs, clusterTimeMs, digest, resultJson: resultJson && this.#text(resultJson) })
@@ -249,20 +275,26 @@ class StoreReader {
     const [head, json] = split(content)
     const problem = json === null ? null : jsonProblem(json, maxRowDepth)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
-    if (!this.#rows.read(kind, this.#parse(head), json && this.#text(json)))
-      throw this.invalid('is not a valid row of its table')
+    const fields = this.#parse(head)
+    const text = json && this.#text(json)
+    const isValid = this.#loads
+      ? this.#rows.read(kind, fields, text)
+      : hasRowShape(kind, fields, text, this.#tables.version)
+    if (!isValid) throw this.invalid('is not a valid row of its table')
   }
 
   #skip(content: Buffer): void {
     const [index, reason] = this.#fields(content, 2)
     if (!isIndex(index) || typeof reason !== 'string') throw this.invalid('is not a skipped command')
+    if (!this.#loads) return
     this.#tables.skips.skip({ index, reason })
   }
 
   #hold(content: Buffer): void {
     const [index, atIndex, atTerm, clusterTimeMs] = this.#fields(content, 4)
     if (!isIndex(index) || !isIndex(clusterTimeMs)) throw this.invalid('is not a held command')
-    this.#tables.skips.hold({ index, at: this.#entryId(atIndex, atTerm), clusterTimeMs })
+    const at = this.#entryId(atIndex, atTerm)
+    if (this.#loads) this.#tables.skips.hold({ index, at, clusterTimeMs })
   }
 
   #item(content: Buffer): void {
@@ -279,13 +311,18 @@ class StoreReader {
     const problem = jsonProblem(value, maxRowDepth)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
     const item = { key, valueJson: this.#text(value), createdIndex, modifiedIndex }
-    if (!this.#tables.values.load(fields.length === 3 ? item : this.#withLifetime(item, fields.slice(3)))) {
+    const lifetime = fields.length === 3 ? null : this.#lifetime(fields.slice(3))
+    if (this.#loads && !this.#tables.values.load(lifetime === null ? item : this.#withLifetime(item, lifetime))) {
       throw this.invalid('has the same key as an earlier line')
     }
   }
 
-  #withLifetime({ key, valueJson, createdIndex, modifiedIndex }: StoredValue, saved: unknown): StoredValue {
+  #lifetime(saved: unknown): SavedLifetime {
     if (!rowShapes.lifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
+    return saved
+  }
+
+  #withLifetime({ key, valueJson, createdIndex, modifiedIndex }: StoredValue, saved: SavedLifetime): StoredValue {
     const [expiresMs, id, index] = saved
     const session = id === null ? null : this.#tables.sessions.get(id)?.id
     if (session === undefined) throw this.invalid('belongs to an unknown session')

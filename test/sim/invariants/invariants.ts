@@ -336,6 +336,13 @@ export class Invariants {
       this.#misled(`${id} tells the proposer of ${commandKey(payload)} that it is skipped, at ${index}`)
   }
 
+  /** A backup is called confirmed. Every write that was acknowledged before the request is within `committedBefore`. */
+  confirmedBackup(id: NodeId, index: number, committedBefore: number): void {
+    if (index >= committedBefore) return
+    const message = `${id} confirms a backup through ${index}; ${committedBefore} was committed when it was asked`
+    this.#truth.world.violated('reads are not stale', message)
+  }
+
   /** A read barrier was answered; `committedBefore` was the commit index when it was asked for. */
   barrier(id: NodeId, index: number, committedBefore: number): void {
     if (index < committedBefore) {

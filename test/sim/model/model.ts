@@ -253,6 +253,7 @@ export class Model {
       }
       // These change only what the status and the audit record show.
       case 'backup':
+      case 'backup-copied':
       case 'note':
         return done
       default:

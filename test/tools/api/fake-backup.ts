@@ -4,15 +4,18 @@ import assert from 'node:assert/strict'
 import type { OpenBackup } from '../../../src/server/node/contract.ts'
 import { SnapshotEncoder } from '../../../src/server/storage/snapshots/snapshot-file.ts'
 
-/** A valid file for a FakeBackup. */
-export function snapshotBytes(bodyBytes: number): Buffer {
+/** A file for a FakeBackup. It is valid, unless one of the store's `rows` is not. */
+export function snapshotBytes(bodyBytes: number, { rows = [] as readonly string[], index = 40 } = {}): Buffer {
   const encoder = new SnapshotEncoder('orders', {
-    lastIncluded: { index: 40, term: 2 },
+    lastIncluded: { index, term: 2 },
     timestampMs: 1_000,
     clusterTimeMs: 900,
     configuration: { index: 0, configuration: { members: [{ id: 'n1', peerAddress: 'a:1', role: 'voter' }] } },
   })
   const parts = [Buffer.from(encoder.begin())]
+  const lines = ['raft-sidecar-store 1 {"clusterTimeMs":900,"maxKeys":1000,"version":12}', ...rows]
+  const store = Buffer.from(`${lines.join('\n')}\nend ${lines.length}\n`)
+  for (const part of encoder.addStore(store)) parts.push(Buffer.from(part))
   for (const part of encoder.addApplication(Buffer.alloc(bodyBytes, 'state'))) parts.push(Buffer.from(part))
   for (const part of encoder.end()) parts.push(Buffer.from(part))
   return Buffer.concat(parts)
@@ -22,6 +25,7 @@ export class FakeBackup implements OpenBackup {
   readonly snapshot: { index: number; term: number; sizeBytes: number }
   readonly bytes: Buffer
   readonly reads: { readonly position: number; readonly wanted: number }[] = []
+  unconfirmedAfter: string | null = null
   closed = 0
   beforeRead: () => Promise<void> = async () => {}
 

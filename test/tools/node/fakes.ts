@@ -201,6 +201,7 @@ export class FakeStorage implements Storage {
   }
 
   readonly pastBaseIndex = 0
+  readonly pastLackedRoom = false
 
   keepPast(): void {}
 

@@ -117,12 +117,14 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
         { kind: 'failed', reason: id },
       ] as const),
     },
+    'backup-copied': { member },
     'pause-all': {},
     resume: { schedule: random.pick([null, null, name]) },
     note: { isAction: random.chance(0.5) },
   }
   if (random.chance(0.4)) return transactions()
-  const op = random.pick(random.chance(0.4) ? ['open-session', 'work', 'lock', 'sweep'] : Object.keys(fields))
+  const ops = Object.keys(fields).filter((op) => op !== 'backup-copied' || store.version >= since.backupCopies)
+  const op = random.pick(random.chance(0.4) ? ['open-session', 'work', 'lock', 'sweep'] : ops)
   return { op, ...fields[op as keyof typeof fields] } as TableCommand
 }
 

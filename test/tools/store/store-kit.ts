@@ -1,8 +1,10 @@
 // Short ways to write stores and entries in the tests of the store.
 
+import assert from 'node:assert/strict'
+import { newestVersion } from '../../../src/common/cluster-version.ts'
 import type { Entry } from '../../../src/server/raft/entry.ts'
 import { encodeSet, encodeStoreCommand, type StoreCommand } from '../../../src/server/store/command.ts'
-import { decodeStore, encodeStore } from '../../../src/server/store/snapshot.ts'
+import { checkStoreLines, decodeStore, encodeStore } from '../../../src/server/store/snapshot.ts'
 import { type Digest, Store } from '../../../src/server/store/store.ts'
 import { entry } from '../entries.ts'
 
@@ -55,5 +57,9 @@ export async function storeFrom(text: string | Uint8Array, index: number, pieceB
       yield reused.subarray(0, bytes.copy(reused, 0, at, at + reused.length))
   }
   const metadata = { lastIncluded: { index, term: 9 }, clusterTimeMs: Number.MAX_SAFE_INTEGER }
-  return new Store(digest, await decodeStore(pieces(), metadata, async () => {}))
+  const store = new Store(digest, await decodeStore(pieces(), metadata, async () => {}))
+  // What a node loads must also pass as a backup. Large stores would only cost time.
+  if (bytes.length < 20_000 && store.version <= newestVersion)
+    await checkStoreLines(pieces(), metadata, async () => {}).catch((error: unknown) => assert.fail(String(error)))
+  return store
 }

@@ -92,6 +92,7 @@ function storeFacts(store: ShownStore): readonly Fact[] {
     ],
     ['Newest backup', backups && backupOf(backups.newest)],
     ['Restore', backups?.newest && restoreOf(backups.earliestRestore)],
+    ['Backups copied elsewhere', backups?.copies && copiesOf(backups.copies)],
     [
       'Last failed backup',
       backups?.lastFailure && `${duration(backups.lastFailure.ageMs)} ago, on ${backups.lastFailure.member}`,
@@ -104,6 +105,15 @@ function backupOf(newest: NonNullable<ShownStore['backups']>['newest']): string 
   if (newest === null) return 'none known'
   const lack = newest.isComplete ? '' : ', without the application'
   return `${duration(newest.ageMs)} ago, on ${newest.member}, ${byteSize(newest.sizeBytes)}${lack}`
+}
+
+function copiesOf(copies: readonly { readonly member: string }[]): string {
+  return copies.length === 0
+    ? 'none reported'
+    : `by ${copies
+        .map(({ member }) => member)
+        .sort()
+        .join(', ')}`
 }
 
 function restoreOf(earliest: NonNullable<ShownStore['backups']>['earliestRestore']): string {

@@ -29,6 +29,9 @@ export const BackupReportRequest = Type.Object(
       ),
     ),
     failure: Type.Optional(Type.String({ minLength: 1, description: 'Why it failed. The status shows this text' })),
+    copied: Type.Optional(
+      Type.Literal(true, { description: "This machine's backups were copied to another one. It takes no other field" }),
+    ),
     kept: Type.Optional(
       Type.Object(
         {
@@ -49,7 +52,9 @@ export type BackupReportRequest = Static<typeof BackupReportRequest>
 export const DataDiskResponse = Type.Object(
   {
     fileSystem: nullable(Type.String(), 'Identifies the file system until the machine restarts; null when unknown'),
-    pastBytes: Type.Integer({ description: 'Size of the past log, which the node deletes when space runs short' }),
+    pastBytes: Type.Integer({
+      description: 'Size of the past log before the newest backup, which the node deletes when space runs short',
+    }),
   },
   { $id: 'DataDisk' },
 )
@@ -67,8 +72,9 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
       id: 'reportBackup',
       role: 'operator',
       tag: 'cluster',
-      summary: 'Report that a backup was saved, or has failed',
-      description: 'A download alone does not count as a backup. Give one of `saved` and `failure`.',
+      summary: 'Report that a backup was saved, was copied, or has failed',
+      description:
+        'A download alone does not count as a backup. Give one of `saved`, `copied` and `failure`. Do not report an unconfirmed backup as saved.',
       query: WaitQuery,
       headers: proposalHeaders,
       body: { 'application/json': BackupReportRequest },
@@ -78,8 +84,12 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
     async (request) => {
       const form = '{"saved":{"index":40,"sizeBytes":1234},"maxAge":"3h"} or {"failure":"The disk is full"}'
       const report = await readParameters(request, context, BackupReportRequest, form)
-      const [outcome, maxAgeMs] = [outcomeOf(report), maxAgeOf(report)]
       const member = context.node.status().id
+      if (report.copied) {
+        if (Object.keys(report).length > 1) throw new Refusal('invalid-parameter', '`copied` takes no other field.')
+        return await changeStore(context, request, { op: 'backup-copied', member })
+      }
+      const [outcome, maxAgeMs] = [outcomeOf(report), maxAgeOf(report)]
       return await changeStore(context, request, { op: 'backup', member, maxAgeMs, outcome, kept: report.kept })
     },
   )
@@ -149,7 +159,7 @@ function outcomeOf({ saved, failure }: BackupReportRequest): BackupReport['outco
   if (saved !== undefined && failure === undefined) return { kind: 'saved', isComplete: true, ...saved }
   if (saved === undefined && failure !== undefined)
     return { kind: 'failed', reason: failure.slice(0, limits.backupFailureLength) }
-  throw new Refusal('invalid-parameter', 'A report needs exactly one of `saved` and `failure`.')
+  throw new Refusal('invalid-parameter', 'A report needs exactly one of `saved`, `copied` and `failure`.')
 }
 
 function maxAgeOf({ maxAge }: BackupReportRequest): BackupReport['maxAgeMs'] {

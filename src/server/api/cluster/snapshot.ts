@@ -12,7 +12,6 @@ import type { ApiContext } from '../options.ts'
 import { recordEvent } from '../store/recording.ts'
 
 const chunkBytes = 256 * 1024
-const barrierMs = 2000
 
 const TakenSnapshotResponse = Type.Object(
   {
@@ -59,16 +58,22 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
       problems: [...common.problems, 'set-aside'],
       role: 'operator',
       summary: 'Download a consistent backup',
+      description:
+        'It holds every write that was acknowledged before the request, unless no majority confirms that within 10 seconds. The answer then has `raft-snapshot-unconfirmed-after`.',
       answers: { 200: { description: 'The file of a snapshot that is taken for this request', content } },
-      answerHeaders: ['raft-snapshot-index', 'raft-snapshot-term', 'raft-snapshot-warning'],
+      answerHeaders: [
+        'raft-snapshot-index',
+        'raft-snapshot-term',
+        'raft-snapshot-warning',
+        'raft-snapshot-unconfirmed-after',
+      ],
       hasHead: false,
     },
     async (request, reply) => {
       await beginCall(node, request)
-      // A follower may not know of the last commits yet. Without a majority, an older backup is better than none.
-      await node.readBarrier('store', barrierMs).catch(() => {})
       const backup = await node.openBackup()
       const { index, term, sizeBytes, warning = null } = backup.snapshot
+      const { unconfirmedAfter = null } = backup
       // The line comes before the first byte, and after the snapshot, which must not hold an action in progress.
       await recordEvent(context, request, ['download-backup'])
       // Reads only what the connection accepts.
@@ -94,6 +99,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
           'cache-control': 'no-store',
           'raft-snapshot-index': index,
           'raft-snapshot-term': term,
+          ...(unconfirmedAfter === null ? {} : { 'raft-snapshot-unconfirmed-after': unconfirmedAfter }),
           ...(warning === null ? {} : { 'raft-snapshot-warning': warning }),
         })
         .send(parts)

@@ -48,6 +48,7 @@ export const answerHeaders = {
   ETag: 'Version of the key: the index of its last modification, in quotes',
   'raft-snapshot-index': 'Index of the last entry in the snapshot',
   'raft-snapshot-term': 'Term of the last entry in the snapshot',
+  'raft-snapshot-unconfirmed-after': 'No majority has confirmed the backup, so it may lack every write after this time',
   'raft-snapshot-warning': 'What the snapshot lacks, as a sentence. Missing when it lacks nothing',
 } as const
 

@@ -2,6 +2,8 @@
 // because even an idle node has enough of them.
 
 import { since } from '../../../common/cluster-version.ts'
+import { nodeName } from '../../raft/configuration.ts'
+import type { Backups } from '../../store/backups.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 
@@ -14,6 +16,7 @@ export class PastWatch implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
   #wasWanted: boolean | null = null
+  #lastBackups: Backups | null = null
   #checkedMs = Number.NEGATIVE_INFINITY
 
   constructor(core: Uses) {
@@ -22,10 +25,16 @@ export class PastWatch implements Duty {
 
   tick(nowMs: number): void {
     const isWanted = this.#isWanted
-    if (isWanted === this.#wasWanted && nowMs - this.#checkedMs < checkEveryMs) return
+    const { store, options } = this.#core
+    if (isWanted === this.#wasWanted && store.backups === this.#lastBackups && nowMs - this.#checkedMs < checkEveryMs)
+      return
     this.#wasWanted = isWanted
     this.#checkedMs = nowMs
-    this.#core.options.storage.keepPast({ isWanted, oldestMs: this.#core.unixMs() - keepMs })
+    this.#lastBackups = store.backups
+    const { kept = [] } = store.backups
+    // A restore on this machine finds only its own backups.
+    const newest = kept.findLast(({ member }) => member === nodeName(options.id)) ?? kept.at(-1)
+    options.storage.keepPast({ isWanted, oldestMs: this.#core.unixMs() - keepMs, backupIndex: newest?.index })
   }
 
   /** Without a backup, the entries are useless. An earlier release would never remove them. */

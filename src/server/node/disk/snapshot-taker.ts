@@ -58,6 +58,12 @@ const retryErasureMs = 3000
  */
 const patienceOnFullDiskMs = 1000
 const logPollMs = 10
+/** A snapshot on request waits for a sync in progress, for half a minute. */
+const maxSyncPolls = 30_000 / logPollMs
+
+const entryUnsaved = 'this entry is not on disk yet. Try again'
+
+type Cause = 'due' | 'request' | 'backup'
 
 interface Wait {
   readonly sinceMs: number
@@ -165,7 +171,7 @@ export class SnapshotTaker implements Duty {
     if (isDue && !storage.isFull && !this.#turns.ask(nowMs)) return
     this.#turns.leave()
     if (!isDue) return
-    this.#begin().catch((error: unknown) => {
+    this.#begin('due').catch((error: unknown) => {
       const reason = messageOf(error)
       this.#problem = reason
       observer.event({ type: 'snapshotSkipped', reason })
@@ -206,13 +212,14 @@ export class SnapshotTaker implements Duty {
   /** Takes a snapshot of everything that the store has applied now. Rejects with SnapshotError. */
   async take({ isBackup = false } = {}): Promise<SnapshotFile> {
     const wanted = this.#core.store.appliedIndex
-    for (;;) {
+    for (let polls = 0; ; ) {
       this.#mustGoOn()
       const { newestSnapshot } = this.#core.options.storage
       if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted) return newestSnapshot
       // The snapshot in progress may have begun before the wanted index, so check again after it.
-      if (this.#taking === null) return await this.#begin(isBackup)
-      await this.#taking.catch(() => {})
+      if (this.#taking !== null) await this.#taking.catch(() => {})
+      else if (this.#unsaved !== null && this.#mayWaitForSync(polls++)) await this.#pause()
+      else return await this.#begin(isBackup ? 'backup' : 'request')
     }
   }
 
@@ -231,25 +238,44 @@ export class SnapshotTaker implements Duty {
 
   /** Metadata for a snapshot through this entry. Throws SnapshotError when no snapshot can be taken there. */
   #describe(index: number): SnapshotMetadata {
-    const { log, durableTerm, currentTerm } = this.#core.raft
+    const { log } = this.#core.raft
     const term = log.termAt(index)
-    const refused = (why: string) =>
-      new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
+    const refused = (why: string) => refusal(index, why)
     const difference = this.#applicationDifference()
     if (difference !== null) throw refused(difference)
     if (this.#core.gate.orderedSnapshot !== null) throw refused(whyNoSnapshotIsTaken)
     if (term === null) throw refused('a snapshot from the leader has replaced this entry')
+    if (this.#unsaved !== null) throw refused(`${this.#unsaved} is not on disk yet. Try again`)
+    const history = log.historyThrough(index)
+    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index), history }
+  }
+
+  /** What must be on disk before a snapshot begins, and is not. */
+  get #unsaved(): string | null {
+    const { log, durableTerm, currentTerm } = this.#core.raft
     // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this
     // node would report only the snapshot's index, with an older term. Other nodes would then take the missing entries
     // for lost data.
-    if (durableTerm < currentTerm) throw refused(`term ${currentTerm} is not on disk yet. Try again`)
-    // A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the
-    // application's state.
-    if (log.durableIndex < index && this.neededFrom <= index) throw refused('this entry is not on disk yet. Try again')
-    // Such a start would also keep the segment with the data that the erasure must remove.
-    if (log.durableIndex < this.#core.store.erasureIndex) throw refused('the erasure is not on disk yet. Try again')
-    const history = log.historyThrough(index)
-    return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index), history }
+    if (durableTerm < currentTerm) return `term ${currentTerm}`
+    // A start with a log that ends before the snapshot would keep the segment with the data that must be erased.
+    return log.durableIndex < this.#core.store.erasureIndex ? 'the erasure' : null
+  }
+
+  /**
+   * A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the application's
+   * state.
+   */
+  #wouldReplaceLog(index: number): boolean {
+    return this.#core.raft.log.durableIndex < index && this.neededFrom <= index
+  }
+
+  #mayWaitForSync(polls: number): boolean {
+    return polls < maxSyncPolls && !this.#core.options.storage.isFull
+  }
+
+  async #pause(): Promise<void> {
+    await new Promise<void>((resolve) => this.#core.options.clock.after(logPollMs, resolve))
+    this.#mustGoOn()
   }
 
   /** Why the log is not compacted, as a sentence. Null when it is compacted, or need not be. */
@@ -290,14 +316,14 @@ export class SnapshotTaker implements Duty {
     this.#wait.giveUp(new SnapshotError('storage-full', sentence))
   }
 
-  #begin(isBackup = false): Promise<SnapshotFile> {
-    this.#taking = this.#take(isBackup).finally(() => {
+  #begin(cause: Cause): Promise<SnapshotFile> {
+    this.#taking = this.#take(cause).finally(() => {
       this.#taking = null
     })
     return this.#taking
   }
 
-  async #take(isBackup: boolean): Promise<SnapshotFile> {
+  async #take(cause: Cause): Promise<SnapshotFile> {
     const { store, options } = this.#core
     const { clock, observer, snapshots } = options
     this.#startedMs = clock.monotonicMs()
@@ -308,8 +334,9 @@ export class SnapshotTaker implements Duty {
       if (appliedIndex === 0)
         throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${this.#whyNothing()}`)
       const metadata = this.#describe(appliedIndex)
+      if (cause === 'due' && this.#wouldReplaceLog(appliedIndex)) throw refusal(appliedIndex, entryUnsaved)
       const { inputs } = this.#reusable
-      const file = await this.#write(metadata, isBackup ? this.#reusable.take() : null)
+      const file = await this.#write(metadata, cause === 'backup' ? this.#reusable.take() : null)
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
@@ -363,18 +390,22 @@ export class SnapshotTaker implements Duty {
     }
   }
 
-  /** A start discards a log that ends before the snapshot. Listeners may need that log, so the snapshot waits. */
+  /**
+   * A start discards a log that ends before the snapshot. The application or listeners may need that log, so the
+   * snapshot waits. It cannot wait before it begins, because under load the store is always ahead of a slow disk.
+   */
   async *#storePart(
     copy: AsyncIterable<Uint8Array>,
     { lastIncluded }: SnapshotMetadata,
   ): AsyncGenerator<Uint8Array, void, undefined> {
     yield* this.#untilStopped(copy)
     const { raft, store, options } = this.#core
-    if (!options.listener && store.listeners.members.length === 0) return
-    while (raft.log.durableIndex < lastIncluded.index && !options.storage.isFull) {
-      await new Promise<void>((resolve) => options.clock.after(logPollMs, resolve))
-      this.#mustGoOn()
+    for (let polls = 0; this.#wouldReplaceLog(lastIncluded.index); polls++) {
+      if (!this.#mayWaitForSync(polls)) throw refusal(lastIncluded.index, entryUnsaved)
+      await this.#pause()
     }
+    if (!options.listener && store.listeners.members.length === 0) return
+    while (raft.log.durableIndex < lastIncluded.index && !options.storage.isFull) await this.#pause()
   }
 
   async *#applicationPart(
@@ -411,6 +442,10 @@ export class SnapshotTaker implements Duty {
     if (this.#core.state === 'stopped')
       throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')
   }
+}
+
+function refusal(index: number, why: string): SnapshotError {
+  return new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
 }
 
 function asSnapshotError(error: unknown): SnapshotError {

@@ -1,16 +1,20 @@
 // The backups of the cluster as the status shows them: with ages instead of times.
 
+import { since } from '../../../common/cluster-version.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { BackupsStatus } from '../contract.ts'
 import type { CoreWith } from '../shared/core.ts'
 
-type Uses = CoreWith<'members' | 'store', 'storage'>
+type Uses = CoreWith<'beginning' | 'members' | 'store', 'storage'>
 
 export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
-  const { newest, lastFailure, failing, maxAgeMs } = core.store.backups
+  const { store, options } = core
+  const { newest, lastFailure, failing, maxAgeMs, copies = [] } = store.backups
   function aged<Report extends { readonly atMs: number }>({ atMs, ...rest }: Report) {
     return { ageMs: Math.max(Math.round(unixMs - atMs), 0), ...rest }
   }
+  const earliest = earliestRestore(core, options.storage.pastBaseIndex)
+  const knowsCopies = maxAgeMs !== null && store.version >= since.backupCopies
   return {
     newest: newest && aged(newest),
     lastFailure: lastFailure && aged(lastFailure),
@@ -20,13 +24,16 @@ export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
       .filter(({ ageMs }) => ageMs <= (maxAgeMs ?? 0))
       .reverse(),
     maxAgeMs,
-    earliestRestore: earliestRestore(core),
+    earliestRestore: earliest,
+    logLackedRoom:
+      earliest === null && options.storage.pastLackedRoom && earliestRestore(core, core.beginning.index) !== null,
+    copies: knowsCopies ? copies.map(aged).filter(({ ageMs }) => ageMs <= maxAgeMs) : null,
   }
 }
 
-/** The oldest backup that this node's log continues. The log of a restored cluster begins after all earlier backups. */
-function earliestRestore({ store, options, members }: Uses): BackupsStatus['earliestRestore'] {
-  const from = Math.max(options.storage.pastBaseIndex, store.erasureIndex)
+/** The oldest backup that a log after `baseIndex` continues. A restored cluster begins after all earlier backups. */
+function earliestRestore({ store, options, members }: Uses, baseIndex: number): BackupsStatus['earliestRestore'] {
+  const from = Math.max(baseIndex, store.erasureIndex)
   const usable = (store.backups.kept ?? []).filter(({ index }) => from <= index && index <= store.appliedIndex)
   const own = nodeName(options.id)
   const names = new Set(members.map(({ id }) => nodeName(id)))

@@ -74,7 +74,15 @@ const starvingForMs = 30_000
 const afterReplayMs = 5000
 const unknownProgress: MemberProgress = { matchIndex: null, lag: null, lagMs: null, snapshotPercent: null }
 const unknownSchedules = { overdue: null, unreadable: null, skipped: null, ambiguous: null }
-const unknownBackups = { newest: null, lastFailure: null, failing: [], maxAgeMs: null, earliestRestore: null }
+const unknownBackups = {
+  newest: null,
+  lastFailure: null,
+  failing: [],
+  maxAgeMs: null,
+  earliestRestore: null,
+  logLackedRoom: false,
+  copies: null,
+}
 
 interface Neighbours {
   readonly proposals: Proposals

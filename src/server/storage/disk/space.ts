@@ -32,6 +32,9 @@ const attemptsAfterLoan = 20
  */
 const maxRetryMs = 30_000
 
+/** Why past segments go. */
+export type DropReason = 'no room' | 'unwanted'
+
 export interface SpaceOptions {
   /** A disk for slow work. */
   readonly disk: Disk
@@ -44,7 +47,7 @@ export interface SpaceOptions {
    */
   readonly besideBytes: number
   /** The past segments of the log. A new directory has none. */
-  readonly past?: { readonly isEmpty: boolean; drop(): Promise<void> }
+  readonly past?: { readonly isEmpty: boolean; drop(reason: DropReason): Promise<void> }
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Called at each change of `isFull`, but not for its first value. */
   readonly onSpace: (isFull: boolean) => void
@@ -220,7 +223,7 @@ export class Space {
 
   /** Removes all past segments in the background, after the files that were passed earlier. See `removed`. */
   dropPast(): void {
-    this.removeBy(async () => await this.#options.past?.drop())
+    this.removeBy(async () => await this.#options.past?.drop('unwanted'))
   }
 
   /** Like `remove`, with a function that does the work. */
@@ -263,7 +266,7 @@ export class Space {
   async #dropPast(): Promise<boolean> {
     this.#isDropping = true
     try {
-      await this.#options.past?.drop()
+      await this.#options.past?.drop('no room')
       return true
     } catch (error) {
       if (!isDiskFull(error)) this.#options.onFailure(error)

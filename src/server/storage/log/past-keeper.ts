@@ -2,13 +2,17 @@
 // one begins. So a crash leaves no gap.
 
 import type { PastRule } from '../../node/ports.ts'
-import { type Disk, unlessMissing, withFile } from '../disk/disk.ts'
-import { findPast, isPastName, pastSegmentName } from './past-segments.ts'
+import { type Disk, isDiskFull, unlessMissing, withFile } from '../disk/disk.ts'
+import type { DropReason } from '../disk/space.ts'
+import { findPast, isPastName, noRoomName, pastSegmentName } from './past-segments.ts'
 import { recordTimesAt } from './record.ts'
 import { batchHeaderAt, batchHeaderBytes, type LogIdentity, segmentHeaderBytes, segmentName } from './segment.ts'
 
-/** Past segments take no space while less than this share of the disk is free. */
-const minFreeShare = 0.2
+/**
+ * Past segments take no space while less than this share of the disk is free. Backups leave at least a tenth free, so
+ * they never push out the segments after the newest backup.
+ */
+const minFreeShare = { beforeBackup: 0.2, afterBackup: 0.05 }
 /** The first entry of a segment is looked for in this many bytes. Only empty batches can precede it. */
 const headBytes = 4096
 
@@ -40,6 +44,10 @@ export class PastKeeper {
   #isEmpty: boolean
   #isWanted: boolean
   #oldestMs = 0
+  /** Until the node knows the newest backup, every segment may be after it. */
+  #backupIndex = 0
+  #neededBytes = 0
+  #lackedRoom: boolean
   #isCheckWaiting = false
   #restart: LogRestart
   #baseIndex: number | null = null
@@ -49,6 +57,7 @@ export class PastKeeper {
   constructor(options: PastOptions, names: readonly string[], restart: LogRestart | null) {
     this.#options = options
     this.#isEmpty = !names.some(isPastName)
+    this.#lackedRoom = names.includes(noRoomName)
     // The decision of the last run holds until the node knows better.
     this.#isWanted = !this.#isEmpty
     this.#restart = restart ?? { segment: 0, index: 0 }
@@ -63,20 +72,31 @@ export class PastKeeper {
     return this.#baseIndex === null ? null : Math.max(this.#baseIndex, this.#restart.index)
   }
 
+  /** Size of the past segments after the newest backup. */
+  get neededBytes(): number {
+    return this.#neededBytes
+  }
+
+  /** Whether the last segment that went did so for a lack of room. */
+  get lackedRoom(): boolean {
+    return this.#lackedRoom
+  }
+
   restarted(restart: LogRestart): void {
     this.#restart = restart
   }
 
   /** Removes what the rule, the limit or the free space no longer allows. */
-  async follow({ isWanted, oldestMs }: PastRule): Promise<void> {
+  async follow({ isWanted, oldestMs, backupIndex = Number.POSITIVE_INFINITY }: PastRule): Promise<void> {
     this.#isWanted = isWanted ?? this.#isWanted
     this.#oldestMs = oldestMs
+    this.#backupIndex = isWanted === null ? 0 : backupIndex
     // While the disk hangs, checks must not pile up.
     if (this.#isCheckWaiting || (!this.#isWanted && this.#isEmpty)) return
     this.#isCheckWaiting = true
     await this.#inTurn(() => {
       this.#isCheckWaiting = false
-      return this.#isWanted ? this.#trim() : this.#drop()
+      return this.#isWanted ? this.#trim() : this.#drop('unwanted')
     })
   }
 
@@ -85,21 +105,24 @@ export class PastKeeper {
     const { disk, directory, maxBytes } = this.#options
     const name = segmentName(number)
     return this.#inTurn(async () => {
-      if (this.#isWanted && maxBytes > 0 && (await this.#leadsToLog(number)) && hasRoom()) {
+      const isWanted = this.#isWanted && maxBytes > 0 && (await this.#leadsToLog(number))
+      if (isWanted && hasRoom()) {
         this.#isEmpty = false
         await disk.rename(`${directory}/${name}`, `${directory}/${pastSegmentName(number)}`).catch(unlessMissing)
         await disk.syncDirectory(directory)
         await this.#trim()
       } else {
-        await this.#drop()
+        const reason = isWanted ? 'no room' : 'unwanted'
+        await this.#drop(reason)
         await this.#remove(name)
+        await this.#note(reason)
       }
     })
   }
 
   /** Removes all past segments. */
-  drop(): Promise<void> {
-    return this.#inTurn(() => this.#drop())
+  drop(reason: DropReason): Promise<void> {
+    return this.#inTurn(() => this.#drop(reason))
   }
 
   /** Resolves when no work is in progress. */
@@ -120,13 +143,28 @@ export class PastKeeper {
     return ((await this.#head(number, segmentName(number))).baseIndex ?? 0) >= index
   }
 
-  async #drop(): Promise<void> {
+  async #drop(reason: DropReason): Promise<void> {
     const { disk, directory } = this.#options
     this.#baseIndex = null
+    this.#neededBytes = 0
     this.#heads.clear()
     if (this.#isEmpty) return
     for (const name of (await disk.list(directory)).filter(isPastName)) await this.#remove(name)
     this.#isEmpty = true
+    await this.#note(reason)
+  }
+
+  /** Call it after a removal. The file lets `restore --until` and the next run name the reason. */
+  async #note(reason: DropReason): Promise<void> {
+    const { disk, directory } = this.#options
+    if (this.#lackedRoom === (reason === 'no room')) return
+    this.#lackedRoom = reason === 'no room'
+    const path = `${directory}/${noRoomName}`
+    try {
+      await (this.#lackedRoom ? (await disk.open(path, 'create')).close() : disk.remove(path))
+    } catch (error) {
+      if (!isDiskFull(error)) unlessMissing(error)
+    }
   }
 
   /** Lists the directory each time, because an operator may delete past segments. */
@@ -142,22 +180,28 @@ export class PastKeeper {
     this.#baseIndex = heads[0]?.baseIndex ?? null
     const useful = new Set(past.map(pastSegmentName))
     for (const name of names) if (isPastName(name) && !useful.has(name)) await this.#remove(name)
+    // A segment holds entries after the backup if the next one begins after it.
+    const isNeeded = (at: number) => (heads[at + 1]?.baseIndex ?? Number.POSITIVE_INFINITY) > this.#backupIndex
+    this.#neededBytes = heads.slice(0, -1).reduce((sum, { sizeBytes }, at) => sum + (isNeeded(at) ? sizeBytes : 0), 0)
     for (const [at, number] of past.entries()) {
       const [head, next] = heads.slice(at, at + 2) as [Head, Head]
       // A segment ends when the next one begins.
       const isRecent = (next.timestampMs ?? head.timestampMs ?? 0) >= this.#oldestMs
-      if (isRecent && head.baseIndex !== null && bytes <= maxBytes && (await this.#hasSpareRoom())) return
+      const isWanted = isRecent && head.baseIndex !== null && bytes <= maxBytes
+      if (isWanted && (await this.#isFree(minFreeShare[isNeeded(at) ? 'afterBackup' : 'beforeBackup']))) return
       this.#baseIndex = next.baseIndex
       this.#heads.delete(number)
       await this.#remove(pastSegmentName(number))
+      await this.#note(isWanted ? 'no room' : 'unwanted')
       bytes -= head.sizeBytes
+      this.#neededBytes = Math.min(this.#neededBytes, bytes)
     }
     this.#isEmpty = true
   }
 
-  async #hasSpareRoom(): Promise<boolean> {
+  async #isFree(share: number): Promise<boolean> {
     const { freeBytes, totalBytes } = await this.#options.disk.room(this.#options.directory)
-    return freeBytes >= totalBytes * minFreeShare
+    return freeBytes >= totalBytes * share
   }
 
   async #head(number: number, name: string): Promise<Head> {

@@ -6,6 +6,9 @@ import { segmentName, segmentNumber } from './segment.ts'
 
 const pastEnding = '.past'
 
+/** This empty file exists while a lack of room is the reason why the past reaches no further back. */
+export const noRoomName = 'past-lacked-room'
+
 export function pastSegmentName(number: number): string {
   return segmentName(number) + pastEnding
 }

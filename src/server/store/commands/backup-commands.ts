@@ -21,6 +21,8 @@ export type BackupReport = ValueOf<typeof BackupReport>
 
 export const BackupCommand = either(
   BackupReport,
+  /** The member's backups were copied to another machine. */
+  object({ op: oneOf('backup-copied'), member: name }),
   /** See restore-pause.ts. */
   object({ op: oneOf('pause-all') }),
   object({ op: oneOf('resume'), schedule: orNull(isPlainName) }),

@@ -39,6 +39,7 @@ const laterOps: Partial<Record<TableCommand['op'], number>> = {
   'free-ids': since.keptIds,
   'end-pauses': since.timedPauses,
   backup: since.backupReports,
+  'backup-copied': since.backupCopies,
   'pause-all': since.pausedRestores,
   resume: since.pausedRestores,
   note: since.audit,

@@ -69,6 +69,20 @@ test('a regular backup that fails is a warning, until the next regular one of it
   assert.deepEqual([said(), store().backups.lastFailure?.reason.length], [[], 300])
 })
 
+test('the status names the members that have copied their backups within the maximum age', async (t) => {
+  const { report, refuses, wait, store } = await start(t)
+  const copying = () => store().backups.copies?.map(({ member }) => member)
+  assert.equal(copying(), undefined)
+  await report({ saved, maxAge: '3h' })
+  assert.deepEqual(copying(), [])
+  for (const _ of [1, 2]) await report({ copied: true })
+  await wait(2)
+  assert.deepEqual(copying(), ['n1'])
+  await wait(2)
+  assert.deepEqual(copying(), [])
+  await refuses(/^400 .*no other field/, 'POST /v1/backups', { copied: true, saved })
+})
+
 test('a report that says both or neither is refused', async (t) => {
   const { refuses } = await start(t)
   for (const report of [{}, { saved, failure: 'x' }]) await refuses(/^400 .*exactly one/, 'POST /v1/backups', report)

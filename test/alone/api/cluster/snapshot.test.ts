@@ -38,21 +38,12 @@ test('both ways to take a snapshot say what it lacks', async (t) => {
   assert.equal((await download(port)).response.headers['raft-snapshot-warning'], warning)
 })
 
-test('a backup waits for a read barrier, and goes on when the barrier fails', async (t) => {
-  const { node, port } = await startApi(t)
-  const steps: string[] = []
-  node.onBarrier = async () => {
-    await new Promise(setImmediate)
-    steps.push('barrier')
-    throw new Error('no majority')
+test('a download says when no majority has confirmed it', async (t) => {
+  for (const unconfirmedAfter of [null, '2030-01-01T00:00:00.000Z']) {
+    const { port } = await startWith(t, Object.assign(new FakeBackup(1), { unconfirmedAfter }))
+    const { headers } = (await download(port)).response
+    assert.equal(headers['raft-snapshot-unconfirmed-after'], unconfirmedAfter ?? undefined)
   }
-  node.onBackup = async () => {
-    steps.push('backup')
-    return new FakeBackup(1)
-  }
-  assert.equal((await download(port)).response.statusCode, 200)
-  assert.deepEqual(steps, ['barrier', 'backup'])
-  assert.deepEqual(node.barriers, [{ reader: 'store', timeoutMs: 2000, mode: undefined }])
 })
 
 for (const sizeBytes of [0, 1, 256 * 1024, 3 * MiB + 17]) {

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { StorageFullError } from '../../../../src/server/base/errors.ts'
 import { openSurvivor } from '../../../../src/server/recovery/survivor.ts'
 import { createDurably, isDiskFull } from '../../../../src/server/storage/disk/disk.ts'
-import { pastSegmentName, withPast } from '../../../../src/server/storage/log/past-segments.ts'
+import { noRoomName, pastSegmentName, withPast } from '../../../../src/server/storage/log/past-segments.ts'
 import type { StorageOptions } from '../../../../src/server/storage/storage.ts'
 import { entry } from '../../../tools/entries.ts'
 import { losesEverything, losesNothing, MemoryDisk, systemError } from '../../../tools/storage/memory-disk.ts'
@@ -81,6 +81,35 @@ test('the oldest past segments go beyond the limit, with age, and when less than
   assert.deepEqual([pastOf(disk), storage.pastBaseIndex, await baseOf(disk)], [[4, 5], 4, 4])
 })
 
+test('the segments after the newest backup stay until less than a twentieth is free', async () => {
+  const { disk, storage } = await withFive()
+  for (const [usedShare, past, neededBytes] of [
+    [0.5, [1, 2, 3, 4, 5], 2 * 4096],
+    [0.94, [4, 5], 2 * 4096],
+    [0.96, [5], 4096],
+  ] as const) {
+    // In the second case, the share is reached when the three segments of the backup are gone.
+    disk.capacityBytes = (usedBytes(disk) - (usedShare === 0.94 ? 3 * 4096 : 0)) / usedShare
+    storage.keepPast({ ...wanted, backupIndex: 4 })
+    await rest()
+    assert.deepEqual([pastOf(disk), storage.neededPastBytes], [past, neededBytes])
+  }
+})
+
+test('a node remembers that a lack of room has removed its past, until a segment goes for another reason', async () => {
+  const { disk, storage } = await withFive()
+  assert.equal(storage.pastLackedRoom, false)
+  disk.capacityBytes = usedBytes(disk) / 0.8 - 100
+  storage.keepPast(wanted)
+  await rest()
+  await storage.close()
+  const again = (await open(disk.mount(), { pastBytes })).storage
+  assert.equal(again.pastLackedRoom, true)
+  again.keepPast({ isWanted: true, oldestMs: 3500 })
+  await rest()
+  assert.deepEqual([again.pastLackedRoom, disk.files().has(`${directory}/${noRoomName}`)], [false, false])
+})
+
 test('no past segment stays during a time without regular backups', async () => {
   const opened = await withFive()
   const { disk, storage } = opened
@@ -152,6 +181,7 @@ for (const [name, write] of Object.entries(writes)) {
     await write(opened)
     await rest()
     assert.deepEqual([pastOf(disk), changes, opened.storage.pastBaseIndex], [[], [], 6])
+    assert.equal(opened.storage.pastLackedRoom, true)
   })
 }
 
@@ -164,7 +194,7 @@ test('past segments give way to the reserve, and to a start that cannot write', 
       if (copiesOnWrite && kind === 'write' && disk.freeBytes === 0) throw systemError('ENOSPC', 'no space', path)
     }
     const again = await open(disk.mount(), { pastBytes, reserveBytes: 4096 })
-    assert.deepEqual([pastOf(disk), again.storage.isFull], [[], false])
+    assert.deepEqual([pastOf(disk), again.storage.isFull, again.storage.pastLackedRoom], [[], false, true])
   }
 })
 

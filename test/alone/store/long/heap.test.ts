@@ -309,6 +309,7 @@ const coverage: Readonly<Record<StoreCommand['op'] | TransactionChange['op'], Co
   release: skipped,
   skip: skipped,
   backup: ofApplication,
+  'backup-copied': ofApplication,
   'application-version': ofApplication,
   instances: ofApplication,
   repair: ofApplication,

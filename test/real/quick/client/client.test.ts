@@ -223,7 +223,14 @@ for (const [name, fetch] of ways) {
     node.onBackup = async () => backup
     const { body, ...about } = await client.openBackup()
     const filename = 'orders-40.snapshot'
-    assert.deepEqual(about, { index: 40, term: 2, sizeBytes: 3_000_000, filename, warning: null })
+    assert.deepEqual(about, {
+      index: 40,
+      term: 2,
+      sizeBytes: 3_000_000,
+      filename,
+      warning: null,
+      unconfirmedAfter: null,
+    })
     const chunks: Uint8Array[] = []
     for await (const chunk of body) chunks.push(chunk)
     assert.ok(Buffer.concat(chunks).equals(backup.bytes))

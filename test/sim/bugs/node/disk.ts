@@ -34,6 +34,18 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
     ),
     directed: 'test/alone/node/parts/disk/snapshot-taker.test.ts: a backup asks for the state again',
   },
+  bug(
+    'backup is called confirmed without a majority',
+    'server/node/disk/backups.ts',
+    '() => new Date(lastWriteMs()).toISOString()',
+    '() => null',
+  ),
+  bug(
+    'backup is called confirmed without a barrier',
+    'server/node/disk/backups.ts',
+    "readBarrier('store', confirmMs)",
+    'Promise.resolve()',
+  ),
   {
     ...bug(
       'snapshot named for an earlier entry',

@@ -27,6 +27,13 @@ export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[
     const next = 'Fix the cause, and run `systemctl start raft-sidecar-backup@NAME` there, or your own command.'
     problems.push({ ...warning('backup-failed', what, next), ageMs: latest.ageMs })
   }
+  if (backups.logLackedRoom) {
+    const what =
+      'A lack of disk space has removed the log after the newest backup, so `restore --until` cannot use this node.'
+    const next =
+      'Free a fifth of its disk, for example by moving the backups to another disk. Then take a regular backup.'
+    problems.push(warning('past-log-removed', what, next))
+  }
   return problems
 }
 

@@ -508,3 +508,18 @@ test('a backup fails when the part to reuse is replaced or damaged, and the next
     assert.deepEqual([await b.backUp('new'), b.failures], ['new', []])
   }
 })
+
+test('a backup waits only for its own entry, although the store stays ahead of the disk', async () => {
+  const b = new Bench()
+  b.delivery.state = async () => b.delivery.stateOf(['state'])
+  b.applyThrough(5)
+  b.log.durableIndex = 4
+  const backup = watch(b.taker.take({ isBackup: true }))
+  await settle()
+  assert.equal(b.storage.newestSnapshot, null)
+  b.applyThrough(9)
+  b.log.durableIndex = 5
+  b.clock.advanceToTimer(b.clock.nowMs + 100)
+  await settle()
+  assert.equal(backup.value?.lastIncluded.index, 5)
+})

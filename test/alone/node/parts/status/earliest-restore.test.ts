@@ -7,6 +7,7 @@ import { PastWatch } from '../../../../../src/server/node/disk/past-watch.ts'
 import type { PastRule } from '../../../../../src/server/node/ports.ts'
 import type { Core } from '../../../../../src/server/node/shared/core.ts'
 import { describeBackups } from '../../../../../src/server/node/status/backup-status.ts'
+import { backupProblems } from '../../../../../src/server/node/status/problems/backups.ts'
 import { type Backups, loadBackups, noBackups, withReport } from '../../../../../src/server/store/backups.ts'
 import type { BackupReport } from '../../../../../src/server/store/commands/backup-commands.ts'
 import type { Now } from '../../../../../src/server/store/entry-context.ts'
@@ -40,6 +41,19 @@ test('a restore goes back to the oldest backup within the kept log, and not past
   )
 })
 
+test('the status warns only when a lack of room has removed the log after the newest backup', () => {
+  function problems({ pastBaseIndex = 21, pastLackedRoom = true, erasureIndex = 0, beginningIndex = 0 }): string[] {
+    const store = { backups: after(two), erasureIndex, appliedIndex: 100 }
+    const options = { id: 'n1', storage: { pastBaseIndex, pastLackedRoom } }
+    const core = { store, members: [{ id: 'n1' }], options, beginning: { index: beginningIndex } }
+    const backups = describeBackups(core as unknown as Core, 10)
+    return backupProblems({ backups } as never).map(({ name }) => name)
+  }
+  assert.deepEqual(problems({}), ['past-log-removed'])
+  for (const other of [{ pastBaseIndex: 20 }, { pastLackedRoom: false }, { erasureIndex: 21 }, { beginningIndex: 21 }])
+    assert.deepEqual(problems(other), [], JSON.stringify(other))
+})
+
 test('a backup that may be gone, or is incomplete, does not count', () => {
   const failed = { kind: 'failed', reason: 'no room' } as const
   const cases: readonly [BackupReport, number | null][] = [
@@ -66,9 +80,9 @@ test('the store of an earlier cluster version has no list of backups', () => {
 
 test('a node keeps 48 hours with regular backups, and decides against that only after its store has caught up', () => {
   const rules: PastRule[] = []
-  const store = { version: since.pastSegments - 1, backups: after(two), appliedIndex: 0 }
+  const store = { version: since.pastSegments - 1, backups: after([...two, saved('n2', 30)]), appliedIndex: 0 }
   const storage = { recovered: { lastIndex: 9 }, keepPast: (rule: PastRule) => rules.push(rule) }
-  const core = { store, raft: { log: { lastIndex: 20 } }, options: { storage }, unixMs: () => 49 * 3_600_000 }
+  const core = { store, raft: { log: { lastIndex: 20 } }, options: { id: 'n1', storage }, unixMs: () => 49 * 3_600_000 }
   const watch = new PastWatch(core as unknown as Core)
   for (const change of [{}, { appliedIndex: 9 }, { version: since.pastSegments }, {}, { backups: noBackups }]) {
     Object.assign(store, change)
@@ -77,6 +91,10 @@ test('a node keeps 48 hours with regular backups, and decides against that only 
   watch.tick(10_000)
   assert.deepEqual(
     rules,
-    [null, false, true, false, false].map((isWanted) => ({ isWanted, oldestMs: 3_600_000 })),
+    [null, false, true, false, false].map((isWanted, at) => ({
+      isWanted,
+      oldestMs: 3_600_000,
+      backupIndex: at < 3 ? 20 : undefined,
+    })),
   )
 })

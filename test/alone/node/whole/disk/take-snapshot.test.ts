@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { since } from '../../../../../src/common/cluster-version.ts'
-import { exitCodes, FatalError, SnapshotError } from '../../../../../src/server/base/errors.ts'
+import { exitCodes, FatalError, SnapshotError, StorageFullError } from '../../../../../src/server/base/errors.ts'
 import { encodeSet } from '../../../../../src/server/store/command.ts'
 import {
   command,
@@ -15,7 +15,7 @@ import {
   timeoutMs,
 } from '../../../../tools/node/node-kit.ts'
 import { appendEntries, logOf } from '../../../../tools/raft/kit/entries.ts'
-import { Outgoing, settle } from '../../parts/disk/transfer-kit.ts'
+import { Outgoing } from '../../parts/disk/transfer-kit.ts'
 import { watch } from '../../watched.ts'
 import { replicate } from '../store-changes.ts'
 
@@ -208,12 +208,11 @@ for (const [name, entries] of [
     await kit.receive(appendEntries({ term: 3, from: 'n3', prev, entries, leaderCommit }))
     await kit.apply()
     const early = watch(kit.node.takeSnapshot())
-    await settle()
-    assert.equal(early.state, 'snapshot-failed')
-    assert.match(String(early.error), /term 3 is not on disk yet/)
+    await kit.advance(100)
+    assert.deepEqual([early.state, kit.storage.newestSnapshot], ['pending', null])
     kit.storage.releaseSaves()
-    await kit.settle()
-    assert.equal((await kit.finish(kit.node.takeSnapshot())).index, leaderCommit)
+    await kit.advance(100)
+    assert.equal(early.value?.index, leaderCommit)
   })
 }
 
@@ -224,11 +223,44 @@ test('no snapshot is ahead of a log that is the only copy of the application’s
   await kit.advance(tickMs)
   await kit.apply()
   const early = watch(kit.node.takeSnapshot())
-  await settle()
+  await kit.advance(31_000)
   assert.match(String(early.error), /through 3: this entry is not on disk yet/)
+  const patient = watch(kit.node.takeSnapshot())
+  await kit.advance(100)
+  assert.deepEqual([patient.state, kit.storage.newestSnapshot], ['pending', null])
   kit.storage.releaseSaves()
-  await kit.settle()
-  assert.equal((await kit.finish(kit.node.takeSnapshot())).index, 3)
+  await kit.advance(100)
+  assert.equal(patient.value?.index, 3)
+})
+
+/** A follower that has applied one entry, and whose leader answers no more. */
+async function cutOff(): Promise<NodeKit> {
+  const kit = await follower({ hasApplication: false, version: since.listeners }, 1)
+  await replicate(kit, { op: 'version', version: since.listeners }, { op: 'sweep' })
+  return kit
+}
+
+test('a backup that no majority confirms within 10 seconds says so, with the time of its last write', async () => {
+  const kit = await cutOff()
+  const backup = watch(kit.node.openBackup())
+  await kit.advance(9900)
+  assert.equal(backup.state, 'pending')
+  await kit.advance(200)
+  const time = new Date(kit.node.store.now.timestampMs).toISOString()
+  assert.equal(backup.value?.unconfirmedAfter, time)
+  assert.match(backup.value?.snapshot.warning ?? '', RegExp(`^No majority .* every write after ${time}`))
+})
+
+test('only a confirmed backup fails with storage-full, for which callers delete older backups', async () => {
+  for (const [kit, code] of [
+    [await applied(3), 'storage-full'],
+    [await cutOff(), 'snapshot-failed'],
+  ] as const) {
+    kit.storage.takeSnapshot = () => Promise.reject(new StorageFullError('The disk is full'))
+    const backup = watch(kit.node.openBackup())
+    await kit.advance(11_000)
+    assert.equal(backup.state, code)
+  }
 })
 
 for (const [end, cause, outcome] of [
@@ -258,7 +290,7 @@ test('a backup is a snapshot of every applied entry, and its file stays open unt
   const backup = await kit.finish(kit.node.openBackup())
   await grow(kit, 1)
   await kit.finish(kit.node.takeSnapshot())
-  assert.equal(backup.snapshot.index, 10)
+  assert.deepEqual([backup.snapshot.index, backup.unconfirmedAfter], [10, null])
   const bytes = Buffer.alloc(backup.snapshot.sizeBytes + 1)
   assert.equal(await backup.read(bytes, 0), backup.snapshot.sizeBytes)
   assert.equal(kit.storage.shelf.opened, 1)

@@ -1,4 +1,4 @@
-// `snapshot --keep` on a real file system of 10 MiB. A backup takes 1 MiB, so 3 MiB must be free before the next one.
+// `snapshot --keep` on a real file system of 10 MiB. A backup takes 1 MiB, so the next wants 4 MiB free, and needs 3.
 
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
@@ -22,7 +22,7 @@ const isPossible = spawnSync('unshare', [...withDisk, tmpdir()]).status === 0
 
 const nameAt = (hour: number) => `2020-01-01T0${hour}-00-00.000Z.snapshot`
 
-async function start(t: TestContext, { backups = 0, isDataElsewhere = false, backupMiB = 1 }) {
+async function start(t: TestContext, { backups = 0, isDataElsewhere = false, backupMiB = 1, neededMiB = 0 }) {
   const outside = await mkdtemp(`${tmpdir()}/raft-sidecar-disk-`)
   const holder = spawn('unshare', [...withDisk, outside])
   t.after(async () => {
@@ -36,7 +36,7 @@ async function start(t: TestContext, { backups = 0, isDataElsewhere = false, bac
   await mkdir(`${disk}/backups`)
   for (let hour = 0; hour < backups; hour++) await fill(`backups/${nameAt(hour)}`, 1)
   const { node, port } = await startApi(t, {
-    dataDisk: () => describeDataDisk(isDataElsewhere ? outside : `${disk}/data`),
+    dataDisk: () => describeDataDisk(isDataElsewhere ? outside : `${disk}/data`, neededMiB * MiB),
   })
   node.onBackup = async () => new FakeBackup(snapshotBytes(backupMiB * MiB - 4000))
   return {
@@ -58,8 +58,8 @@ describe('backups on a small disk', { skip: !isPossible && 'needs a mount namesp
   it('the oldest backups make room for the data, except those whose deletion frees nothing', async (t) => {
     const { run, left, disk } = await start(t, { backups: 9 })
     await link(`${disk}/backups/${nameAt(1)}`, `${disk}/linked`)
-    assert.match((await run()).stdout, /\nDeleted 2 of the oldest backups/)
-    assert.equal(await left(), '1345678+')
+    assert.match((await run()).stdout, /\nDeleted 3 of the oldest backups/)
+    assert.equal(await left(), '145678+')
   })
 
   it('nothing is deleted or written when the newest two would have to go, or the first does not fit', async (t) => {
@@ -70,6 +70,33 @@ describe('backups on a small disk', { skip: !isPossible && 'needs a mount namesp
       assert.deepEqual([exitCode, await left()], [74, '012'.slice(0, backups)])
       assert.match(stderr, /a tenth of it must stay free\. Free at least /)
     }
+  })
+
+  it('where a fifth cannot be free, backups go only for a tenth', async (t) => {
+    const { run, left, fill } = await start(t, { backups: 4 })
+    await fill('data/log', 4.5)
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '23+'])
+  })
+
+  it('an unconfirmed backup deletes nothing for room, and does not fill the disk', async (t) => {
+    const { run, left, node } = await start(t, { backups: 8 })
+    const { onBackup } = node
+    node.onBackup = async () => Object.assign(await onBackup(), { unconfirmedAfter: '2021-01-01T00:00:00.000Z' })
+    assert.deepEqual([(await run()).exitCode, await left()], [74, '01234567'])
+  })
+
+  it('invalid files go first, and unconfirmed ones do not count as the newest two', async (t) => {
+    const { run, left, fill } = await start(t, { backups: 2 })
+    for (const hour of [2, 3, 4]) await fill(`backups/${nameAt(hour).replace('.snap', '.unconfirmed.snap')}`, 1)
+    await fill(`backups/${nameAt(5)}.40.invalid`, 1)
+    await fill('data/log', 2)
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '0134+'])
+  })
+
+  it('the log after the newest backup does not count as free', async (t) => {
+    const { run, left, fill } = await start(t, { backups: 5, neededMiB: 3 })
+    await fill('data/0000000001.segment.past', 3)
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '234+'])
   })
 
   it('no backup is deleted for room on another disk', async (t) => {
@@ -86,18 +113,18 @@ describe('backups on a small disk', { skip: !isPossible && 'needs a mount namesp
     assert.deepEqual([(await run()).exitCode, await left()], [1, '0123456789'])
     node.onBackup = async () =>
       (await freeMiB()) < 1 ? Promise.reject(new SnapshotError('storage-full', 'Full')) : onBackup()
-    assert.deepEqual([(await run()).exitCode, await left()], [0, '3456789+'])
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '456789+'])
   })
 
   it('the file of a killed download goes before any backup', async (t) => {
     const { run, left, fill, disk } = await start(t, { backups: 7 })
     await fill(`backups/${nameAt(9)}.part`, 3)
     await utimes(`${disk}/backups/${nameAt(9)}.part`, 0, 0)
-    assert.deepEqual([(await run()).exitCode, await left()], [0, '0123456+'])
+    assert.deepEqual([(await run()).exitCode, await left()], [0, '123456+'])
   })
 
   it('past segments cost no backup, and the download waits until the node has deleted them', async (t) => {
-    const { run, left, fill, disk, freeMiB } = await start(t, { backups: 3, backupMiB: 3 })
+    const { run, left, fill, disk, freeMiB } = await start(t, { backups: 3, backupMiB: 2.375 })
     const past = 'data/0000000001.segment.past'
     await fill(past, 4.5)
     const running = run()

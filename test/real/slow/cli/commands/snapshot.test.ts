@@ -5,10 +5,13 @@ import { type FileHandle, mkdir, mkdtemp, open, readdir, readFile, rm, writeFile
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { BackupDirectory } from '../../../../../src/cli/commands/backup-directory.ts'
+import { newestVersion } from '../../../../../src/common/cluster-version.ts'
 import { SnapshotError } from '../../../../../src/server/base/errors.ts'
 import { FakeBackup, snapshotBytes } from '../../../../tools/api/fake-backup.ts'
 import { type RunningApi, startApi } from '../../../../tools/api/running-api.ts'
 import { type Outcome, runAt } from '../../../../tools/cli/command-line.ts'
+import { commandOf } from '../../../../tools/store/store-kit.ts'
 
 interface Started extends RunningApi {
   readonly directory: string
@@ -49,7 +52,7 @@ test('`snapshot FILE` saves the backup unchanged, and leaves no other file', asy
   assert.deepEqual(await readdir(directory), ['orders.snapshot'])
   node.onBackup = async () => new FakeBackup(backup.bytes)
   const { stdout } = await run(file, '--force', '--json')
-  assert.deepEqual(JSON.parse(stdout), { file, index: 40, term: 2, sizeBytes, warning: null })
+  assert.deepEqual(JSON.parse(stdout), { file, index: 40, term: 2, sizeBytes, warning: null, unconfirmedAfter: null })
 })
 
 test('`snapshot` says what the snapshot lacks', async (t) => {
@@ -190,4 +193,74 @@ test('--force without a file is a wrong command line', async (t) => {
     stdout: '',
     stderr: 'raft-sidecar: --force, --keep and --max-age need a file: give its name\n',
   })
+})
+
+const lastWrite = '2020-01-02T03:04:05.006Z'
+const unconfirmedName = '2020-01-02T03-04-05.006Z.unconfirmed.snapshot'
+
+function unconfirmed(bytes: Buffer): FakeBackup {
+  const backup = Object.assign(new FakeBackup(bytes), { unconfirmedAfter: lastWrite })
+  Object.assign(backup.snapshot, { warning: 'No majority has confirmed this backup' })
+  return backup
+}
+
+test('an unconfirmed backup gives exit code 3, and replaces no file', async (t) => {
+  const { run, file, backup, node } = await start(t)
+  node.onBackup = async () => unconfirmed(backup.bytes)
+  const { exitCode, stdout } = await run(file)
+  assert.equal(exitCode, 3)
+  assert.match(stdout, /orders\.snapshot: a verified but unconfirmed snapshot .*\nNo majority has confirmed/)
+  await writeFile(file, 'precious')
+  assert.equal((await run(file, '--force')).exitCode, 3)
+  assert.equal(await readFile(file, 'utf8'), 'precious')
+  assert.ok((await readFile(`${file}.unconfirmed`)).equals(backup.bytes))
+})
+
+test('with --keep, an unconfirmed backup has the time of its last write, deletes nothing and is not reported', async (t) => {
+  const { run, directory, backup, node } = await start(t)
+  const [older, newer] = ['2020-01-01T00-00-00.000Z.snapshot', '2020-01-03T00-00-00.000Z.snapshot']
+  for (const name of [older, newer]) await writeFile(join(directory, name), '')
+  const names = async () => (await readdir(directory)).sort()
+  node.onBackup = async () => unconfirmed(backup.bytes)
+  node.write({ kind: 'store', payload: commandOf({ op: 'version', version: newestVersion }) })
+  for (const _ of [1, 2]) assert.equal((await run(directory, '--keep', '1')).exitCode, 0)
+  assert.deepEqual(await names(), [older, unconfirmedName, newer])
+  assert.equal(node.proposals.length, 0)
+
+  node.onBackup = async () => new FakeBackup(backup.bytes)
+  await run(directory, '--keep', '3')
+  assert.equal(node.proposals.length, 1)
+  assert.deepEqual((await names()).slice(0, -1), [older, unconfirmedName, newer], 'it takes no place of a good one')
+  await run(directory, '--keep', '3')
+  assert.deepEqual((await names()).slice(0, -2), [newer])
+})
+
+test('a backup with an invalid row is kept under another name, and replaces nothing', async (t) => {
+  const bytes = snapshotBytes(10, { rows: ['j ["id",true]\t1'] })
+  const { run, directory, file, node } = await start(t)
+  node.onBackup = async () => new FakeBackup(bytes)
+  const older = join(directory, '2020-01-01T00-00-00.000Z.snapshot')
+  for (const path of [file, older]) await writeFile(path, 'precious')
+  for (const args of [
+    [file, '--force'],
+    [directory, '--keep', '1'],
+  ]) {
+    const { exitCode, stdout, stderr } = await run(...args)
+    assert.deepEqual([exitCode, stdout], [65, ''])
+    const [, kept = ''] = /Line 2 of the store is not a valid row.* kept as (\S+\.40\.invalid)\./.exec(stderr) ?? []
+    assert.ok((await readFile(kept)).equals(bytes))
+  }
+  for (const path of [file, older]) assert.equal(await readFile(path, 'utf8'), 'precious')
+  assert.equal((await readdir(directory)).length, 4)
+})
+
+test('a backup with a high index from an abandoned history neither outlives nor disowns later ones', async (t) => {
+  const { directory } = await start(t)
+  const [abandoned, later] = ['2020-01-01T00-00-00.000Z.snapshot', '2020-01-02T00-00-00.000Z.snapshot']
+  await writeFile(join(directory, abandoned), snapshotBytes(1, { index: 9000 }))
+  await writeFile(join(directory, later), snapshotBytes(1, { index: 30 }))
+  const backups = new BackupDirectory(null as never, directory)
+  assert.deepEqual(await backups.describe(), { kept: { oldestIndex: 30, hasDeleted: false } })
+  await backups.keepNewest(2)
+  assert.deepEqual(await readdir(directory), [later])
 })

@@ -24,6 +24,10 @@ test('a restore reaches the time that the status names, and the new cluster name
   assert.equal((await earliest())?.index, second)
   const [, time = ''] = /^Restore +to any time since (\S+)$/m.exec((await command(node, 'status')).out) ?? []
 
+  assert.match((await command(node, 'status')).out, /^Copies +no machine reports/m)
+  assert.equal((await command(node, 'snapshot', '--copied')).exitCode, 0)
+  assert.match((await command(node, 'status')).out, /^Copies +every machine copies/m)
+
   await cluster.kill('n1', 'SIGTERM')
   node.env = { ...node.env, DATA_DIR: join(cluster.directory, 'restored') }
   const restored = await command(node, 'restore', backups, '--log', node.dataDir, '--until', time)

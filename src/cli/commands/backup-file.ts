@@ -1,0 +1,107 @@
+// Writes a download to a file. The file gets its name only after every checksum and the shape of every row is checked,
+// and the data is on disk.
+
+import { open, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { Backup } from '../../js/client/client.ts'
+import { exitCodes, FatalError, hasCode, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
+import { SnapshotFileError, SnapshotVerifier } from '../../server/storage/snapshots/snapshot-file.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure, usageError } from '../failure.ts'
+
+export interface BackupTarget {
+  readonly path: string
+  /** Whether an existing file is replaced, which is atomic. */
+  readonly force: boolean
+  /** The name during the download. Default: the path and `.part`. */
+  readonly part?: string
+}
+
+export async function saveBackup(backup: Backup, { path, force, part = `${path}.part` }: BackupTarget): Promise<void> {
+  let problem: string | null
+  // A node has written this file, so it may be the best that exists, and a later release may read it.
+  const invalid = `${path}.${backup.index}.invalid`
+  try {
+    await writeFile(part, withChecksums(backup, path), { mode: 0o640, flush: true })
+    problem = await rowProblem(part)
+    if (problem === null) await refuseExisting(path, force)
+    await rename(part, problem === null ? path : invalid)
+    await syncDirectory(dirname(path))
+  } catch (error) {
+    // A path that cannot be written cannot be removed either. The first error says why.
+    await rm(part, { force: true }).catch(() => {})
+    throw error instanceof Error && 'syscall' in error ? cannotWrite(path, error) : error
+  }
+  if (problem === null) return
+  const advice = 'Keep your earlier backups, and try another node'
+  throw new InvalidSnapshotError(`Cannot verify the backup: ${problem} It is kept as ${invalid}. ${advice}.`)
+}
+
+/** Yields the backup. Throws at its end if a checksum does not match. */
+async function* withChecksums({ body, index, term }: Backup, path: string): AsyncGenerator<Uint8Array> {
+  const verifier = new SnapshotVerifier(null)
+  try {
+    for await (const bytes of body) {
+      verifier.push(bytes)
+      yield bytes
+    }
+    const { lastIncluded } = verifier.end().metadata
+    if (lastIncluded.index !== index || lastIncluded.term !== term) {
+      const found = `entry ${lastIncluded.index} of term ${lastIncluded.term}`
+      throw new SnapshotFileError(null, `It ends with ${found}, but the node announced entry ${index} of term ${term}.`)
+    }
+  } catch (error) {
+    if (!(error instanceof SnapshotFileError)) throw error
+    const message = `Cannot save the snapshot as ${path}: ${error.message} Nothing was saved; try another node.`
+    throw new InvalidSnapshotError(message, { cause: error })
+  }
+}
+
+/** What is wrong with a row of the store, as a sentence, or null. */
+async function rowProblem(path: string): Promise<string | null> {
+  // Other commands start faster without the modules of storage and of the store.
+  const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
+  const { OpenSnapshot, verifySnapshot } = await import('../../server/storage/snapshots/stored-snapshot.ts')
+  const { checkStoreLines } = await import('../../server/store/snapshot.ts')
+  const file = await OpenSnapshot.open(nodeDisk, path, await verifySnapshot(nodeDisk, path, null))
+  try {
+    await checkStoreLines(file.store(), file.metadata, nextTurn)
+    return null
+  } catch (error) {
+    if (error instanceof InvalidSnapshotError) return error.message
+    throw error
+  } finally {
+    await file.close()
+  }
+}
+
+export async function refuseExisting(path: string, force: boolean): Promise<void> {
+  // The checksums are verified at the end of the download, so it cannot go to standard output.
+  if (path === '' || path === '-') throw usageError('A backup needs a file: give its name')
+  const found = await stat(path).catch(() => null)
+  if (found === null || (force && found.isFile())) return
+  const advice = found.isFile() ? 'give another name, or --force to replace it' : 'give the name of a file'
+  throw new CliFailure(cliExitCodes.usage, 'file-exists', `${path} already exists: ${advice}`)
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path)
+  try {
+    await directory.sync()
+  } catch (error) {
+    // Some file systems, such as CIFS, cannot sync a directory. The file itself is synced.
+    if (!['EINVAL', 'ENOTSUP', 'ENOSYS', 'EBADF'].some((code) => hasCode(error, code))) throw error
+  } finally {
+    await directory.close()
+  }
+}
+
+/** A missing directory is not created: if its volume is not mounted, backups would fill the wrong disk. */
+export function cannotWrite(path: string, cause: Error): FatalError {
+  const { code } = cause as NodeJS.ErrnoException
+  let reason = messageOf(cause)
+  if (code === 'ENOENT') reason = `the directory ${dirname(path)} does not exist. Create it, or give another path`
+  if (code === 'ENOTDIR') reason = `${dirname(path)} is not a directory. Give another path`
+  return new FatalError(exitCodes.ioError, `Cannot write ${path}: ${reason}`, { cause })
+}

@@ -1,0 +1,35 @@
+// Takes a backup, and says whether a majority has confirmed it. A confirmed backup holds every write that was
+// acknowledged before the request. Without a majority, an older backup is better than none, but it must say so.
+
+import { SnapshotError } from '../../base/errors.ts'
+import type { Node, OpenBackup, TakenSnapshot } from '../contract.ts'
+
+/** Longer than an election. */
+const confirmMs = 10_000
+
+interface Steps extends Pick<Node, 'readBarrier'> {
+  /** The time of the last entry that the store has applied. */
+  lastWriteMs(): number
+  take(): Promise<TakenSnapshot>
+  open(): Promise<OpenBackup>
+}
+
+/** See Node.openBackup. */
+export async function takeBackup({ readBarrier, lastWriteMs, take, open }: Steps): Promise<OpenBackup> {
+  const unconfirmedAfter = await readBarrier('store', confirmMs).then(
+    () => null,
+    () => new Date(lastWriteMs()).toISOString(),
+  )
+  const { warning: lack = null } = await take().catch((error: unknown) => {
+    if (unconfirmedAfter === null || !(error instanceof SnapshotError) || error.code !== 'storage-full') throw error
+    // On `storage-full`, callers delete older backups, which may hold more than this one.
+    const message = `Cannot take a backup: the disk is full, and no majority has confirmed this node. ${advice}`
+    throw new SnapshotError('snapshot-failed', message, { cause: error })
+  })
+  const backup = await open()
+  const old = `No majority has confirmed this backup, so it may lack every write after ${unconfirmedAfter}. ${advice}`
+  const warning = unconfirmedAfter === null ? lack : lack === null ? old : `${old}. ${lack}`
+  return { ...backup, snapshot: { ...backup.snapshot, warning }, unconfirmedAfter }
+}
+
+const advice = 'If the majority is lost, stop this node and copy its data directory, which may hold later writes'
