@@ -2,6 +2,7 @@
 
 import { exitCodes, FatalError, InvalidSnapshotError } from '../base/errors.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { noRoomName } from '../storage/log/past-segments.ts'
 import { OpenSnapshot, readSnapshotHead } from '../storage/snapshots/stored-snapshot.ts'
 import { encodeStore } from '../store/snapshot.ts'
 import { checkBackup, checkContents } from './check-backup.ts'
@@ -75,10 +76,12 @@ async function choose(options: UntilOptions, log: OldLog) {
   const { disk, directory, point, nextTurn } = options
   const candidates = await candidatesOf(options, log)
   const [oldest] = candidates
+  const lackedRoom = (await disk.list(directory)).includes(noRoomName)
+  const removed = `A lack of room on the disk has removed the log through entry ${log.baseIndex}`
   if (oldest === undefined) {
     const why = `no backup ends at one of the entries ${log.baseIndex} to ${log.commitIndex} of the log in ${directory}`
     const causes = 'The backups are damaged, are from another cluster, or a gap separates them from this log'
-    throw refusal(point, `${why}. ${causes}`, `Give other backups, ${otherWays}`)
+    throw refusal(point, `${why}. ${lackedRoom ? removed : causes}`, `Give other backups, ${otherWays}`)
   }
   const end = (await momentAt(log, log.commitIndex)) ?? oldest
   const range = (first: Moment) => `These files reach from ${describeMoment(first)} through ${describeMoment(end)}`
@@ -88,7 +91,8 @@ async function choose(options: UntilOptions, log: OldLog) {
   }
   if (compare(oldest, point) > 0) {
     const advice = `${range(oldest)}. Give a point in that range, ${otherWays}. A point before an earlier restore needs the old directory as --log`
-    throw refusal(point, `the log in ${directory} continues no backup from before that point`, advice)
+    const why = `the log in ${directory} continues no backup from before that point`
+    throw refusal(point, lackedRoom ? `${why}. ${removed}` : why, advice)
   }
   const unusable: string[] = []
   for (const candidate of candidates.filter((each) => compare(each, point) <= 0).reverse()) {

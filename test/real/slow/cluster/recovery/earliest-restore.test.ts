@@ -1,12 +1,13 @@
 // The time that `status` names follows the backups that `snapshot --keep` leaves, and a restore reaches it.
 
 import assert from 'node:assert/strict'
-import { mkdir } from 'node:fs/promises'
+import { mkdir, mkdtemp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../../src/common/cluster-version.ts'
+import { noRoomName } from '../../../../../src/server/storage/log/past-segments.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 
 test('a restore reaches the time that the status names, and the new cluster names none', async (t) => {
@@ -30,6 +31,11 @@ test('a restore reaches the time that the status names, and the new cluster name
 
   await cluster.kill('n1', 'SIGTERM')
   node.env = { ...node.env, DATA_DIR: join(cluster.directory, 'restored') }
+  const refusal = async (given: string) => (await command(node, 'restore', given, '--log', node.dataDir, '--until', '1')).error
+  const empty = await mkdtemp(join(cluster.directory, 'empty'))
+  assert.match(await refusal(empty), /The backups are damaged/)
+  await writeFile(join(node.dataDir, noRoomName), '')
+  for (const given of [empty, backups]) assert.match(await refusal(given), /A lack of room on the disk has removed/)
   const restored = await command(node, 'restore', backups, '--log', node.dataDir, '--until', time)
   assert.equal(restored.exitCode, 0, restored.error)
   cluster.start('n1')
