@@ -70,7 +70,16 @@ const folders: Readonly<Record<string, Folder>> = {
   store: { values: ['raft/assert.ts', 'base/errors.ts', 'json'], types: ['raft'] },
   status: { values: ['node/shared/problem.ts', 'store/commands/job-changes.ts'], types: ['raft'] },
   node: {
-    values: ['raft', 'status/member-state.ts', 'store', 'base/errors.ts', 'json', 'base/sleeper.ts'],
+    values: [
+      'raft',
+      'status/member-state.ts',
+      'store',
+      'base/errors.ts',
+      'json',
+      'base/sleeper.ts',
+      'base/service-advice.ts',
+      'founding/beginning.ts',
+    ],
     types: ['status'],
   },
   storage: { values: ['base/errors.ts', 'json', 'base/sleeper.ts'], types: ['raft', 'node/ports.ts'] },

@@ -60,6 +60,10 @@ export const problemNames = [
    * have a majority, the cluster with more voters continues. On a tie, the one that was founded or recovered later
    * continues. The other cluster has no leader and accepts no writes.
    *
+   * An interrupted restore, recovery or undo is the exception. The nodes with the earlier data elect no leader, unless
+   * their cluster has continued since the restore. Finish the restore, or [undo
+   * it](../operate/backups.md#undo-a-restore).
+   *
    * Follow the advice of `status` on each node of the cluster that has stopped. Keep the `old-*` directories that
    * `reset` leaves, because they hold the only copy of that cluster's last writes. If neither cluster has a majority,
    * first start the missing nodes of the one that you need.
@@ -308,6 +312,15 @@ export const problemNames = [
    * machines within five minutes.
    */
   'member-unreachable',
+  /**
+   * The cluster has fewer than three members, and `MEMBERS` names a machine that is not one of them. This is usual
+   * after a restore or a recovery, until the other machines have joined.
+   *
+   * Start the missing nodes. If one still has the earlier data, [let it join
+   * again](../operate/troubleshooting.md#a-node-has-lost-its-data). If you no longer need a machine, take it out of
+   * `MEMBERS`, and restart the nodes.
+   */
+  'members-missing',
   /**
    * Two members reach each other, but refuse the connection. The message gives the reason, such as a different
    * [secret](../operate/security.md).

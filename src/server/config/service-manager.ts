@@ -54,3 +54,8 @@ export function loadedCertificates({ CREDENTIALS_DIRECTORY: directory }: Environ
 export function stateDirectory(env: Environment): string | null {
   return env.STATE_DIRECTORY?.split(':')[0] || null
 }
+
+/** The NAME of raft-sidecar@NAME, which systemd/raft-sidecar@.service shows in SETTINGS_FILE. Null for other nodes. */
+export function serviceName({ SETTINGS_FILE: path = '' }: Environment = process.env): string | null {
+  return /^\/etc\/raft-sidecar\/([^/]+)\.env$/.exec(path)?.[1] ?? null
+}

@@ -46,6 +46,11 @@ function stepAfter(index: number, unixMs: number): number {
   return earliest + (phase < 0 ? phase + step.index : phase)
 }
 
+/** When the cluster began whose log begins after this entry. A week or more too late if its index took a step. */
+export function timeOfBeginning({ index }: EntryId): number {
+  return releaseMs + Math.floor((index - 10 * releaseMs) / entriesPerMs)
+}
+
 /** Two clusters may begin in the same millisecond, but should not begin after the same entry. `random` is in [0, 1). */
 export function spread({ index, term }: EntryId, random: number): EntryId {
   return { index: index + Math.floor(random * 100 * entriesPerMs), term }

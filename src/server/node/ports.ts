@@ -172,8 +172,14 @@ export type Visited =
   | {
       readonly type: 'member'
       readonly id: NodeId
-      /** `digest` identifies its cluster. The log of that cluster begins after `after`. */
-      readonly founding: { readonly digest: string; readonly after: EntryId }
+      readonly founding: {
+        /** Identifies its cluster. */
+        readonly digest: string
+        /** The log of that cluster begins after this entry. */
+        readonly after: EntryId
+        /** Empty when the cluster began with earlier data. See peers/introductions/introduction.ts. */
+        readonly founders: Readonly<Record<NodeId, string>>
+      }
       /** Null when the node is still starting, or runs a release that does not tell. */
       readonly cluster: ClusterState | null
     }

@@ -3,7 +3,8 @@
 
 import { constants } from 'node:os'
 import { exitCodes } from '../base/errors.ts'
-import { goesToJournal } from '../config/service-manager.ts'
+import { forService } from '../base/service-advice.ts'
+import { goesToJournal, serviceName } from '../config/service-manager.ts'
 import { createLogger, type Logger } from '../telemetry/logger.ts'
 import { type LastLine, lastLineOf } from './last-line.ts'
 
@@ -45,7 +46,7 @@ export class ProcessEnding {
   /** A person may have started the node, so the message also goes to standard error as plain text. */
   failStart(error: unknown): never {
     const line = lastLineOf(error)
-    const text = `raft-sidecar: ${line.message}`
+    const text = `raft-sidecar: ${forService(line.message, serviceName())}`
     // The journal stores each line with its own priority; 3 is an error.
     console.error(goesToJournal(2) ? text.replace(/^/gm, '<3>') : text)
     // On a terminal, the JSON would only repeat the message.
@@ -58,7 +59,7 @@ export class ProcessEnding {
       const logger = this.#anyLogger()
       // LOG_LEVEL=silent must not hide why the node is gone.
       logger.level = 'fatal'
-      logger.fatal(fields, message)
+      logger.fatal(fields, forService(message, serviceName()))
     } finally {
       process.exit(fields.exitCode)
     }

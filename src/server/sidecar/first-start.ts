@@ -6,7 +6,9 @@ import { lookup } from 'node:dns/promises'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createWaitingApi } from '../api/waiting.ts'
 import { exitCodes, FatalError } from '../base/errors.ts'
+import { forService } from '../base/service-advice.ts'
 import type { Address, Config } from '../config/config.ts'
+import { serviceName } from '../config/service-manager.ts'
 import { emptyState } from '../founding/empty-state.ts'
 import { answerAsMember } from '../founding/member.ts'
 import { ClusterSearch } from '../founding/search.ts'
@@ -88,7 +90,8 @@ export async function findCluster(
     ask: (address, wantsToJoin, incarnation) =>
       reception.introduce(address, { cluster, name, incarnation, wantsToJoin }),
     freeBytes: async () => (await nodeDisk.room(dataDir)).freeBytes,
-    onWaiting: async (newPlaces, sentence) => {
+    onWaiting: async (newPlaces, plainSentence) => {
+      const sentence = forService(plainSentence, serviceName())
       reason = sentence
       // When all nodes start together, the wait is too short for a log line.
       if (places === newPlaces || systemClock.monotonicMs() < startedMs + 1000) return

@@ -12,6 +12,7 @@ import { allowsInsecurePeers, type Config, formatAddress, loadConfig } from '../
 import { nodeOptions } from '../config/environment.ts'
 import { withReachableListeners } from '../config/own-name.ts'
 import { withPlaces } from '../config/problems.ts'
+import { serviceName } from '../config/service-manager.ts'
 import { readTokens } from '../config/tokens.ts'
 import type { Application } from '../delivery/application.ts'
 import { answerAsMember } from '../founding/member.ts'
@@ -21,6 +22,7 @@ import { BrokenParts } from '../node/shared/broken-parts.ts'
 import type { Discovery } from '../node/shared/core.ts'
 import { defaultStoreBytes, heapShortage, memoryShortage, usableHeapBytes } from '../node/shared/heap.ts'
 import { Diagnosis, summarize } from '../node/status/diagnosis.ts'
+import type { NamedMachines } from '../node/status/problems/members.ts'
 import { systemClock } from '../node/wiring/system-clock.ts'
 import { spokenVersions } from '../peers/handshake/protocol-version.ts'
 import { TcpTransport } from '../peers/transport.ts'
@@ -182,7 +184,8 @@ async function assemble(
     const tokenFile: TokenFile | null =
       apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
     const apiUsage = () => api.usage()
-    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage, brokenParts }
+    const ownPlace = { machines: machinesOf(config, identity), service: serviceName() }
+    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage, brokenParts, ...ownPlace }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({
       version,
@@ -282,6 +285,11 @@ async function assemble(
     await unlock()
     throw error
   }
+}
+
+function machinesOf({ members }: Config, { foundingConfiguration }: Identity): NamedMachines {
+  const founders = foundingConfiguration.members.map(({ id }) => nodeName(id))
+  return { named: members?.map(({ id }) => id) ?? [], founders }
 }
 
 function discoveryOf({ nodeId, members, join }: Config, identity: Identity): Discovery {

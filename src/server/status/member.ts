@@ -24,6 +24,9 @@ export const FoundCluster = Type.Object({
   voters: Type.Integer(),
   configurationIndex: Type.Integer(),
   hasQuorum: Type.Boolean({ description: 'Whether it had a majority within the last seconds' }),
+  isStarting: Type.Optional(
+    Type.Literal(true, { description: 'It counts as having a majority only because most of its voters have answered' }),
+  ),
 })
 export type FoundCluster = View<typeof FoundCluster>
 

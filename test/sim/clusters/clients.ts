@@ -11,6 +11,8 @@ const everyMs = 150
 const timeoutMs = 3000
 
 export class Clients {
+  /** No client calls. */
+  isQuiet = false
   readonly #world: World
   readonly #truth: Truth
   readonly #random: Random
@@ -29,7 +31,7 @@ export class Clients {
   start(): void {
     this.#world.after(this.#world.nature, this.#random.exponential(everyMs), () => {
       const running = this.#machines.filter(({ node }) => node !== null)
-      if (running.length > 0) {
+      if (running.length > 0 && !this.isQuiet) {
         const machine = this.#random.pick(running)
         void (this.#random.chance(0.8) ? this.#write(machine) : this.#read(machine))
       }

@@ -4,14 +4,18 @@ import type { DiskImage } from '../world/disk.ts'
 import type { Random } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import type { Beginning } from './beginnings.ts'
+import type { Clients } from './clients.ts'
 import type { Machine } from './machine.ts'
 import type { Operator } from './operator.ts'
 import type { ClusterFaultKind, ClusterProfile } from './profile.ts'
+import { Runbooks } from './runbooks.ts'
 import type { Cluster, Truth } from './truth.ts'
 import type { Wires } from './wires.ts'
 
 /** These kinds decide how a history begins. */
 const beginnings: ReadonlySet<ClusterFaultKind> = new Set(['lone-founder', 'split-founding', 'second-cluster'])
+
+const restores: readonly ClusterFaultKind[] = ['restore', 'interrupted-restore', 'mistaken-restore']
 
 interface Image {
   readonly disk: DiskImage
@@ -28,6 +32,7 @@ export class Faults {
   readonly #truth: Truth
   readonly #machines: readonly Machine[]
   readonly #operator: Operator
+  readonly #runbooks: Runbooks
   readonly #supervisor: Random
   readonly #downUntilMs = new Map<Machine, number>()
   readonly #images = new Map<Machine, Image>()
@@ -40,7 +45,7 @@ export class Faults {
     wires: Wires,
     truth: Truth,
     { machines, absentMs }: Beginning,
-    operator: Operator,
+    { operator, clients }: { operator: Operator; clients: Clients },
   ) {
     this.#world = world
     this.#profile = profile
@@ -48,6 +53,8 @@ export class Faults {
     this.#truth = truth
     this.#machines = machines
     this.#operator = operator
+    const keepDown = (machine: Machine, forMs: number) => this.#downUntilMs.set(machine, world.nowMs + forMs)
+    this.#runbooks = new Runbooks(world, machines, { operator, clients, keepDown })
     this.#supervisor = world.random('supervisor of clusters')
     for (const [machine, untilMs] of absentMs) this.#downUntilMs.set(machine, untilMs)
   }
@@ -60,13 +67,14 @@ export class Faults {
     this.#keepRunning()
     for (const kind of this.#profile.faults)
       if (!beginnings.has(kind)) this.#schedule(kind, this.#world.random(`fault ${kind} of clusters`))
-    if (this.#profile.faults.has('restore')) this.#keepBackups()
+    if (restores.some((kind) => this.#profile.faults.has(kind))) this.#keepBackups()
     if (this.#profile.faults.has('old-image')) this.#keepImages()
   }
 
   /** Ends the faults. Every MEMBERS is right, and every machine runs again, except those that are gone for good. */
   heal(): void {
     this.#isOver = true
+    this.#runbooks.end()
     this.#wires.heal()
     this.#downUntilMs.clear()
     const random = this.#world.random('heal clusters')
@@ -82,6 +90,11 @@ export class Faults {
       machine.configure()
       if (machine.isOutdated) machine.crash()
     }
+  }
+
+  /** The operator finishes or undoes a restore for which nodes wait. False when none waits. */
+  settleRestore(): boolean {
+    return this.#runbooks.settle(this.#supervisor)
   }
 
   #keepRunning(): void {
@@ -164,6 +177,15 @@ export class Faults {
       case 'recover':
         // Sometimes the operator does it on every machine.
         for (const each of random.chance(0.3) ? this.#machines : [machine]) void this.#operator[kind](each)
+        break
+      case 'interrupted-restore':
+        this.#runbooks.interruptRestore(machine, random)
+        break
+      case 'mistaken-restore':
+        this.#runbooks.restoreByMistake(machine, random)
+        break
+      case 'undo':
+        this.#runbooks.undo(machine, random)
         break
       default:
         throw new Error(`${kind} only decides how a history begins`)

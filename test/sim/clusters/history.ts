@@ -13,6 +13,7 @@ import type { Machine } from './machine.ts'
 import { Operator } from './operator.ts'
 import { type ClusterProfile, drawClusterProfile } from './profile.ts'
 import { Readers } from './readers.ts'
+import { RestoreWaits } from './restore-waits.ts'
 import { Rivalry } from './rivalry.ts'
 import { type Cluster, Truth } from './truth.ts'
 import { Wires } from './wires.ts'
@@ -61,15 +62,18 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
   const wires = new Wires(world, world.random('wires'))
   const beginning = begin({ world, wires, truth, hasApplications }, profile)
   const { machines } = beginning
-  const faults = new Faults(world, profile, wires, truth, beginning, new Operator(world, wires, truth))
+  const clients = new Clients(world, truth, machines, hasApplications)
+  const operator = new Operator(world, wires, truth)
+  const faults = new Faults(world, profile, wires, truth, beginning, { operator, clients })
   faults.start()
-  new Clients(world, truth, machines, hasApplications).start()
+  clients.start()
+  new RestoreWaits(world, wires, truth, machines).start()
   new Rivalry(world, wires, truth, machines).start()
   for (const machine of machines) new Readers(world, truth, machine).start()
   world.run(faultsMs, () => false)
   if (world.violation === null) {
     faults.heal()
-    const settledMs = world.nowMs + settlingMs
+    let settledMs = world.nowMs + settlingMs
     const running = () => machines.filter(({ node }) => node !== null)
     /** Voters of the largest cluster that has a majority with all its data. 0: none has. */
     const wanted = () => {
@@ -81,6 +85,12 @@ function run(world: World, truth: Truth, profile: ClusterProfile): void {
       truth.clusters.some((each) => each.acceptedMs > settledMs && votersOf(each, running()) >= wanted())
     world.run(settledMs, () => false)
     world.run(settledMs + livenessBoundMs, hasContinued)
+    // Each advice ends one wait, and an undo may uncover an earlier restore.
+    for (let left = 2 * truth.clusters.length; left > 0 && !hasContinued() && faults.settleRestore(); left--) {
+      settledMs = world.nowMs + settlingMs
+      world.run(settledMs, () => false)
+      world.run(settledMs + livenessBoundMs, hasContinued)
+    }
     const isUnfounded = truth.clusters.length === 0
     if (isUnfounded && machines.some(({ isRunning }) => !isRunning)) world.excuse('absent founder')
     else if (isUnfounded && profile.faults.has('split-founding')) world.excuse('two founders')

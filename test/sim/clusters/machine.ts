@@ -80,6 +80,9 @@ export class Machine {
   refusal: string | null = null
   /** Its disk was emptied or set back, so the others may refuse it, or it joins them as another node. */
   hasForgotten = false
+  undos = 0
+  /** What `undo` puts back. */
+  #earlier: Pick<Machine, 'directory' | 'cluster' | 'hasForgotten'> | null = null
   readonly #around: Surroundings
   readonly #number: number
   readonly #random: Random
@@ -129,6 +132,12 @@ export class Machine {
     return isAlone ? [] : members.map(({ peerAddress }) => peerAddress)
   }
 
+  /** The addresses in MEMBERS of the running process, or of the next one. */
+  get namedAddresses(): readonly string[] {
+    const { members } = this.#life?.members ?? this.#members
+    return members.filter(({ id }) => id !== this.nodeId).map(({ peerAddress }) => peerAddress)
+  }
+
   /** Writes the current addresses into MEMBERS. They count from the next start on. */
   configure(): void {
     this.#members = {
@@ -165,10 +174,27 @@ export class Machine {
 
   /** The next process starts with this directory. */
   use(directory: string, cluster: Cluster | null): void {
+    const isRestore = cluster?.isRestored && directory !== this.directory && this.#loss === null
+    this.#earlier = isRestore
+      ? { directory: this.directory, cluster: this.cluster, hasForgotten: this.hasForgotten }
+      : null
     this.directory = directory
     this.cluster = cluster
     this.refusal = null
     this.hasForgotten = false
+  }
+
+  /** Returns to the directory from before the restore. A machine that has joined with an empty one is emptied again. */
+  undo(): void {
+    if (this.#command !== null) return
+    const earlier = this.#earlier
+    this.undos++
+    this.crash()
+    this.database?.reset()
+    this.#tell('its restore is UNDONE')
+    if (earlier === null) this.loseDisk()
+    else Object.assign(this, earlier, { refusal: null })
+    this.#earlier = null
   }
 
   start(): void {
@@ -205,6 +231,7 @@ export class Machine {
     this.#end('loses its disk')
     this.disk.setBack(new Map())
     this.cluster = null
+    this.#earlier = null
     this.refusal = null
     this.#loss = null
   }

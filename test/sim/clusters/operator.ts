@@ -61,13 +61,13 @@ export class Operator {
   }
 
   /** The machine becomes the only member of a new cluster with the state of the newest backup. */
-  async restore(machine: Machine): Promise<void> {
+  async restore(machine: Machine, isForced = false): Promise<void> {
     const backup = this.#backup
     if (backup === null) return
     await this.#begin(machine, 'restored', async (disk, owner) => {
       await createDurably(disk, '/backup', 'file', (file) => file.write(backup.bytes, 0))
       const plan = await planRestore(disk, '/backup/file', nextTurn)
-      const others = await this.#agree(machine, owner, plan.last)
+      const others = await this.#agree(machine, owner, plan.last, isForced)
       if (others === null) return null
       const { cluster, index } = backup
       const held = (reader: WriteReader) => cluster.writesOf(reader, index)
@@ -76,12 +76,12 @@ export class Operator {
   }
 
   /** The machine becomes the only member of a new cluster with everything that is on its disk. */
-  async recover(machine: Machine): Promise<void> {
+  async recover(machine: Machine, isForced = false): Promise<void> {
     const { cluster, directory } = machine
     if (cluster === null) return
     await this.#begin(machine, 'recovered', async (disk, owner) => {
       const survivor = await openSurvivor(disk, directory)
-      const others = await this.#agree(machine, owner, survivor.last)
+      const others = await this.#agree(machine, owner, survivor.last, isForced)
       if (others === null) return null
       const plan = await planRecovery(survivor, { digest: digestOf, nextTurn, onProgress: () => {} })
       const from = survivor.snapshot?.metadata.lastIncluded.index ?? 0
@@ -99,14 +99,14 @@ export class Operator {
   }
 
   /** Asks the other machines first. Returns the last entry that is known, or null when the operator gives up. */
-  async #agree(machine: Machine, owner: Owner, last: EntryId): Promise<EntryId | null> {
+  async #agree(machine: Machine, owner: Owner, last: EntryId, isForced: boolean): Promise<EntryId | null> {
     const others = machine.means.filter((other) => other !== machine).map(({ address }) => address)
     const asked = new Map(
       await Promise.all(others.map(async (address) => [address, await this.#ask(machine, owner, address)] as const)),
     )
     const { objections, last: latest } = considerOthers(last, asked)
     if (objections.length > 0) this.#world.tell(machine.name, `others object: ${objections.join(' ')}`)
-    return objections.length === 0 || this.#random.chance(0.3) ? latest : null
+    return objections.length === 0 || isForced || this.#random.chance(0.3) ? latest : null
   }
 
   async #ask({ name: machine, nodeId, address }: Machine, owner: Owner, other: string): Promise<Asked> {

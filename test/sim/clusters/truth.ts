@@ -40,6 +40,11 @@ export class Cluster {
     this.copyOf = copyOf
   }
 
+  /** Whether `restore` or `recover` began it. */
+  get isRestored(): boolean {
+    return this.inherited !== nothing
+  }
+
   /** The writes that a reader has when it has read everything after one index, through another. */
   writesOf(reader: WriteReader, through = Number.POSITIVE_INFINITY, after = 0): ReadonlySet<string> {
     const writes = new Set(after === 0 && through >= this.inherited.through ? this.inherited[reader] : [])

@@ -717,7 +717,7 @@ export class Network {
 }
 
 /** These histories have only one cluster: see clusters/. */
-export const onlyFounding = { digest: '', after: { term: 0, index: 0 } }
+export const onlyFounding = { digest: '', after: { term: 0, index: 0 }, founders: {} }
 
 const neverRepeated: ReadonlySet<PeerMessage['type']> = new Set([
   'ForwardRefused',

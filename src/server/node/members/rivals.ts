@@ -12,9 +12,12 @@
 //   cluster of one voter.
 // - Silence, a refusal, or a name that cannot be resolved stops nothing. An outdated MEMBERS costs only a visit per
 //   second to each of its addresses.
-// - A cluster asks before its first leader only if the machines that it misses could form an equally large cluster. A
-//   cluster of three that has lost one member never waits. The wait ends after `firstRoundMs`, unless most voters of a
-//   stronger cluster answer and are about to elect a leader, too.
+// - A node asks before its first leader. It waits `firstRoundMs` for the answers if the machines that it misses could
+//   form an equally large cluster, and otherwise `restoreRoundMs`. It waits longer only if most voters of a stronger
+//   cluster answer and are about to elect a leader, too.
+//
+// A cluster without a leader also gives way to a smaller one that was restored on one of its members: see
+// later-restores.ts.
 //
 // The same rule covers an old image of a disk: then the others answer with a newer committed configuration of the same
 // cluster, and every leader must have all committed entries (§5.4). If this node was the only voter at the time of the
@@ -33,6 +36,7 @@ import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import type { Contacts } from './contacts.ts'
 import { remedyFor } from './known-peers.ts'
+import { LaterRestores } from './later-restores.ts'
 import type { MemberReports } from './member-reports.ts'
 import type { Membership } from './membership.ts'
 
@@ -47,6 +51,7 @@ type Uses = CoreWith<
   | 'raft'
   | 'schedule'
   | 'state'
+  | 'unixMs'
   | 'voters',
   'clock' | 'transport'
 >
@@ -62,6 +67,8 @@ const ignoreMemberMs = 60_000
 const maxCallers = 8
 /** How long the first leader waits for answers. */
 const firstRoundMs = 2000
+/** The same, when only a restore could stop this cluster. Without it, the election could be faster than the answer. */
+const restoreRoundMs = 1000
 const decideEveryMs = 200
 /** A cluster that was seen with a majority may be electing its next leader. */
 const minHoldMs = 5000
@@ -110,6 +117,8 @@ interface Found {
   readonly heardMs: number
   /** When it last had a majority. */
   readonly quorumMs: number
+  /** Whether it was restored later, on a member of this cluster. */
+  readonly isRestore: boolean
 }
 
 export class Rivals implements Duty {
@@ -118,6 +127,7 @@ export class Rivals implements Duty {
   readonly #reports: MemberReports
   readonly #contacts: Contacts
   readonly #membership: Membership
+  readonly #restores: LaterRestores
   readonly #places = new Map<string, Place>()
   /** The addresses for which an order is in progress. A departed node calls often, and one order is enough. */
   readonly #readmitting = new Set<string>()
@@ -129,12 +139,14 @@ export class Rivals implements Duty {
   #reason: string | null = null
   /** The cluster that continues instead of this one, or another one that a member has found. */
   #other: FoundCluster | null = null
+  #others: readonly FoundCluster[] = []
 
   constructor(core: Uses, reports: MemberReports, contacts: Contacts, membership: Membership) {
     this.#core = core
     this.#reports = reports
     this.#contacts = contacts
     this.#membership = membership
+    this.#restores = new LaterRestores(core)
     const { raft, discovery } = core.options
     this.#holdMs = Math.max(minHoldMs, 3 * raft.electionTimeoutMaxMs)
     for (const peerAddress of discovery.addresses) this.#add(peerAddress, true)
@@ -155,6 +167,8 @@ export class Rivals implements Duty {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
     for (const place of this.#places.values()) {
+      // After an undo, the member connects again, and no visit would correct what was found there.
+      if (place.found?.isRestore && this.#isConnected(place.found.cluster.id)) place.found = null
       if (this.#isDue(place, nowMs) && !this.#isMet(place)) void this.#visit(place, nowMs)
     }
     this.#decide(nowMs)
@@ -211,14 +225,35 @@ export class Rivals implements Duty {
     return this.#strongest(this.#foundHere(nowMs))
   }
 
+  /** The other clusters that this node or a member has found within the last seconds. */
+  get others(): readonly FoundCluster[] {
+    return this.#others
+  }
+
   get status(): OtherCluster | null {
+    const restore = this.#awaitedRestore
+    // A member that only lags must not advise giving up a cluster that has a leader.
+    if (restore !== null && !this.#reachesLeader) {
+      const hasQuorum = this.#others.some((one) => one.digest === restore.digest && one.hasQuorum)
+      return { ...restore, hasQuorum, continues: 'there', isRestore: true, isNewerState: false }
+    }
     const other = this.#other
     if (other === null) return null
     const isNewerState = other.digest === this.#strength.digest
     const continues = this.#isBeaten(other) ? 'there' : this.own.hasQuorum ? 'here' : 'neither'
     // A follower that lacks the newest configuration soon gets it.
     if (isNewerState && (continues !== 'there' || this.#reachesLeader)) return null
-    return { ...other, continues, isNewerState }
+    const isEarlier = other.after.index < this.#strength.after.index
+    return { ...other, continues, isNewerState, ...(isEarlier && { isEarlier }) }
+  }
+
+  /** The restored cluster that this node waits for, however long ago it has answered. */
+  get #awaitedRestore(): Found['cluster'] | null {
+    return this.#knownRestores.find(({ after }) => this.#restores.mustWaitFor(after)) ?? null
+  }
+
+  get #knownRestores(): readonly Found['cluster'][] {
+    return [...this.#places.values()].flatMap(({ found }) => (found?.isRestore ? [found.cluster] : []))
   }
 
   /**
@@ -252,6 +287,12 @@ export class Rivals implements Duty {
     return options.transport.peers().some(({ id, address, connected }) => {
       return connected && (id === member || address === peerAddress) && members.some((one) => one.id === id)
     })
+  }
+
+  #isConnected(name: string): boolean {
+    const { members, options } = this.#core
+    const ids = members.map(({ id }) => id).filter((id) => nodeName(id) === name)
+    return options.transport.peers().some(({ id, connected }) => connected && ids.includes(id))
   }
 
   async #visit(place: Place, nowMs: number): Promise<void> {
@@ -296,10 +337,12 @@ export class Rivals implements Duty {
     }
     if (isSame && cluster !== null && this.#hasDeparted(id)) this.#readmit(peerAddress)
     const { voters = 0, configurationIndex = 0, hasQuorum = false } = cluster ?? {}
-    const found = { id: nodeName(id), peerAddress, ...founding, voters, configurationIndex }
+    const { digest, after } = founding
+    const found = { id: nodeName(id), peerAddress, digest, after, voters, configurationIndex }
     if (isSame && !isStronger(found, this.#strength)) return
     const earlierMs = before?.cluster.digest === founding.digest ? before.quorumMs : Number.NEGATIVE_INFINITY
-    place.found = { cluster: found, heardMs: nowMs, quorumMs: hasQuorum ? nowMs : earlierMs }
+    const isRestore = this.#restores.isRestore(visited, peerAddress, place.isNamed)
+    place.found = { cluster: found, heardMs: nowMs, quorumMs: hasQuorum ? nowMs : earlierMs, isRestore }
   }
 
   #hasDeparted(id: NodeId | null): boolean {
@@ -324,7 +367,9 @@ export class Rivals implements Duty {
     const reported = this.#reports.current
       .map(({ otherCluster }) => otherCluster ?? null)
       .filter((found) => found !== null)
-    this.#other = this.#strongest([...this.#foundHere(nowMs), ...reported])
+    this.#others = [...this.#foundHere(nowMs), ...reported]
+    this.#other = this.#strongest(this.#others)
+    if (this.own.hasQuorum) this.#restores.noteLeader(this.#knownRestores.map(({ after }) => after))
     if (this.#other !== null && this.#isReverted(this.#other)) {
       const { id, peerAddress } = this.#other
       const why = `The data of ${own} is from an earlier time: its cluster has continued with other members, such as ${id} at ${peerAddress}.`
@@ -344,11 +389,13 @@ export class Rivals implements Duty {
   }
 
   #whyNotLead(nowMs: number): string | null {
+    const restore = this.#awaitedRestore
+    if (restore !== null) return this.#describe(restore)
     if (this.#other !== null && this.#isBeaten(this.#other)) return this.#describe(this.#other)
     return this.#isUnsure(nowMs) ? 'not every address in MEMBERS has answered yet' : null
   }
 
-  #describe({ id, peerAddress, digest }: FoundCluster): string {
+  #describe({ id, peerAddress, digest }: Found['cluster']): string {
     const why =
       digest === this.#strength.digest
         ? 'the data of this node is from an earlier time, and its cluster has continued'
@@ -356,12 +403,13 @@ export class Rivals implements Duty {
     return `${why}, with ${id} at ${peerAddress}`
   }
 
-  /** Whether a stronger cluster may be among the machines that this node has not asked yet. */
+  /** Whether a stronger or a restored cluster may be among the machines that this node has not asked yet. */
   #isUnsure(nowMs: number): boolean {
     if (!this.#isFirstRound) return false
     const missing = [...this.#places.values()].filter((place) => place.isNamed && !this.#isMet(place))
     this.#isFirstRound = missing.some(({ isKnown }) => !isKnown) && nowMs - this.#startedMs < firstRoundMs
-    return this.#isFirstRound && couldBeWeaker(this.#core.voters.length, missing.length)
+    const mayBeRestored = this.#core.raft.leader === null && nowMs - this.#startedMs < restoreRoundMs
+    return this.#isFirstRound && (mayBeRestored || couldBeWeaker(this.#core.voters.length, missing.length))
   }
 
   #foundHere(nowMs: number): readonly FoundCluster[] {
@@ -372,13 +420,15 @@ export class Rivals implements Duty {
       const ids = new Set(found.filter((one) => one.cluster.digest === cluster.digest).map((one) => one.cluster.id))
       // When all machines start together, the other cluster soon has a majority, too.
       const isStarting = nowMs - this.#startedMs < this.#holdMs && ids.size >= quorum(cluster.voters)
-      return { ...cluster, hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting }
+      const hadQuorum = nowMs - quorumMs < this.#holdMs
+      return { ...cluster, hasQuorum: hadQuorum || isStarting, ...(isStarting && !hadQuorum && { isStarting }) }
     })
   }
 
   /** The cluster that continues instead of this one, if there is any. */
   #strongest(found: readonly FoundCluster[]): FoundCluster | null {
-    return found.find((other) => this.#isBeaten(other)) ?? found[0] ?? null
+    const stronger = found.filter((other) => this.#isBeaten(other))
+    return stronger.find(({ isStarting }) => !isStarting) ?? stronger[0] ?? found[0] ?? null
   }
 
   #isBeaten(other: FoundCluster): boolean {

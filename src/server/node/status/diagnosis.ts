@@ -2,6 +2,7 @@
 // the dashboard all show these problems, so they never contradict each other.
 
 import { problemNames } from '../../../common/problem-names.ts'
+import { forService } from '../../base/service-advice.ts'
 import type { NodeStatus } from '../contract.ts'
 import { type BrokenParts, unguarded, type WatchingPart } from '../shared/broken-parts.ts'
 import { type FoundProblem, type Problem, sentence, warning } from '../shared/problem.ts'
@@ -16,7 +17,7 @@ import { withFork } from './problems/forks.ts'
 import type { ApiUsage } from './problems/limits.ts'
 import { listenerProblems } from './problems/listener.ts'
 import { machineProblems } from './problems/machine.ts'
-import { memberProblems } from './problems/members.ts'
+import { memberProblems, missingMembers, type NamedMachines } from './problems/members.ts'
 import { diskProblems, logProblems } from './problems/own-node.ts'
 import { queueProblems } from './problems/queues.ts'
 import { storeProblems } from './problems/store.ts'
@@ -44,6 +45,9 @@ export interface DiagnosisSettings {
   /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
   readonly tokenFile: { readonly problem: string | null } | null
   readonly apiUsage?: () => ApiUsage
+  readonly machines?: NamedMachines
+  /** The NAME of raft-sidecar@NAME, if the node runs as that service. */
+  readonly service?: string | null
   /** Default: `unguarded`. */
   readonly brokenParts?: BrokenParts
 }
@@ -89,9 +93,13 @@ function keyOf({ name, member }: Problem): string {
 
 /** The worst problems come first. */
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
-  const { brokenParts = unguarded } = settings
+  const { brokenParts = unguarded, service = null } = settings
   const found = brokenParts.run('status', () => problemsOfParts(status, settings, brokenParts)) ?? []
-  return [...found, ...ownBrokenParts(status, brokenParts.names)].sort((a, b) => rankOf(a) - rankOf(b))
+  const all = [...found, ...ownBrokenParts(status, brokenParts.names)].sort((a, b) => rankOf(a) - rankOf(b))
+  return all.map((problem) => {
+    const { what, next } = problem
+    return { ...problem, what: forService(what, service), next: next && forService(next, service) }
+  })
 }
 
 function problemsOfParts(
@@ -113,7 +121,11 @@ function problemsOfParts(
       ...machineProblems(status),
     ]),
     ...of('status.listener', () => (listener === undefined ? [] : listenerProblems('The listener', listener, status))),
-    ...of('status.members', () => [...memberProblems(status), ...certificateProblems(status)]),
+    ...of('status.members', () => [
+      ...memberProblems(status),
+      ...missingMembers(status, settings.machines),
+      ...certificateProblems(status),
+    ]),
     ...brokenPartsOfOthers(status),
     ...of('status.store', () => storeProblems(status, settings.heapLimitBytes, settings.apiUsage?.())),
     ...of('status.queues', () => queueProblems(status.store.queues, status.store.pausedByRestore.queues > 0)),

@@ -3,11 +3,13 @@
 
 import { since } from '../../../common/cluster-version.ts'
 import { PastWatch } from '../disk/past-watch.ts'
+import { RestoreRecorder } from '../members/restore-recorder.ts'
 import { LeftSessions } from '../services/sessions/left-sessions.ts'
 import { Sweeper } from '../services/sweeper.ts'
 import type { Core } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { SymptomKeeper } from '../status/symptom-keeper.ts'
+import { ownChange } from '../writes/routing.ts'
 import type { Parts } from './parts.ts'
 import { Unrest } from './unrest.ts'
 
@@ -37,6 +39,7 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.timekeeper,
     new LeftSessions(core, parts.routing, parts.knownPeers),
     new Sweeper(core, parts.routing),
+    new RestoreRecorder(core, parts.rivals, (nowMs) => parts.routing.appendOwn([ownChange({ op: 'sweep' })], nowMs)),
     parts.scheduler,
     parts.proposals,
     parts.resultsOfOthers,

@@ -101,13 +101,27 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
         'place.found !== null && nowMs - place.found.heardMs < this.#holdMs',
         'place.found !== null',
       ],
-      [
-        'server/node/members/rivals.ts',
-        'hasQuorum: nowMs - quorumMs < this.#holdMs || isStarting',
-        'hasQuorum: true || isStarting',
-      ],
+      ['server/node/members/rivals.ts', 'const hadQuorum = nowMs - quorumMs < this.#holdMs', 'const hadQuorum = true'],
     ]),
     directed: 'test/alone/node/whole/members/rivals.test.ts: and continues when that one is silent',
+  },
+  {
+    ...bug(
+      'old members outvote a restored node',
+      'server/node/members/rivals.ts',
+      'if (restore !== null) return this.#describe(restore)',
+      '',
+    ),
+    directed: 'test/alone/node/whole/members/later-restores.test.ts: stands for no election beside a later restore',
+  },
+  {
+    ...bug(
+      'quiet cluster forgets that it has outlasted a restore',
+      'server/node/members/restore-recorder.ts',
+      'this.#writeEntry(nowMs)',
+      '{}',
+    ),
+    directed: 'test/alone/node/whole/members/later-restores.test.ts: writes one entry',
   },
   ...inFleets([
     bug(

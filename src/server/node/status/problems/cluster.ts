@@ -31,11 +31,21 @@ export function clusterProblems(status: NodeStatus): readonly FoundProblem[] {
   if (otherCluster === null) return leaderProblems(status)
   // This cluster has no leader because it gives way to the other one.
   if (otherCluster.continues === 'there') return [givesWay(status, otherCluster)]
-  return [...leaderProblems(status), besides(otherCluster)]
+  return [...leaderProblems(status), besides(status, otherCluster)]
 }
 
 function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
-  const { id: found, peerAddress, voters, isNewerState } = other
+  const { id: found, peerAddress, voters, isNewerState, isRestore, isStarting } = other
+  if (isRestore) {
+    const what = `${found} at ${peerAddress} belongs to a cluster that was restored or recovered, and may have accepted writes since. ${id} has the earlier data, so it stands for no election.`
+    const next = `To continue with the restored cluster, stop ${id}, run \`raft-sidecar reset\` there, and start it again. To give up that cluster's writes instead, stop each of its nodes, run \`raft-sidecar reset --undo\` there, and start it again. If that cluster is gone permanently, restart ${id}.`
+    return critical('other-cluster', what, next, withoutLeader)
+  }
+  // Its nodes may be waiting for this cluster, so it is too early to give up any data.
+  if (isStarting && !isNewerState) {
+    const what = `${found} at ${peerAddress} belongs to another cluster with the same name, which is starting. ${id} accepts no writes until it knows which of them continues.`
+    return critical('other-cluster', what, 'Keep all data, and look again in a few seconds.', withoutLeader)
+  }
   if (isNewerState) {
     const what = `The data of ${id} is from an earlier time: ${found} at ${peerAddress} belongs to the same cluster, which has continued with other members. So ${id} accepts no writes.`
     const next = `Stop ${id}, run \`raft-sidecar reset\` there, and start it again: it then joins the others.`
@@ -46,15 +56,19 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
   return critical('other-cluster', what, next, withoutLeader)
 }
 
-function besides({ id, peerAddress, continues }: OtherCluster): FoundProblem {
+function besides(status: NodeStatus, { id, peerAddress, continues, isEarlier }: OtherCluster): FoundProblem {
   const what = `${id} at ${peerAddress} belongs to another cluster with the same name`
+  // Halfway through an undo, a reset of the other node or a recovery would do the opposite of what the operator wants.
+  const undo = isEarlier
+    ? ` If this cluster comes from a restore or a recovery that you want to undo, stop ${status.id} instead, run \`raft-sidecar reset --undo\` there, and start it again.`
+    : ''
   if (continues === 'here') {
     const next = `To bring ${id} into this cluster, stop it, run \`raft-sidecar reset\` there, and start it again.`
-    return warning('other-cluster', `${what}. This cluster continues.`, next)
+    return warning('other-cluster', `${what}. This cluster continues.`, next + undo)
   }
   const next =
     'Start the missing nodes of the cluster that you need. If they are lost, run `raft-sidecar recover` on one node of it.'
-  return warning('other-cluster', `${what}, and neither has a majority.`, next)
+  return warning('other-cluster', `${what}, and neither has a majority.`, next + undo)
 }
 
 function leaderProblems(status: NodeStatus): readonly FoundProblem[] {

@@ -40,6 +40,29 @@ export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
   ]
 }
 
+export interface NamedMachines {
+  /** The names in MEMBERS. */
+  readonly named: readonly string[]
+  /** The members with which this cluster began. */
+  readonly founders: readonly string[]
+}
+
+/**
+ * After a restore or a recovery, the first node runs alone until the others join. A node without a leader may not know
+ * the present members.
+ */
+export function missingMembers({ members, leader }: NodeStatus, machines?: NamedMachines): readonly FoundProblem[] {
+  if (machines === undefined || members.length >= 3 || leader === null) return []
+  // An absent founder was removed on purpose.
+  const expected = machines.named.filter((name) => !machines.founders.includes(name))
+  const ids = expected.filter((name) => !members.some(({ id }) => id === name))
+  if (ids.length === 0) return []
+  const isOne = ids.length === 1
+  const what = `MEMBERS names ${some(ids)}, which ${isOne ? 'is not a member' : 'are not members'}. With only ${plural(members.length, 'member', 'members')}, the loss of one machine can stop the cluster and lose writes.`
+  const next = `Start ${isOne ? 'that node' : 'those nodes'}. If a node does not join, run \`raft-sidecar status\` there. If it is not needed, take it out of MEMBERS.`
+  return [warning('members-missing', what, next)]
+}
+
 /** Describes the first member that has a problem, and names some of the others. */
 export function oneOfEachKind(problems: readonly FoundProblem[]): readonly FoundProblem[] {
   return [...new Set(problems.map(({ name }) => name))].flatMap((kind) => {

@@ -103,7 +103,7 @@ test('an only voter leads as soon as every address in MEMBERS has answered or fa
   assert.equal(other.node.leader()?.self, true)
 })
 
-test('a member of three that has two of them connected does not wait for any address', async () => {
+test('a member of three that has two of them connected stands within an election timeout, although an address hangs', async () => {
   const kit = await startedBeside({ [n2]: member('n2', { digest }), [n3]: 'hangs' })
   kit.transport.connected.delete('n3')
   await kit.advance(testTimings.electionTimeoutMaxMs)

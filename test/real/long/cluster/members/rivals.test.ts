@@ -93,6 +93,9 @@ test('after `recover` on both survivors, one accepts writes, and the other joins
   await shows(winner.id, 'that the other stands by', ({ members }) =>
     members.some(({ id, role }) => id === loser.id && role === 'standby'),
   )
+  await shows(winner.id, 'that n3 is missing', ({ problems }) =>
+    problems.some(({ name, what }) => name === 'members-missing' && what.startsWith('MEMBERS names n3,')),
+  )
 })
 
 test('when all voters are lost, a member that stood by continues with their data', async () => {
