@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { World } from '../world/world.ts'
 import { votersOf } from './history.ts'
 import { Machine } from './machine.ts'
+import { Operator } from './operator.ts'
 import { Rivalry, rivalryBoundMs } from './rivalry.ts'
 import { type Cluster, Truth } from './truth.ts'
 import { Wires } from './wires.ts'
@@ -77,6 +78,38 @@ test('of two clusters that come to see each other, the larger one continues', ()
     site.runUntil('only the larger one has a leader', () => large.some(leads) && !small.some(leads))
     site.world.run(site.world.nowMs + 10_000, () => small.some(leads))
     assert.deepEqual([large.some(leads), small.some(leads)], [true, false])
+  }))
+
+test('after an undo, the old members continue, unless one of them is recovered before they start', () =>
+  inMacrotask(() => {
+    const site = new Site()
+    const { world, wires, truth } = site
+    const machines = site.create([1, 2, 3])
+    const [first, ...others] = machines as [Machine, Machine, Machine]
+    const pass = (ms: number) => world.run(world.nowMs + ms, () => false)
+    const recoverFirst = () => {
+      for (const machine of machines) machine.crash()
+      pass(2000)
+      void new Operator(world, wires, truth).recover(first)
+      pass(2000)
+      first.start()
+      site.runUntil('the recovered node leads', () => leads(first))
+      for (const machine of others) machine.start()
+      pass(10_000)
+      assert.deepEqual(machines.map(leads), [true, false, false])
+    }
+    site.restart(machines)
+    site.runUntil('the cluster is founded', () => machines.some(leads))
+    pass(2000)
+    recoverFirst()
+    first.undo()
+    recoverFirst()
+    first.undo()
+    pass(10_000)
+    assert.ok(!machines.some(leads), 'silence does not end the wait')
+    first.start()
+    site.runUntil('no member waits', () => machines.every(({ node }) => node?.leader() && !node.status().otherCluster))
+    assert.equal(world.violation, null)
   }))
 
 // Seed 581200352, a false alarm of the checker: two clusters of one machine swapped their addresses. The log of each

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../../../src/common/cluster-version.ts'
 import { beginningAfter, timeOfBeginning } from '../../../../../src/server/founding/beginning.ts'
 import type { Visited } from '../../../../../src/server/node/ports.ts'
 import { findProblems } from '../../../../../src/server/node/status/diagnosis.ts'
@@ -30,6 +31,7 @@ async function startedBeside(visited: Visited | 'hangs', setup: KitSetup = {}): 
   const kit = new NodeKit({ discovery, ...setup })
   kit.clock.wallMs = todayMs
   kit.transport.connected.delete('n3')
+  kit.transport.places.set(n2, { type: 'member', id: 'n2', founding, cluster: null })
   kit.transport.places.set(n3, visited)
   await kit.finish(kit.node.start())
   return kit
@@ -60,8 +62,7 @@ test('a member stands for no election beside a later restore, also when that fal
 })
 
 test('a member does not stand before the restored node has had time to answer', async () => {
-  const kit = await startedBeside('hangs')
-  kit.transport.events?.peerUp('n2')
+  const kit = await startedBeside('hangs', { raft: { electionTimeoutMinMs: 400, electionTimeoutMaxMs: 600 } })
   await kit.advance(900)
   assert.equal(hasStood(kit), false)
   await kit.advance(400)
@@ -124,7 +125,8 @@ test('a follower that has had a leader beside the restore stands when it loses t
 })
 
 test('a leader beside a restore keeps leading, and writes one entry as soon as its clock has passed the restore', async () => {
-  const kit = await leader({ discovery, version: 12 })
+  const kit = await leader({ discovery, version: since.tables })
+  for (const id of ['n2', 'n3']) kit.transport.versions.set(id, since.tables)
   await kit.advanceAnswered(2000, 'n2', 'n3')
   const before = kit.lastIndex
   restoreBeside(kit, restored({ after: begunAt(todayMs + 5000) }))
