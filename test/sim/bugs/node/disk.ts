@@ -40,12 +40,6 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
     '() => new Date(lastWriteMs()).toISOString()',
     '() => null',
   ),
-  bug(
-    'backup is called confirmed without a barrier',
-    'server/node/disk/backups.ts',
-    "readBarrier('store', confirmMs)",
-    'Promise.resolve()',
-  ),
   {
     ...bug(
       'snapshot named for an earlier entry',

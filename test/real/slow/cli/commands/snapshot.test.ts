@@ -225,11 +225,11 @@ test('with --keep, an unconfirmed backup has the time of its last write, deletes
   node.write({ kind: 'store', payload: commandOf({ op: 'version', version: newestVersion }) })
   for (const _ of [1, 2]) assert.equal((await run(directory, '--keep', '1')).exitCode, 0)
   assert.deepEqual(await names(), [older, unconfirmedName, newer])
-  assert.equal(node.proposals.length, 0)
+  assert.equal(node.store.backups.newest, null)
 
   node.onBackup = async () => new FakeBackup(backup.bytes)
   await run(directory, '--keep', '3')
-  assert.equal(node.proposals.length, 1)
+  assert.equal(node.store.backups.newest?.index, 40)
   assert.deepEqual((await names()).slice(0, -1), [older, unconfirmedName, newer], 'it takes no place of a good one')
   await run(directory, '--keep', '3')
   assert.deepEqual((await names()).slice(0, -2), [newer])

@@ -31,7 +31,8 @@ test('a restore reaches the time that the status names, and the new cluster name
 
   await cluster.kill('n1', 'SIGTERM')
   node.env = { ...node.env, DATA_DIR: join(cluster.directory, 'restored') }
-  const refusal = async (given: string) => (await command(node, 'restore', given, '--log', node.dataDir, '--until', '1')).error
+  const refusal = async (given: string) =>
+    (await command(node, 'restore', given, '--log', node.dataDir, '--until', '1')).error
   const empty = await mkdtemp(join(cluster.directory, 'empty'))
   assert.match(await refusal(empty), /The backups are damaged/)
   await writeFile(join(node.dataDir, noRoomName), '')
