@@ -66,6 +66,9 @@ const jsonHelp = 'print each answer as one line of JSON; errors go to standard e
 type ProposalOptions = ProposeFlags & { readonly bytesFile?: string }
 
 /** Options of `restore` and `recover`. */
+const keepAsHelp =
+  'name the directory for the current files, such as old-20300101T140500Z. A repeat with that name changes nothing'
+
 interface ClusterOptions {
   readonly acceptLoss?: boolean
   readonly paused?: boolean
@@ -75,6 +78,8 @@ interface ClusterOptions {
   readonly log?: string
   readonly replace?: boolean
   readonly undo?: string | true
+  readonly keepAs?: string
+  readonly list?: boolean
   readonly force?: boolean
   readonly instance?: string | null
 }
@@ -479,6 +484,7 @@ After --accept, the results so far are no longer compared, and stopped instances
     .option('--until <time|index>', "keep everything through this entry or time, such as '2030-01-01 13:59 +01:00'")
     .option('--log <old-data-dir>', 'for --until: the data directory of a stopped member; it is not changed')
     .option('--replace', 'keep the current files in DATA_DIR/old-TIME. --until then finds the log without --log')
+    .option('--keep-as <old-TIME>', keepAsHelp)
     .option('--dry-run', 'only check the files, and say what would be kept and lost. The nodes may still run')
     .option('--paused', 'begin with all queues and schedules paused, until `resume`')
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
@@ -498,6 +504,7 @@ After --accept, the results so far are no longer compared, and stopped instances
             dryRun = false,
             until,
             log,
+            keepAs,
           }: ClusterOptions,
         ) =>
           restore(environment.directoryConfig(instance), file, {
@@ -506,6 +513,7 @@ After --accept, the results so far are no longer compared, and stopped instances
             until,
             log,
             replace,
+            keepAs,
             dryRun,
             askNodes: environment.askNodes,
             warn,
@@ -521,6 +529,7 @@ After --accept, the results so far are no longer compared, and stopped instances
     .argument('<old-data-dir>', 'the data directory of the member; only --replace changes it')
     .argument('[new-data-dir]', 'an empty or missing directory')
     .option('--replace', 'recover in the same directory, and keep its files in the subdirectory old-TIME')
+    .option('--keep-as <old-TIME>', keepAsHelp)
     .option('--accept-loss', 'begin the new cluster')
     .option('--without <indexes>', 'leave out entries that stop every node, separated by commas', parseIndexes)
     .option('--force', 'begin a new cluster even if another node has a cluster, or newer data')
@@ -542,18 +551,27 @@ After --accept, the results so far are no longer compared, and stopped instances
     .description(
       'empty this stopped node, so that it joins its cluster again. It uses the settings of run, and keeps the files in DATA_DIR/old-TIME',
     )
-    .option(
-      '--undo [old-directory]',
-      'put back the files from before the last reset or --replace, and keep the current ones',
+    .option('--keep-as <old-TIME>', keepAsHelp)
+    .addOption(
+      new Option(
+        '--undo [old-directory]',
+        'put back the files from before the last reset or --replace, and keep the current ones. This can lower fencing tokens',
+      ).conflicts('keepAs'),
+    )
+    .addOption(
+      new Option('--list', 'only say what the current files and each old directory hold').conflicts(['undo', 'keepAs']),
     )
     .option('--json', jsonHelp)
     .option('--instance <name>', 'use the settings and the data directory of the service raft-sidecar@NAME')
     .action(
       here(async () => {
-        const { reset, settingsOf, undo } = await import('./offline/reset.ts')
-        return ({ instance = null, undo: wanted }: ClusterOptions) => {
+        const { listOld, reset, settingsOf, undo } = await import('./offline/reset.ts')
+        return ({ instance = null, undo: wanted, keepAs, list: isList }: ClusterOptions) => {
           const config = settingsOf(environment, instance)
-          return wanted === undefined ? reset(config, warn) : undo(config, wanted === true ? null : wanted, warn)
+          if (isList) return listOld(config)
+          return wanted === undefined
+            ? reset(config, keepAs, warn)
+            : undo(config, wanted === true ? null : wanted, warn)
         }
       }),
     )

@@ -2,11 +2,13 @@
 
 import { rmdir } from 'node:fs/promises'
 import type { FatalError } from '../../server/base/errors.ts'
+import { hasRun, type ReplacingCommand } from '../../server/recovery/named-command.ts'
 import { nextOldName } from '../../server/recovery/old-directories.ts'
 import { filesOfNode, type HeldDirectory, rollBack } from '../../server/recovery/replace-files.ts'
 import { diskFailure } from '../../server/storage/damage.ts'
 import { lockDirectory } from '../../server/storage/directory/directory-lock.ts'
 import { giveToOwner, nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import type { Printed } from '../sidecar-call.ts'
 
 export interface Replacement extends HeldDirectory {
   /** Name of the old directory for the current files. */
@@ -35,19 +37,40 @@ export async function holding<T>(directory: string, use: (held: HeldDirectory) =
   }
 }
 
+export interface ReplacingOptions {
+  readonly command: ReplacingCommand
+  /** The name that the operator has chosen for the old directory. */
+  readonly keepAs?: string | undefined
+  readonly warn: (sentence: string) => void
+}
+
 /** For a command that replaces the files. It finds them as they were before any interrupted command. */
-export function replacing<T>(
+export function replacing(
   directory: string,
-  warn: (sentence: string) => void,
-  use: (replacement: Replacement) => Promise<T>,
-): Promise<T> {
+  options: ReplacingOptions,
+  use: (replacement: Replacement) => Promise<Printed>,
+): Promise<Printed> {
+  const { keepAs, warn } = options
   return holding(directory, async (held) => {
     if (await rollBack(held))
       warn(`An earlier command was interrupted. ${directory} has the files from before it again.`)
-    const oldName = await nextOldName(nodeDisk, directory, Date.now())
+    const repeated = await answerIfRepeated(directory, options)
+    if (repeated !== null) return repeated
+    const oldName = keepAs ?? (await nextOldName(nodeDisk, directory, Date.now()))
     const hasFiles = (await filesOfNode(nodeDisk, directory)).length > 0
     return use({ ...held, oldName, oldDirectory: hasFiles ? `${directory}/${oldName}` : null })
   })
+}
+
+/** Null unless the command has already run with this `--keep-as`. Only reads. */
+export async function answerIfRepeated(
+  directory: string,
+  { command, keepAs }: ReplacingOptions,
+): Promise<Printed | null> {
+  if (keepAs === undefined || !(await hasRun(nodeDisk, directory, { command, name: keepAs, unixMs: Date.now() })))
+    return null
+  const text = `Nothing was changed, because this command has already run with --keep-as ${keepAs}. To run it again, give a new name.`
+  return { json: { dataDir: directory, oldDirectory: `${directory}/${keepAs}`, repeated: true }, text }
 }
 
 export function whatIsKept({ directory, oldName, oldDirectory }: Replacement): string {

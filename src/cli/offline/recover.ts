@@ -24,6 +24,8 @@ export interface RecoverOptions {
   /** Whether a new cluster begins even if other members have one. */
   readonly force?: boolean
   readonly replace?: boolean
+  /** Name of the old directory for `replace`. */
+  readonly keepAs?: string
   /** Entries at which the store throws, and which the new cluster leaves out. */
   readonly without?: readonly number[]
   readonly askNodes: AskNodes
@@ -42,11 +44,14 @@ const segmentBytes = 16 * 1024 * 1024
 export async function recover(from: string, to: string | undefined, options: RecoverOptions): Promise<Printed> {
   if ((to === undefined) !== (options.replace === true))
     throw usageError('Give either a new data directory or --replace')
+  if (options.keepAs !== undefined && to !== undefined) throw usageError('--keep-as needs --replace')
   const source = resolve(from)
   if (to === undefined) {
     // Holding a directory would create it.
     if (!existsSync(source)) throw new FatalError(exitCodes.ioError, `Cannot recover ${source}: it does not exist.`)
-    return replacing(source, options.warn, (replacement) => recoverTo({ source, target: source, replacement }, options))
+    return replacing(source, { ...options, command: 'recover' }, (replacement) =>
+      recoverTo({ source, target: source, replacement }, options),
+    )
   }
   const holder = await holderOf(source).catch(() => null)
   if (holder !== null) {

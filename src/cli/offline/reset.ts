@@ -1,14 +1,18 @@
 // `reset`: empties this node, so that it joins its cluster again. `reset --undo` puts old files back. Both keep the
-// files that they replace.
+// files that they replace. `reset --list` says what the old directories hold.
 
 import { basename } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import type { DirectoryConfig } from '../../server/config/config.ts'
-import { lastUsedIn, oldDirectoriesIn } from '../../server/recovery/old-directories.ts'
-import { filesOfNode, isUndone, markJoinOnly, putBack, replaceFiles } from '../../server/recovery/replace-files.ts'
+import { contentsOfAll, type NodeFiles } from '../../server/recovery/old-contents.ts'
+import { oldDirectoriesIn } from '../../server/recovery/old-directories.ts'
+import { markJoinOnly, putBack, replaceFiles } from '../../server/recovery/replace-files.ts'
+import { planUndo } from '../../server/recovery/undo.ts'
+import { holderOf } from '../../server/storage/directory/directory-lock.ts'
+import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import type { CliEnvironment } from '../environment.ts'
 import type { Printed } from '../sidecar-call.ts'
-import { type Replacement, replacing, whatIsKept } from './holding.ts'
+import { replacing, whatIsKept } from './holding.ts'
 
 type Warn = (sentence: string) => void
 
@@ -24,12 +28,16 @@ export function settingsOf(environment: CliEnvironment, instance: string | null)
   }
 }
 
-export function reset({ nodeId: name, dataDir, members, join }: DirectoryConfig, warn: Warn): Promise<Printed> {
+export function reset(
+  { nodeId: name, dataDir, members, join }: DirectoryConfig,
+  keepAs: string | undefined,
+  warn: Warn,
+): Promise<Printed> {
   if (members === null && join === null) {
     const message = `Cannot reset ${name}: it would not find its cluster. Nothing was changed. Set MEMBERS or JOIN.`
     throw new FatalError(exitCodes.configuration, message)
   }
-  return replacing(dataDir, warn, async (replacement) => {
+  return replacing(dataDir, { command: 'reset', keepAs, warn }, async (replacement) => {
     const { disk, oldName, oldDirectory } = replacement
     warn(`${name} will have only the data of the cluster that it joins. ${whatIsKept(replacement)}`)
     await replaceFiles(replacement, oldName, (path) => markJoinOnly(disk, path))
@@ -40,30 +48,56 @@ export function reset({ nodeId: name, dataDir, members, join }: DirectoryConfig,
 
 /** `wanted` is the name or the path of an old directory. Null: the files from before the last command. */
 export function undo({ nodeId: name, dataDir }: DirectoryConfig, wanted: string | null, warn: Warn): Promise<Printed> {
-  return replacing(dataDir, warn, async (replacement) => {
+  return replacing(dataDir, { command: 'reset', warn }, async (replacement) => {
     const { disk, oldName, oldDirectory } = replacement
     const choices = async () => {
       const names = await oldDirectoriesIn(disk, dataDir)
-      return names.length === 0 ? '' : ` For other files, add one of these names after --undo: ${names.join(', ')}.`
+      const advice = ` For other files, add one of these names after --undo: ${names.join(', ')}. --list says what they hold.`
+      return names.length === 0 ? '' : advice
     }
-    if (wanted === null && (await isUndone(replacement))) {
+    const plan = await planUndo(replacement, wanted && basename(wanted))
+    if (plan.type === 'undone') {
       const text = `The last restore, recovery or reset of ${dataDir} is undone.${await choices()}`
       return { json: { dataDir, node: name, from: null, oldDirectory: null }, text }
     }
-    const from = wanted === null ? await lastUsedIn(disk, dataDir) : basename(wanted)
-    if (from === null || !(await isOldDirectoryWithFiles(replacement, from))) {
+    const { from } = plan
+    if (plan.type === 'missing') {
       const problem = `${dataDir} has no old files${from === null ? '' : ` in ${from}`}`
       throw new FatalError(exitCodes.dataError, `Cannot undo: ${problem}. Nothing was changed.${await choices()}`)
     }
     const kept = oldDirectory === null ? '' : ` The current files will be kept in ${oldDirectory}.`
-    warn(`${name} will return to the files in ${from}, without what was written since.${kept}`)
-    await putBack(replacement, { from, to: oldName })
+    warn(`${lowerTokens}\n${name} will return to the files in ${from}, without what was written since.${kept}`)
+    await putBack(replacement, { from: plan.from, to: oldName })
     const text = `${dataDir} has the files of ${from} again.${await choices()}`
     return { json: { dataDir, node: name, from, oldDirectory }, text }
   })
 }
 
-async function isOldDirectoryWithFiles({ disk, directory }: Replacement, name: string): Promise<boolean> {
-  if (!(await oldDirectoriesIn(disk, directory)).includes(name)) return false
-  return (await filesOfNode(disk, `${directory}/${name}`)).length > 0
+/** A node that was emptied cannot tell whether another machine has begun a new cluster, so every undo says this. */
+const lowerTokens = `Undoing a restore or a recovery lowers fencing tokens, so a database that has seen higher ones refuses every holder.
+To keep them rising, run \`recover\` on the node with the newest log before any node starts. The others then join after \`reset\`.`
+
+export async function listOld({ nodeId: name, dataDir }: DirectoryConfig): Promise<Printed> {
+  const holder = await holderOf(dataDir).catch(() => null)
+  const directories = await contentsOfAll(nodeDisk, dataDir, { isRunning: holder !== null })
+  const lines = directories.map((each) => `  ${(each.name ?? 'current files').padEnd(20)}  ${describe(each)}`)
+  return { json: { dataDir, node: name, directories }, text: [`${name} has in ${dataDir}:`, ...lines].join('\n') }
+}
+
+function describe(contents: NodeFiles): string {
+  switch (contents.type) {
+    case 'empty':
+      return 'no data'
+    case 'in-use':
+      return 'in use by a running process'
+    case 'unreadable':
+      return `cannot be read: ${contents.problem}`
+    case 'data': {
+      const { cluster, after, last, timestamp, hasStarted } = contents
+      const origin = `cluster ${cluster}, begun after entry ${after}`
+      return `through entry ${last.index} of term ${last.term}, written at ${timestamp} (${origin}${hasStarted ? '' : ', never started'})`
+    }
+    default:
+      return contents satisfies never
+  }
 }

@@ -9,8 +9,9 @@ import { considerOthers } from '../../server/recovery/others.ts'
 import { replacingName } from '../../server/storage/directory/judge-directory.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import type { AskNodes } from '../environment.ts'
+import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
-import { type Replacement, replacing, whatIsKept } from './holding.ts'
+import { answerIfRepeated, type Replacement, replacing, whatIsKept } from './holding.ts'
 import { carryOut, nextSteps, refusedFor } from './new-cluster.ts'
 import { describePlan, type ReadPlan, readPlan, type UntilSettings } from './until.ts'
 
@@ -21,11 +22,14 @@ export interface RestoreSettings extends UntilSettings {
   readonly paused?: boolean
   /** Whether the data directory may hold a node, whose files are then kept in an old directory. */
   readonly replace?: boolean
+  /** Name of that old directory. */
+  readonly keepAs?: string | undefined
   readonly askNodes: AskNodes
 }
 
-export function restore(config: DirectoryConfig, path: string, settings: RestoreSettings): Promise<Printed> {
+export async function restore(config: DirectoryConfig, path: string, settings: RestoreSettings): Promise<Printed> {
   const { dataDir, nodeId: name, peerAddress } = config
+  if (settings.keepAs !== undefined && !settings.replace) throw usageError('--keep-as needs --replace')
   const run = async (replacement: Replacement | null) => {
     if (peerAddress === null) {
       const advice = 'set MEMBERS, or set PEER_LISTEN to the address where other nodes can dial this one'
@@ -36,7 +40,8 @@ export function restore(config: DirectoryConfig, path: string, settings: Restore
   }
   // A dry run leaves the directory to its node. But no node runs after an interrupted command, which is rolled back.
   const isHeld = settings.replace && (!settings.dryRun || existsSync(`${dataDir}/${replacingName}`))
-  return isHeld ? replacing(dataDir, settings.warn, run) : run(null)
+  const named = { ...settings, command: 'restore' } as const
+  return isHeld ? await replacing(dataDir, named, run) : ((await answerIfRepeated(dataDir, named)) ?? (await run(null)))
 }
 
 async function restoreWith(

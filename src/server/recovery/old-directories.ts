@@ -15,8 +15,16 @@ export async function oldDirectoriesIn(disk: ReadOnlyDisk, directory: string): P
 /** The name sorts after all others, even if the clock has gone back. */
 export async function nextOldName(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<string> {
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
-  const newestMs = Date.parse(newest.replace(oldDirectoryPattern, '$1-$2-$3T$4:$5:$6Z')) || 0
-  return `old-${new Date(Math.max(unixMs, newestMs + 1000)).toISOString().replace(/[-:]|\.\d+/g, '')}`
+  return oldNameAt(Math.max(unixMs, timeOfOldName(newest) + 1000))
+}
+
+export function oldNameAt(unixMs: number): string {
+  return `old-${new Date(unixMs).toISOString().replace(/[-:]|\.\d+/g, '')}`
+}
+
+/** 0 when the name has no time. */
+export function timeOfOldName(name: string): number {
+  return Date.parse(name.replace(oldDirectoryPattern, '$1-$2-$3T$4:$5:$6Z')) || 0
 }
 
 /**

@@ -113,6 +113,13 @@ export async function isUndone({ disk, directory }: HeldDirectory): Promise<bool
   return old === null || (await isUnused(disk, `${directory}/${old}`))
 }
 
+/** Whether the last replacement has put this old directory back, or was rolled back before it had filled it. */
+export async function isPutBack(held: HeldDirectory, old: string): Promise<boolean> {
+  if (!(await held.disk.list(held.directory)).includes(undoneName)) return false
+  const { from, to } = await readMarker(held, undoneName)
+  return old === (from === newFilesName ? to : from)
+}
+
 /** Names of the files that a replacement would move. */
 export async function filesOfNode(disk: Disk, directory: string): Promise<string[]> {
   return (await disk.list(directory)).filter((name) => {
@@ -179,9 +186,9 @@ function writeMarker({ disk, directory, mayGoOn }: HeldDirectory, marker: Marker
   return createDurably(disk, directory, replacingName, (file) => file.write(Buffer.from(JSON.stringify(marker)), 0))
 }
 
-async function readMarker({ disk, directory, mayGoOn }: HeldDirectory): Promise<Marker> {
+async function readMarker({ disk, directory, mayGoOn }: HeldDirectory, name = replacingName): Promise<Marker> {
   mayGoOn()
-  const path = `${directory}/${replacingName}`
+  const path = `${directory}/${name}`
   const { from, to, areOldFilesOut } = fieldsOf<Marker>(parseJson(String(await readWhole(disk, path))))
   const isOld = (name: unknown): name is string => typeof name === 'string' && isOldDirectoryName(name)
   if ((from === newFilesName || isOld(from)) && isOld(to) && typeof areOldFilesOut === 'boolean')

@@ -87,6 +87,7 @@ test('a refused command moves no file', async () => {
   assert.match((await run(n1, 'restore', backups, '--replace', '--until', '2100-01-01 10:00Z')).stderr, /the future/)
   assert.match((await run(n1, 'recover', n1.dataDir, '--replace')).stdout, /Nothing was changed/)
   assert.match((await run(n1, 'recover', n1.dataDir, '--accept-loss')).stderr, /either a new data directory or/)
+  assert.match((await run(n1, 'restore', backup, '--keep-as', 'old-20510101T000000Z')).stderr, /needs --replace/)
   assert.match((await run(n1, 'reset', '--undo')).stderr, /has no old files/)
   assert.match((await run({ ...n1, env: {} }, 'reset')).stderr, /add --instance NAME/)
   assert.deepEqual(await namesOf(n1), names)
@@ -135,4 +136,47 @@ test('each further restore finds the log that holds its time', async () => {
   await succeeds(n1, 'reset', '--undo', first.oldDirectory)
   await succeeds(n1, 'recover', n1.dataDir, '--replace', '--accept-loss')
   await startsWith('wrong(?! again)', n1)
+})
+
+test('a repeat with the same name keeps the new writes, and that name undoes the restore on every node', async () => {
+  await succeeds(n2, 'reset')
+  await startsWith('wrong', n2)
+  await writeHistory('wanted', 'regretted')
+  const name = 'old-20510101T000000Z'
+  const restoring = ['restore', backups, '--replace', '--until', String(times.get('wanted')), '--keep-as']
+  for (const wrong of ['yesterday', 'old-20510231T000000Z', 'old-20200101T000000Z'])
+    assert.match((await run(n1, ...restoring, wrong)).stderr, /Nothing was changed. Give a new name/)
+  for (const value of ['wanted', 'since']) {
+    for (const more of [['--dry-run'], []]) await succeeds(n1, ...restoring, name, ...more)
+    assert.equal((await succeeds(n2, 'reset', '--keep-as', name)).oldDirectory, join(n2.dataDir, name))
+    await startsWith(value, n1, n2)
+    await call(n1, { method: 'PUT', body: 'since' })
+    assert.match((await run(n1, 'reset', '--list')).stdout, /current files +in use/)
+    await stop()
+  }
+  assert.match((await run(n1, 'reset', '--keep-as', name)).stderr, /another command has used that name/)
+  assert.match((await run(n2, ...restoring, name)).stderr, /another command has used that name/)
+
+  const [restored, old] = (await succeeds(n1, 'reset', '--list')).directories
+  assert.equal(old.name, name)
+  assert.ok(old.timestamp > String(times.get('regretted')) && old.last.index < restored.after)
+  for (const node of [n1, n2]) {
+    assert.match((await succeeds(node, 'reset', '--undo', name)).stderr, /^Undoing .* lowers fencing tokens/)
+    assert.equal((await succeeds(node, 'reset', '--undo', name)).from, null)
+  }
+  assert.deepEqual((await succeeds(n1, 'reset', '--list')).directories[0], { ...old, name: null })
+  assert.equal((await run(n1, 'reset', '--undo', 'old-20510101T000009Z')).exitCode, 65)
+
+  const { after } = await succeeds(n1, 'recover', n1.dataDir, '--replace', '--accept-loss')
+  assert.ok(after.index > restored.last.index)
+  await succeeds(n2, 'reset')
+  await startsWith('regretted', n1, n2)
+})
+
+test('the list names a damaged old directory and an empty one, beside the others', async () => {
+  await stop()
+  const { oldDirectory } = await succeeds(n2, 'reset')
+  await writeFile(join(oldDirectory, 'metafile'), 'damaged')
+  const { stdout } = await run(n2, 'reset', '--list')
+  assert.match(stdout, /current files +no data\n +old-\w+ +cannot be read: .*metafile.*\n +old-\w+ +through entry/)
 })

@@ -1,0 +1,42 @@
+// `--keep-as` names the old directory of a command, so that one name undoes a restore on every machine.
+//
+// A command runs only once with each name. A restored node accepts writes at once. If its runbook is interrupted and
+// pasted again, a second restore would lose those writes.
+
+import { exitCodes, FatalError } from '../base/errors.ts'
+import { isOldDirectoryName, replacingName } from '../storage/directory/judge-directory.ts'
+import { type ReadOnlyDisk, unlessMissing } from '../storage/disk/disk.ts'
+import { metafileName, readMetafile } from '../storage/small-files/metafile.ts'
+import { nextOldName, oldDirectoriesIn, oldNameAt, timeOfOldName } from './old-directories.ts'
+
+export type ReplacingCommand = 'restore' | 'recover' | 'reset'
+
+export interface NamedCommand {
+  readonly command: ReplacingCommand
+  /** Name of the old directory for the current files. */
+  readonly name: string
+  readonly unixMs: number
+}
+
+/** Whether the current files are the result of this command. Rejects with FatalError when it cannot use the name. */
+export async function hasRun(disk: ReadOnlyDisk, directory: string, named: NamedCommand): Promise<boolean> {
+  const { command, name, unixMs } = named
+  const refusal = (problem: string, example: string) => {
+    const message = `Cannot keep the files as ${name}: ${problem}. Nothing was changed. Give a new name, such as ${example}.`
+    return new FatalError(exitCodes.dataError, message)
+  }
+  if (!isOldDirectoryName(name) || oldNameAt(timeOfOldName(name)) !== name)
+    throw refusal('the name must be "old-" and a time in UTC', oldNameAt(unixMs))
+  const names = (await disk.list(directory).catch(unlessMissing)) ?? []
+  // An interrupted command has no result.
+  if (names.length === 0 || names.includes(replacingName)) return false
+  const [newest = ''] = await oldDirectoriesIn(disk, directory)
+  if (name > newest) return false
+  const example = await nextOldName(disk, directory, unixMs)
+  // The order of the names says which files an undo puts back, and which log a restore continues.
+  if (name < newest) throw refusal(`${directory} already has the later ${newest}`, example)
+  const hasBegunCluster =
+    names.includes(metafileName) && (await readMetafile(disk, directory)).identity.joinedIndex === 0
+  if (hasBegunCluster === (command === 'reset')) throw refusal('another command has used that name', example)
+  return true
+}
