@@ -40,16 +40,24 @@ Commands that stop the node, replace its data, and start it:
       first, and run this on one machine only. --until goes back to a time or a
       log index, and --paused pauses queues and schedules. `raft-sidecar restore
       --help` explains the options.
-  NAME --recover [--accept-loss]
+  NAME --restore ... --dry-run
+      Only check the restore, and say what it would lose. This neither stops nor
+      starts the node.
+  NAME --recover [--accept-loss] [--without INDEX,...]
       Begin a new cluster with the data of this node, when the majority is lost
-      permanently. Run this on one machine only. First read
-      `raft-sidecar recover --help`.
+      permanently. --without leaves out entries that crash the store. Run this
+      on one machine only. First read `raft-sidecar recover --help`.
   NAME --rejoin
       Empty this node, so that it joins again. Run this on each other machine
       after --restore or --recover.
+  --keep-as OLD
+      Name the folder in which --restore, --recover or --rejoin keeps the files,
+      such as old-20300101T140500Z. With the same name, a repeated command only
+      restarts the node.
   NAME --undo [OLD]
       Put back the files that --restore, --recover or --rejoin has replaced. OLD
-      is the folder that holds them.
+      is the folder that holds them. This lowers fencing tokens. To keep them
+      rising, follow "Undo a restore" in the manual instead.
 
 Settings:
   MEMBERS=n1=HOST:PORT,...  JOIN=HOST:PORT
@@ -684,27 +692,31 @@ restart() { # NAME
   esac
 }
 
+# These commands load the whole store, so they need the heap of the service.
+with_heap() { # COMMAND [ARGUMENT ...]
+  heap=$({ systemctl show --property Environment --value "raft-sidecar@$name" && saved_value NODE_OPTIONS; } |
+    grep -Eo -- '--max[-_]old[-_]space[-_]size=[0-9]+' | tail -n 1)
+  action=$1
+  shift
+  set -- "$action" --instance "$name" "$@"
+  if [ -n "$launcher" ]; then set -- "$launcher" "$@"; else set -- "$node" "$program" "$@"; fi
+  NODE_OPTIONS=$heap "$@"
+}
+
 # Runs a command of raft-sidecar while the service is stopped. If it fails, the service runs only if it ran before.
 while_stopped() { # COMMAND [ARGUMENT ...]
   before=$(systemctl is-active "raft-sidecar@$name" || true)
   # An application that restarts would cancel an ordinary stop.
   systemctl stop --job-mode=replace-irreversibly "raft-sidecar@$name"
   code=0
-  action=$1
-  shift
-  # These commands load the whole store, so they need the heap of the service.
-  heap=$({ systemctl show --property Environment --value "raft-sidecar@$name" && saved_value NODE_OPTIONS; } |
-    grep -Eo -- '--max[-_]old[-_]space[-_]size=[0-9]+' | tail -n 1)
-  set -- "$action" --instance "$name" "$@"
-  if [ -n "$launcher" ]; then set -- "$launcher" "$@"; else set -- "$node" "$program" "$@"; fi
-  NODE_OPTIONS=$heap "$@" || code=$?
+  with_heap "$@" || code=$?
   if [ "$code" != 0 ]; then
     case $before in active | activating) start "$name" ;; esac
     exit "$code"
   fi
   start "$name"
   echo "Started raft-sidecar@$name."
-  [ "$action" = reset ] || echo "To reset and start each other node, run there: raft-sidecar-install $name --rejoin"
+  [ "$1" = reset ] || echo "To reset and start each other node, run there: raft-sidecar-install $name --rejoin"
 }
 
 restore() { # [ARGUMENT ...]
@@ -712,17 +724,19 @@ restore() { # [ARGUMENT ...]
   default=$(find "$backups/" -maxdepth 1 -name '*.snapshot' 2>/dev/null | sort | tail -n 1)
   given=
   previous=
+  how=while_stopped
   for argument; do
     case $argument in
       --until | --until=*) default=$backups ;;
+      --dry-run) how=with_heap ;;
       -*) ;;
-      *) case $previous in --until | --log) ;; *) given=yes ;; esac ;;
+      *) case $previous in --until | --log | --keep-as) ;; *) given=yes ;; esac ;;
     esac
     previous=$argument
   done
   [ -n "$given$default" ] || fail "Cannot restore: $backups has no backup. Give the path of one after --restore"
   [ -n "$given" ] || set -- "$default" "$@"
-  while_stopped restore --replace "$@"
+  "$how" restore --replace "$@"
 }
 
 replace_data() { # NAME FORM [ARGUMENT ...]

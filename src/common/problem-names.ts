@@ -43,7 +43,8 @@ export const problemNames = [
    *
    * 1. On **every** node of the side that you give up, do steps 1 to 3 above. Leave these nodes stopped.
    * 2. [Recover](../operate/backups.md#recover-from-the-loss-of-a-majority) from a node of the side that you keep, and
-   *    wait until it accepts writes. With a listener, [correct its position](#after-a-restore-or-a-recovery).
+   *    wait until it accepts writes. With a listener, follow
+   *    [its steps](../webhooks/listeners.md#after-a-restore-or-a-recovery).
    * 3. Start the stopped nodes and their applications. They join the recovered cluster.
    */
   'history-forked',
@@ -438,18 +439,8 @@ export const problemNames = [
    * Delivery also stops if the log no longer has the commands after the listener's saved position. Move its database
    * away, and copy the database of a working instance. Delivery then continues from the position in that copy.
    *
-   * ### After a restore or a recovery
-   *
-   * The new cluster has other indexes, so a listener that saves its position stops. Back up the listeners' databases
-   * first, because the cluster's backups do not hold them. Correct the position **only on the machine on which you ran
-   * `restore` or `recover`**:
-   *
-   * - After `recover`, propose a command. `status` on that machine then tells you which position to set.
-   * - Otherwise, decide which database you want to keep. Set its position to `listener.position` of `raft-sidecar
-   *   status --json`, and its timestamp to null.
-   *
-   * Then copy that database to the other machines, which could otherwise apply commands twice. Stop their listeners
-   * while you replace their databases.
+   * After a restore or a recovery, follow
+   * [the steps for listeners](../webhooks/listeners.md#after-a-restore-or-a-recovery).
    */
   'listener-failing',
   /**

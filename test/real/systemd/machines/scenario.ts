@@ -11,14 +11,20 @@ import { until } from '../../../../scripts/harness/until.ts'
 import { newestVersion } from '../../../../src/common/cluster-version.ts'
 import { version } from '../../../../src/common/package.ts'
 import type { Member, Status } from '../../../../src/js/client/client.ts'
-import { beginningAfter } from '../../../../src/server/founding/beginning.ts'
-import type { ApplicationState } from '../../../tools/cluster/application/main.ts'
 import { checkApplicationWrites, checkClosed, checkOpen, tokenOf } from './access.ts'
 import { letExpire, untilReported } from './certificates.ts'
 import { Clients } from './clients.ts'
 import { checkCompose, checkStatefulSet } from './containers.ts'
 import { checkDeployments, programOf } from './deployments.ts'
 import { checkDisks } from './disks.ts'
+import {
+  appliedBy,
+  checkInterruptedRestores,
+  checkRestores,
+  checkUndo,
+  firstIndex,
+  type Running,
+} from './going-back.ts'
 import { checkSignedListener } from './listener.ts'
 import { Machine, type Site } from './machine.ts'
 import { checkMistakes } from './mistakes.ts'
@@ -355,58 +361,23 @@ class Scenario {
     await this.#settled()
   }
 
-  /** Goes back to a time while clients write, then to a later time, and at last undoes both. */
-  async #goBack([future = '', commands = '', startAgain = '']: readonly string[]): Promise<void> {
-    const [n1] = this.#members as [Machine]
-    const moment = async () => {
-      await this.#clients.write(10)
-      const before = new Set(this.#clients.acknowledged.keys())
-      await this.#clients.write(2)
-      const time = new Date().toISOString()
-      // Writes that are in progress may fall on either side.
-      await this.#clients.write(3)
-      return { time, before, possible: new Set(this.#clients.acknowledged.keys()) }
-    }
-    await n1.sh('systemctl start raft-sidecar-backup@orders')
-    const [early, late] = [await moment(), await moment()]
+  /** The cluster as the runbooks for going back need it. */
+  get #running(): Running {
+    const settled = () => this.#settled()
+    return { operator: this.#operator, members: this.#members, clients: this.#clients, settled }
+  }
 
-    await assert.rejects(
-      this.#operator.paste(`ssh -n root@n1 raft-sidecar-install $name --restore`),
-      /Nothing was changed/,
-    )
-    await n1.sh('systemctl is-active raft-sidecar@orders')
-    await assert.rejects(this.#operator.paste(`${future.replace('2030', '2050')}\n${commands}`), /Cannot go back/)
-    for (const machine of this.#members)
-      assert.equal(await machine.sh('systemctl is-active raft-sidecar@orders || true'), 'inactive')
-    await this.#operator.paste(startAgain)
+  /** Pastes "Back up", and finds a new copy from every machine on the backup host. */
+  async #backUp(): Promise<void> {
+    const [, , , host] = this.#machines as [Machine, Machine, Machine, Machine]
+    const begun = new Date().toISOString().replaceAll(':', '-')
+    await this.#operator.paste((this.#runbooks.get('Back up') ?? []).join('\n'))
     await this.#settled()
-
-    const original = [...this.#clients.acknowledged.keys()]
-    for (const { time, before, possible } of [early, late]) {
-      const first = firstIndex()
-      await this.#operator.paste(`until=${time}\n${commands}`)
-      this.#clients.forget((key, index) => index < first && !before.has(key))
-      await this.#settled()
-      for (const machine of this.#members) {
-        const applied = await appliedBy(machine)
-        const wrong = original.filter((key) => (applied.has(key) ? !possible.has(key) : before.has(key)))
-        assert.deepEqual(wrong, [], `${machine.name} has exactly the writes before ${time}`)
-      }
+    // An hourly backup may have run before.
+    for (const { name } of this.#members) {
+      const newest = await host.sh(`ls /var/backups/${name}/orders | tail -n 1`)
+      assert.ok(newest > begun && /^\d\S+\.snapshot$/.test(newest), `the newest copy of ${name} is ${newest}`)
     }
-
-    await this.#operator.paste('each "systemctl stop application@$name raft-sidecar@$name"')
-    this.#clients.forget(() => true)
-    for (const machine of this.#members) {
-      const oldest = await machine.sh('ls -d /var/lib/private/raft-sidecar/orders/old-* | head -n 1')
-      await machine.sh(`raft-sidecar-install orders --undo ${oldest} && rm -r /var/lib/private/orders/*`)
-    }
-    await this.#operator.paste('each "systemctl start application@$name"')
-    await this.#settled()
-    const applied = await appliedBy(n1)
-    assert.ok(
-      original.every((key) => applied.has(key)),
-      'the undo has brought every write back',
-    )
   }
 
   /** Every node runs with a new certificate afterwards. */
@@ -437,9 +408,9 @@ class Scenario {
 
   /** The runbooks, and what may happen between them. */
   #steps(): Readonly<Record<string, (...blocks: string[]) => Promise<void>>> {
-    const [n1, n2, n3, n4, n5] = this.#machines as [Machine, Machine, Machine, Machine, Machine]
+    const [n1, n2, n3, , n5] = this.#machines as [Machine, Machine, Machine, Machine, Machine]
     const [install = ''] = this.#runbooks.get('Install') ?? []
-    const [backUp = ''] = this.#runbooks.get('Back up') ?? []
+    const restore = this.#runbooks.get('Restore a backup') ?? []
     return {
       'Five commands': () => this.#onEmptyMachines([n1, n2, n3], checkFiveCommands),
       'The archive': () => this.#onEmptyMachines([n1], checkArchive),
@@ -520,27 +491,22 @@ class Scenario {
         await this.#replace(n3)
         await this.#operator.paste(install)
         await this.#settled()
+        await this.#backUp()
       },
-      'Back up': async (program = '', commands = '') => {
-        const begun = new Date().toISOString().replaceAll(':', '-')
-        await this.#operator.paste(`${program}\n${commands}`)
-        await this.#settled()
-        // An hourly backup may have run before.
-        for (const { name } of this.#members) {
-          const newest = await n4.sh(`ls /var/backups/${name}/orders | tail -n 1`)
-          assert.ok(newest > begun && /^\d\S+\.snapshot$/.test(newest), `the newest copy of ${name} is ${newest}`)
-        }
-      },
-      'Restore a backup': (...blocks) => this.#goBack(blocks),
+      'Back up': () => this.#backUp(),
+      'Restore a backup': (...blocks) => checkRestores(this.#running, blocks),
+      'An interrupted restore': () => checkInterruptedRestores(this.#running, restore),
+      'Undo a restore': (...undo) => checkUndo(this.#running, { restore, undo }),
       'Begin again on new machines': async (commands = '') => {
         const inBackup = new Map(this.#clients.acknowledged)
-        await this.#operator.paste(backUp)
+        await this.#backUp()
         await this.#replace(n1, n2, n3)
         const first = firstIndex()
         await this.#operator.paste(commands)
         await this.#operator.paste(install)
         this.#clients.forget((key, index) => index < first && !inBackup.has(key))
         await this.#settled()
+        await this.#backUp()
       },
       'Recover from the loss of a majority': async (commands = '') => {
         const survives = await appliedBy(n1)
@@ -635,15 +601,4 @@ class Scenario {
       await checkApplicationWrites(machine)
     }
   }
-}
-
-/** A new cluster, which `restore` or `recover` begins from now on, has only higher indexes. */
-function firstIndex(): number {
-  return beginningAfter({ index: 0, term: 0 }, Date.now()).index
-}
-
-/** Keys of the writes that the application of a machine has applied. */
-async function appliedBy({ address }: Machine): Promise<ReadonlySet<string>> {
-  const { effects } = (await (await fetch(`http://${address}:8080/state`)).json()) as ApplicationState
-  return new Set(effects.map(({ write }) => write.key))
 }
