@@ -278,7 +278,7 @@ test('a seed always draws the same rounds, which hold every fault and never two 
   for (const round of rounds) assert(round.filter(({ fault }) => /disks|members/.test(fault.group)).length <= 1)
 })
 
-test('a plan with each fault once ends, and gives each lasting fault a round of its own', () => {
+test('a plan with each fault once ends, and gives each lasting fault, restore and recovery a round of its own', () => {
   const rounds = [...roundsOf(1, allFaults, true)].map(({ faults }) => faults.map(({ fault }) => fault))
   assert.deepEqual(
     rounds
@@ -287,7 +287,8 @@ test('a plan with each fault once ends, and gives each lasting fault a round of 
       .sort(),
     allFaults.map(({ name }) => name).sort(),
   )
-  for (const round of rounds) if (round.some(({ isLasting }) => isLasting)) assert.equal(round.length, 1)
+  for (const round of rounds)
+    if (round.some(({ isLasting, isAlone }) => isLasting || isAlone)) assert.equal(round.length, 1)
 })
 
 test('the page of a violation shows its operations, the logs and the command, all as text', () => {

@@ -9,6 +9,7 @@ import type { Fault } from './faults/fault.ts'
 import { goingBackFaults } from './faults/going-back.ts'
 import { memberFaults, upgrade } from './faults/members.ts'
 import { networkFaults } from './faults/network.ts'
+import { newClusterFaults } from './faults/new-clusters.ts'
 import { operatorActions } from './faults/operators.ts'
 import { noWorkers, processFaults } from './faults/processes.ts'
 import type { Receiver } from './programs/settings.ts'
@@ -23,6 +24,7 @@ export const allFaults: readonly Fault[] = [
   ...applicationFaults,
   ...memberFaults,
   upgrade,
+  ...newClusterFaults,
   ...operatorActions,
 ]
 
@@ -80,7 +82,7 @@ export function* roundsOf(seed: number, faults: readonly Fault[], isOnce = false
 
 /** Two faults do not change the same thing, and at most one of them destroys data. */
 function mix(a: Fault, b: Fault): boolean {
-  if (a.isLasting || b.isLasting) return false
+  if (a.isLasting || b.isLasting || a.isAlone || b.isAlone) return false
   // An operator changes the applications, and waits for the members that were there at the beginning.
   const groups = [a.group, b.group]
   if (groups.includes('operators') && (groups.includes('members') || groups.includes('applications'))) return false

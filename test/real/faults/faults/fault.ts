@@ -31,6 +31,8 @@ export interface Fault {
   readonly receivers?: readonly Receiver[]
   /** It lasts until the status must show it. It has a round of its own, so that no other fault supplies the problem. */
   readonly isLasting?: true
+  /** It stops every node, and needs all their data afterwards. It has a round of its own, too. */
+  readonly isAlone?: true
   run(scene: Scene): Promise<void>
 }
 

@@ -109,7 +109,12 @@ export class Cluster {
     }
     const statuses = await this.observe()
     const diagnoses = this.members.map(({ id }, i) => `\n${id}: ${statuses[i]?.diagnosis ?? 'no answer'}`).join('')
-    this.history.record('stuck', '', { what: `Waited ${boundMs / 1000} s for ${what}.${failure}${diagnoses}` })
+    this.giveUp(`Waited ${boundMs / 1000} s for ${what}.${failure}${diagnoses}`)
+  }
+
+  /** Ends the run, because the cluster has not done what it should. */
+  giveUp(what: string): never {
+    this.history.record('stuck', '', { what })
     throw new StuckError(what)
   }
 

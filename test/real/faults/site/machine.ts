@@ -1,10 +1,13 @@
 // One machine: a network namespace, a disk, a wall clock, a sidecar, an application and a worker.
 
+import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { compiledPath } from '../../../../scripts/build/compile.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import type { LoopDisk } from '../../../tools/storage/disk/loop-device.ts'
@@ -131,6 +134,21 @@ export class Machine implements Host {
   /** Its application must not run. */
   async loseState(): Promise<void> {
     await rm(this.#statePath, { force: true })
+  }
+
+  /** Runs a command of the command line with the settings of the sidecar. Resolves with its exit code and output. */
+  async command(...words: readonly string[]): Promise<{ readonly exitCode: number | null; readonly stdout: string }> {
+    const { network, log } = this.#site
+    const [program, ...argv] = network.on(this, [process.execPath, this.program, ...words])
+    const env = { PATH: process.env.PATH ?? '', ...this.#sidecarSettings() }
+    const child = spawn(program, argv, { env, cwd: '/', stdio: ['ignore', 'pipe', 'pipe'] })
+    const [stdout, stderr, [exitCode]] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'exit'),
+    ])
+    for (const line of `${words.join(' ')}\n${stderr}${stdout}`.trimEnd().split('\n')) log(this.id, 'operator', line)
+    return { exitCode, stdout }
   }
 
   /** The application is honest again after a restart. */
