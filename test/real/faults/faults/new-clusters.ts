@@ -18,14 +18,18 @@ const options = { timeoutMs: 5000 }
  * only the operator's mistake and what the cluster has done automatically since.
  */
 async function restore({ cluster, drawn, number, tell, last }: Scene): Promise<void> {
-  const [first] = drawn
   const backup = join(tmpdir(), `${number}.snapshot`)
-  tell(`${first.id} goes back to the entry before a mistake, and the others join it`)
+  const backUp = (maxAge: string) =>
+    cluster.ask('a backup', async (machine) => {
+      await rm(backup, { force: true })
+      const { exitCode } = await machine.command('snapshot', backup, '--max-age', maxAge, '--api', machine.apiUrl)
+      if (exitCode !== 0) throw new Error(`The backup has ended with exit code ${exitCode}`)
+    })
+  tell('one member goes back to the entry before a mistake, and the others join it')
   await Promise.all(drawn.map((machine) => cluster.untilReady(machine)))
-  await cluster.until(`a backup of ${first.id}`, async () => {
-    await rm(backup, { force: true })
-    return (await first.command('snapshot', backup, '--api', first.apiUrl)).exitCode === 0
-  })
+  // The nodes keep their past log only once they know of regular backups. So the first backup may have none after it.
+  await backUp('3h')
+  await backUp('3h')
   await last(0.3)
   const clients = drawn.flatMap(({ application, worker }) => [application, worker])
   await Promise.all(clients.map((client) => client.stop()))
@@ -34,16 +38,20 @@ async function restore({ cluster, drawn, number, tell, last }: Scene): Promise<v
   const { modifiedIndex: point } = await set(`right ${number}`)
   await set('wrong')
   const words = ['restore', backup, '--replace', '--until', String(point)]
-  await cluster.until(
-    'the check of the restore',
-    async () => (await first.command(...words, '--dry-run')).exitCode === 0,
-  )
+  // The log of a member that has needed a snapshot does not continue the backup.
+  const first = await cluster.ask('the check of the restore', async (machine) => {
+    const { exitCode } = await machine.command(...words, '--dry-run')
+    if (exitCode !== 0) throw new Error(`The check has ended with exit code ${exitCode} on ${machine.id}`)
+    return machine
+  })
   await Promise.all(drawn.map(({ sidecar }) => sidecar.stop('SIGTERM')))
   await succeed(cluster, first, ...words)
   for (const client of clients) client.start()
   await joinAgain(cluster, first)
   const item = await cluster.ask('the restored key', ({ client }) => client.kv.get(key, options))
   if (item?.value !== `right ${number}`) cluster.giveUp(`After the restore, the key has the value ${item?.value}`)
+  // Otherwise a jump of the clocks would make the next backup overdue.
+  await backUp('none')
   await rm(backup)
 }
 
