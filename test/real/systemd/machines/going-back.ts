@@ -96,7 +96,7 @@ export async function checkUndo(running: Running, blocks: { readonly restore: Bl
   async function checkBack(original: ReadonlyMap<string, number>): Promise<void> {
     clients.forget(() => true)
     for (const [key, index] of original) clients.acknowledged.set(key, index)
-    await operator.paste('each "systemctl start application@$name"')
+    await operator.paste('each "rm -r /var/lib/private/$name/* && systemctl start application@$name"')
     await running.settled()
   }
 
@@ -113,7 +113,7 @@ export async function checkUndo(running: Running, blocks: { readonly restore: Bl
 
   const once = await restoreByMistake(1)
   await operator.paste(`${once.variables}
-    each "systemctl stop raft-sidecar@$name" && each "raft-sidecar-install $name --undo $old && rm -r /var/lib/private/$name/*"`)
+    each "systemctl stop raft-sidecar@$name" && each "raft-sidecar-install $name --undo $old"`)
   await checkBack(once.original)
 }
 
