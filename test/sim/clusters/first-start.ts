@@ -11,7 +11,7 @@ import type { Configuration } from '../../../src/server/raft/configuration.ts'
 import { prepareLog, type WantedIdentity } from '../../../src/server/storage/directory/open-directory.ts'
 import type { Disk } from '../../../src/server/storage/disk/disk.ts'
 import type { Identity } from '../../../src/server/storage/small-files/metafile.ts'
-import { NewcomerFile } from '../../../src/server/storage/small-files/newcomer-file.ts'
+import { joinOnlyName, NewcomerFile } from '../../../src/server/storage/small-files/newcomer-file.ts'
 import type { Owner, World } from '../world/world.ts'
 import { clusterName, segmentBytes } from './machine.ts'
 import { randomId } from './random-id.ts'
@@ -57,6 +57,7 @@ export class FirstStart {
       incarnation: newcomer.incarnation,
       showTo: (founder) => newcomer.showTo(founder, randomId(random)),
       members,
+      wasReset: (await disk.list(directory)).includes(joinOnlyName),
       join: async () => [],
       ask: async (address, wantsToJoin, incarnation) => {
         const introduction = { cluster, name, incarnation, peerAddress: place.address, wantsToJoin }

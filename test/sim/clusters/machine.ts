@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { newestVersion } from '../../../src/common/cluster-version.ts'
 import { exitCodes, FatalError, messageOf } from '../../../src/server/base/errors.ts'
 import { ApplicationDelivery } from '../../../src/server/delivery/delivery.ts'
+import { ListenerDelivery, type ListenerHook } from '../../../src/server/delivery/listener/listener.ts'
 import { CursorSaver } from '../../../src/server/delivery/shared/cursor.ts'
 import { answerAsMember } from '../../../src/server/founding/member.ts'
 import { createNode, type RaftNode } from '../../../src/server/node/node.ts'
@@ -15,6 +16,7 @@ import { beginningOf, isFounded, type WantedIdentity } from '../../../src/server
 import { encodeEntry } from '../../../src/server/storage/log/record.ts'
 import { Cursor } from '../../../src/server/storage/small-files/cursor.ts'
 import { KnownPeersFile } from '../../../src/server/storage/small-files/known-peers.ts'
+import { openListenerFile } from '../../../src/server/storage/small-files/listener-file.ts'
 import { PastFile } from '../../../src/server/storage/small-files/past-file.ts'
 import { ResultsFile } from '../../../src/server/storage/small-files/results-file.ts'
 import { type DurableStorage, openStorage } from '../../../src/server/storage/storage.ts'
@@ -38,6 +40,10 @@ export interface Surroundings {
   readonly wires: Wires
   readonly truth: Truth
   readonly hasApplications: boolean
+  /** Default: a snapshot after 50 entries, and a log of 20. */
+  readonly compaction?: { readonly threshold: number; readonly maxLogEntries: number }
+  /** Whether the history has made the node exit with this error. */
+  readonly isOnPurpose?: (error: unknown) => boolean
 }
 
 export const clusterName = 'simulated'
@@ -67,6 +73,9 @@ export class Machine {
   readonly nodeId: string
   readonly disk: SimDisk
   readonly database: Database | null
+  /** What the node delivers to. At most one of them is set. */
+  hooks: Pick<Database, 'hooksFor'> | null
+  listener: { hookFor(owner: Owner): ListenerHook } | null = null
   address: string
   /** The machines that its operator names in MEMBERS. */
   means: readonly Machine[] = []
@@ -106,6 +115,7 @@ export class Machine {
     // Real clocks differ a little. Two clusters that are founded together therefore begin at different indexes.
     this.#clock.wallOffsetMs = todayMs - epochMs + world.random(`offset ${this.name}`).between(0, 1000)
     this.database = hasApplications ? new Database(world) : null
+    this.hooks = this.database
   }
 
   get isRunning(): boolean {
@@ -117,7 +127,7 @@ export class Machine {
   }
 
   /** What delivery says about the application. Null while there is nothing to say. */
-  get delivery(): Pick<ApplicationDelivery, 'appliedIndex' | 'blocked'> | null {
+  get delivery(): Pick<ApplicationDelivery, 'answerTo' | 'appliedIndex' | 'blocked'> | null {
     return this.node === null ? null : (this.#life?.delivery ?? null)
   }
 
@@ -259,6 +269,7 @@ export class Machine {
     if (!life.owner.isAlive) return
     this.#end(`exits: ${messageOf(error)}`)
     this.disk.processCrashed()
+    if (this.#around.isOnPurpose?.(error)) return
     // No fault of these histories damages a disk.
     if (!(error instanceof FatalError) || error.exitCode === exitCodes.software || error instanceof DamageError) {
       const cause = error instanceof Error ? (error.cause ?? error) : error
@@ -271,7 +282,7 @@ export class Machine {
 
   async #start(life: Life): Promise<void> {
     const { owner, clock, members } = life
-    const { world, wires, truth } = this.#around
+    const { world, wires, truth, compaction = { threshold: 50, maxLogEntries: 20 } } = this.#around
     const { nodeId, name: machine, address, directory } = this
     const disk = this.disk.of(owner)
     const random = () => this.#random.next()
@@ -307,7 +318,8 @@ export class Machine {
       queueMicrotask(() => owner.isAlive && disks?.branches.commits(machine, node.commitIndex, node.currentTerm))
     }
     firstStart?.announce(storage.identity)
-    if (this.database !== null) life.delivery = await this.#deliveryTo(this.database, life, storage)
+    if (this.hooks !== null) life.delivery = await this.#deliveryTo(this.hooks, life, storage)
+    const listener = this.listener && (await this.#deliveryToListener(this.listener.hookFor(owner), life))
     const { identity } = storage
     const links = new Links({
       ...{
@@ -322,7 +334,7 @@ export class Machine {
       },
       identity: {
         ...{ id: identity.nodeId, cluster: clusterName, foundingDigest: identity.foundingDigest },
-        ...{ appUrl: null, hasApplication: this.database !== null },
+        ...{ appUrl: null, hasApplication: this.hooks !== null },
       },
       answer: answerAsMember(
         identity,
@@ -338,6 +350,7 @@ export class Machine {
       storage,
       transport: watchAlarms(links, (peer) => truth.alarmed(this.cluster, `${machine} refuses ${peer}`)),
       delivery: life.delivery,
+      listener,
       past:
         life.delivery && (await PastFile.open({ disk, directory, incarnation: identity.incarnation, warn: () => {} })),
       digest: digestOf,
@@ -367,9 +380,9 @@ export class Machine {
         bootWaitMs,
         ...{ leaseReads: false, maxClockDriftPpm: 500, replaceAfterMs: 30 * timing.electionTimeoutMaxMs },
         ...{ maxInFlightMessages: 64, maxMessageBytes: 65_536, maxUncommittedBytes: 1_000_000 },
-        ...{ maxCachedBytes: 1_000_000, maxLogEntries: 20 },
+        ...{ maxCachedBytes: 1_000_000, maxLogEntries: compaction.maxLogEntries },
       },
-      snapshots: { threshold: 50, bytesPerSecond: 100_000_000 },
+      snapshots: { threshold: compaction.threshold, bytesPerSecond: 100_000_000 },
       limits: {
         maxPendingProposals: 1000,
         maxPendingBytes: 1_000_000,
@@ -388,7 +401,25 @@ export class Machine {
     return randomId(() => this.#random.next())
   }
 
-  async #deliveryTo(database: Database, life: Life, storage: DurableStorage): Promise<ApplicationDelivery> {
+  async #deliveryToListener(hook: ListenerHook, life: Life): Promise<ListenerDelivery> {
+    return new ListenerDelivery({
+      hook,
+      place: await openListenerFile(this.disk.of(life.owner), this.directory),
+      gate: null,
+      clock: life.clock,
+      random: () => this.#random.next(),
+      maxBatchCommands,
+      maxBatchBytes: 100_000,
+      logger: { info: () => {}, warn: () => {} },
+      onFatal: (error) => this.#died(life, error),
+    })
+  }
+
+  async #deliveryTo(
+    database: Pick<Database, 'hooksFor'>,
+    life: Life,
+    storage: DurableStorage,
+  ): Promise<ApplicationDelivery> {
     const { clock, owner } = life
     const { directory } = this
     const disk = this.disk.of(owner)

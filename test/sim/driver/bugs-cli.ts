@@ -57,6 +57,7 @@ type Prey = Omit<PlantedBug, 'name' | 'directed'>
 /** The cheapest full seeds that reach the bug, or those of the whole stack. */
 function groundsOf(bug: Prey): { readonly only: readonly Selection[]; readonly without: readonly AnyFaultKind[] } {
   if (bug.needsWholeStack) return { only: ['whole-stack'], without: [] }
+  if (bug.needsWorstDay) return { only: ['worst-day'], without: [] }
   const needs = {
     fleets: bug.needsFleet,
     sessions: bug.needsSessions && !bug.needsFleet,
@@ -70,7 +71,14 @@ function groundsOf(bug: Prey): { readonly only: readonly Selection[]; readonly w
   const hasClusters = !needs.instances && !needs.listeners && !needs.erasures
   return {
     only,
-    without: ['small', 'whole-stack', 'status', ...unneeded, ...(hasClusters ? [] : ['clusters' as const])],
+    without: [
+      'small',
+      'whole-stack',
+      'worst-day',
+      'status',
+      ...unneeded,
+      ...(hasClusters ? [] : ['clusters' as const]),
+    ],
   }
 }
 

@@ -14,6 +14,10 @@ export const selections = {
     what: 'with the real API, delivery, client, hooks and defineMachine',
     test: (seed, without) => kindOfSeed(seed, without) === 'whole-stack',
   },
+  'worst-day': {
+    what: 'that recover, restore and undo a rich history',
+    test: (seed, without) => kindOfSeed(seed, without) === 'worst-day',
+  },
   small: {
     what: 'with few nodes and faults, for a short time',
     test: (seed, without) => kindOfSeed(seed, without) === 'small',
@@ -43,7 +47,7 @@ export const selections = {
   },
   erasures: {
     what: 'that erase deleted data',
-    test: (seed, without) => kindOfSeed(seed, without) !== 'whole-stack' && drawProfile(seed).hasErasures,
+    test: (seed, without) => ['small', 'full'].includes(kindOfSeed(seed, without)) && drawProfile(seed).hasErasures,
   },
   status: {
     what: 'that also check the status under lasting faults',

@@ -10,7 +10,7 @@ import type { Report } from '../../worker.ts'
 const situations = ['job of a customer ran', 'erasure completed amid faults', 'erasure completed after the faults']
 
 test('random histories erase the jobs of customers, during the faults and after them', async () => {
-  const without = ['small', 'whole-stack', 'sessions', 'fleets', 'clusters', 'status'] as const
+  const without = ['small', 'whole-stack', 'worst-day', 'sessions', 'fleets', 'clusters', 'status'] as const
   const missing = (reports: readonly Report[]) =>
     situations.filter((situation) => !reports.some((report) => situation in report.situations))
   const seeds = chooseSeeds({ from: testSeed, count: 200, only: ['erasures'], without })

@@ -1,0 +1,176 @@
+// The machines of a worst day, and the means to script it. Each call runs the world until it has its result.
+
+import { ApplyError } from '../../../src/server/base/errors.ts'
+import type { AppliedCommand, NewCommand } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import { Store } from '../../../src/server/store/store.ts'
+import { Tables } from '../../../src/server/store/tables.ts'
+import { Machine } from '../clusters/machine.ts'
+import { Truth } from '../clusters/truth.ts'
+import { Wires } from '../clusters/wires.ts'
+import type { Random } from '../world/random.ts'
+import { runTrapped } from '../world/run-trapped.ts'
+import { World } from '../world/world.ts'
+import { Application } from './application.ts'
+import { Era, fatalKey } from './era.ts'
+import { type DayPlan, type Receiver, receivers } from './plan.ts'
+
+export type Host = Machine & {
+  readonly app: Application
+  /** Its log and its past log hold every entry after this one. */
+  wholeFrom: number
+}
+
+export interface Backup {
+  readonly era: Era
+  readonly index: number
+  readonly path: string
+  readonly bytes: Buffer
+  /** The commands whose results its node knew. */
+  readonly results: ReadonlySet<number>
+}
+
+export const timeoutMs = 20_000
+export const shortLog = { threshold: 25, maxLogEntries: 15 }
+const longLog = { threshold: 100_000, maxLogEntries: 100_000 }
+const patienceMs = 90_000
+
+/** Ends the script after a violation. */
+class Over extends Error {}
+
+export class Day {
+  readonly plan: DayPlan
+  readonly receiver: Receiver
+  readonly world: World
+  readonly random: Random
+  readonly truth: Truth
+  readonly wires: Wires
+  readonly hosts: readonly Host[]
+  /** The backups of all clusters so far. */
+  readonly backups: Backup[] = []
+  /** The acknowledged requests of all clusters so far. */
+  readonly requests: { readonly command: NewCommand; readonly answer: AppliedCommand }[] = []
+  /** What the operator has done, for the report of a failure. */
+  readonly story: string[] = []
+  era = new Era()
+  /** The machine on which the operator has begun the present cluster. */
+  first: Host
+  /** The highest fencing token so far, and the one that the next must exceed. Only an undo lowers the second. */
+  tokens = { highest: 0, floor: 0 }
+  committed = 0
+
+  constructor(plan: DayPlan, listener: ((line: string) => void) | null = null) {
+    const world = new World(plan.seed, listener)
+    this.plan = plan
+    this.receiver = receivers[plan.receiver]
+    this.world = world
+    this.random = world.random('day')
+    this.truth = new Truth(world)
+    this.wires = new Wires(world, world.random('wires'))
+    const around = {
+      ...{ world, wires: this.wires, truth: this.truth, hasApplications: false },
+      compaction: plan.isCompacting ? shortLog : longLog,
+      isOnPurpose: (error: unknown) => error instanceof ApplyError && error.message.includes(fatalKey),
+    }
+    this.hosts = Array.from({ length: plan.size }, (_, at) => {
+      const machine = new Machine(around, at + 1, `n${at + 1}`)
+      return Object.assign(machine, { app: new Application(this, machine.name), wholeFrom: 0 })
+    })
+    this.first = this.hosts[0] as Host
+    for (const host of this.hosts) {
+      if (this.receiver.kind === 'hooks') host.hooks = host.app
+      if (this.receiver.kind === 'listener') host.listener = host.app
+      host.means = this.hosts
+      host.configure()
+    }
+  }
+
+  /** Must be called from a macrotask. The world has the result. */
+  play(script: () => void): void {
+    const day = this
+    const [{ apply }, { set }] = [Store.prototype, Tables.prototype]
+    Store.prototype.apply = function (entry) {
+      // Replays run only while all nodes are down.
+      const era = day.hosts.some(({ isRunning }) => isRunning) ? day.era : null
+      era?.noteStore(this)
+      const result = apply.call(this, entry)
+      if (entry.index - 1 === era?.lastIndex) day.committed++
+      era?.noteEntry(this, entry)
+      return result
+    }
+    Tables.prototype.set = function (key, ...rest) {
+      if (key === fatalKey) throw new Error(`The store has a bug at ${fatalKey}`)
+      return set.call(this, key, ...rest)
+    }
+    runTrapped(this.world, () => {
+      try {
+        script()
+      } catch (error) {
+        this.world.violated('nothing throws', String(error instanceof Error ? error.stack : error))
+      }
+    })
+    Store.prototype.apply = apply
+    Tables.prototype.set = set
+    for (const { owner } of this.hosts) owner?.die()
+  }
+
+  get node(): RaftNode {
+    return this.first.node as RaftNode
+  }
+
+  get others(): readonly Host[] {
+    return this.hosts.filter((host) => host !== this.first)
+  }
+
+  letLead({ nodeId }: Host): void {
+    const leader = () => this.hosts.find(({ node }) => node?.leader()?.self)
+    this.until('a leader is elected', leader)
+    if (leader()?.nodeId !== nodeId) this.result((leader()?.node as RaftNode).transferLeadership(nodeId, timeoutMs))
+  }
+
+  tell(what: string): void {
+    this.story.push(what)
+    this.world.tell('', `STORY ${what}`)
+  }
+
+  fail(invariant: string, message: string): never {
+    this.world.violated(invariant, message)
+    throw new Over()
+  }
+
+  run(forMs: number): void {
+    this.world.run(this.world.nowMs + forMs, () => false)
+    if (this.world.violation !== null) throw new Over()
+  }
+
+  until(what: string, isTrue: () => unknown): void {
+    // A long wait looks less often, because a status is expensive.
+    for (const fromMs = this.world.nowMs; !isTrue(); this.run(10 + (this.world.nowMs - fromMs) / 5)) {
+      if (this.world.nowMs < fromMs + patienceMs) continue
+      const states = this.hosts.map((host) => `${host.describe()}, at ${host.app.position}: ${obstacleOf(host)}`)
+      this.fail(what, states.join('; '))
+    }
+  }
+
+  /** Null when `isOver` comes first. */
+  outcome<T>(request: Promise<T>, isOver = () => false): PromiseSettledResult<T> | null {
+    const outcomes: PromiseSettledResult<T>[] = []
+    void Promise.allSettled([request]).then((settled) => outcomes.push(...settled))
+    // Microtasks run only after an event.
+    this.world.soon(this.world.nature, () => {})
+    this.world.run(this.world.nowMs + patienceMs, () => outcomes.length > 0 || isOver())
+    if (this.world.violation !== null) throw new Over()
+    return outcomes[0] ?? (isOver() ? null : this.fail('every request ends', String(new Error().stack)))
+  }
+
+  result<T>(request: Promise<T>): T {
+    const outcome = this.outcome(request) as PromiseSettledResult<T>
+    if (outcome.status === 'rejected') throw outcome.reason
+    return outcome.value
+  }
+}
+
+/** What the status says about the application or the listener. */
+export function obstacleOf({ delivery, listener, node }: Host): string | null {
+  return (listener === null ? delivery?.blocked : node?.status().listener?.blocked) ?? null
+}

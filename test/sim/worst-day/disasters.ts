@@ -1,0 +1,274 @@
+// The ways back. Each stops the cluster, runs the operator's commands, and says what the next cluster must begin with.
+
+import { FatalError, messageOf } from '../../../src/server/base/errors.ts'
+import type { NewCommand } from '../../../src/server/node/contract.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import type { Entry } from '../../../src/server/raft/entry.ts'
+import { encodeStoreCommand } from '../../../src/server/store/command.ts'
+import type { Store } from '../../../src/server/store/store.ts'
+import type { Cluster } from '../clusters/truth.ts'
+import { lastIndexOf, lastUsed, type Place, type Point, recover, restore, restoreUntil, undo } from './commands.ts'
+import { type Backup, type Day, type Host, timeoutMs } from './day.ts'
+import { Era, fatalKey, isFatal, poison, type Row } from './era.ts'
+import { copyBackups, operate, operateOnce, reset } from './operator.ts'
+import { settle } from './settle.ts'
+import { resultsOf, type Traffic } from './traffic.ts'
+
+/** What the first machine knew when the cluster stopped. */
+export interface Ending {
+  /** Its saved commit is not before this entry. */
+  readonly sureIndex: number
+  /** Its log is on disk through this entry. */
+  readonly lastIndex: number
+  readonly firstIndex: number
+  readonly snapshotIndex: number
+  /** The commands whose results it has saved. */
+  readonly results: ReadonlySet<number>
+}
+
+/** What clients must see in the next cluster. */
+export interface Expected {
+  /** Null after an undo, which begins no cluster. */
+  readonly store: Store | null
+  /** The commands whose results a repeated request must get. */
+  readonly results: ReadonlySet<number>
+}
+
+/** A cluster to which an undo can return. */
+interface Left {
+  readonly era: Era
+  readonly cluster: Cluster
+  readonly ending: Ending
+  readonly first: Host
+  readonly hosts: ReadonlyMap<Host, { readonly old: string; readonly rows: readonly Row[]; readonly wholeFrom: number }>
+}
+
+/** Its first change is made before the store throws. */
+export const fatalCommand: NewCommand = {
+  kind: 'store',
+  key: fatalKey,
+  payload: encodeStoreCommand({
+    op: 'transactions',
+    list: [{ changes: ['half', fatalKey].map((key) => ({ op: 'set', key, json: '1' })) }],
+  }),
+}
+
+export type Trouble = 'none' | 'lag' | 'poison' | 'split' | 'fatal entry'
+
+export class Disasters {
+  readonly #day: Day
+  readonly #traffic: Traffic
+  #left: Left | null = null
+  /** The log of the present cluster holds an entry that throws, so no undo could return to it. */
+  #hasCrashed = false
+
+  constructor(day: Day, traffic: Traffic) {
+    this.#day = day
+    this.#traffic = traffic
+  }
+
+  get canUndo(): boolean {
+    return this.#left !== null
+  }
+
+  /** Ends all nodes after this trouble. The operator then works on `day.first`. */
+  stop(trouble: Trouble, isOrderly: boolean): Ending {
+    const day = this.#day
+    const { hosts, first } = day
+    settle(day)
+    const sureIndex = day.era.lastIndex
+    // A node saves its commit index in the background.
+    day.run(3000)
+    if (trouble !== 'none') day.tell(trouble)
+    if (trouble === 'lag' || trouble === 'poison') this.#lag(trouble)
+    if (trouble === 'split') this.#split()
+    const { lastIndex } = day.node.status()
+    day.run(200)
+    const { firstIndex, snapshot } = day.node.status()
+    let results = isOrderly && trouble !== 'fatal entry' ? resultsOf(day, first) : new Set<number>()
+    if (trouble === 'fatal entry') this.#crashStore()
+    else if (isOrderly) day.result(Promise.all(hosts.map(({ node }) => node?.stop(1000))))
+    if (day.era.entries.some(({ index, payload }) => index > sureIndex && String(payload).includes('"erase"')))
+      results = new Set()
+    for (const host of hosts) {
+      if (!isOrderly && day.random.chance(0.5)) host.losePower()
+      else host.crash()
+      host.app.isDown = false
+    }
+    day.wires.heal()
+    day.run(1000)
+    return { sureIndex, lastIndex, firstIndex, snapshotIndex: snapshot?.index ?? 0, results }
+  }
+
+  recover(ending: Ending): Expected {
+    const day = this.#day
+    const { era, first } = day
+    const { branches } = (first.cluster as Cluster).disks
+    let entries: readonly Entry[] = []
+    /** Only the disk knows how much of the log a power cut has left. Returns the entries that throw. */
+    async function readLog(place: Place): Promise<number[]> {
+      const lastIndex = await lastIndexOf(place)
+      // An earlier run has replaced the log.
+      if (branches.entryAt(first.name, lastIndex) === undefined) return []
+      if (lastIndex < ending.lastIndex) day.world.violated('a recovery keeps the whole log', `It ends at ${lastIndex}`)
+      const entryAt = (_: unknown, at: number) => branches.entryAt(first.name, era.beginning + at + 1) as Entry
+      entries = Array.from({ length: lastIndex - era.beginning }, entryAt)
+      return entries.filter(isFatal).map(({ index }) => index)
+    }
+    const fatal = operateOnce(day, first, readLog)
+    day.tell(`recover ${first.name}${fatal.length > 0 ? ' --without' : ''}`)
+    for (const index of fatal) this.#mustRefuse([], `--without ${index}`)
+    if (day.random.chance(0.2)) {
+      const { index } = day.random.pick(entries.filter((entry) => !isFatal(entry)))
+      this.#mustRefuse([...fatal, index], `${index}`)
+    }
+    operate(day, first, async (place) => recover(place, await readLog(place)))
+    const { store, commands } = day.result(era.after(entries))
+    const next = new Era(commands.map((each) => (each.index > ending.sureIndex ? { ...each, isUnsure: true } : each)))
+    const firstKept = (after: number) => next.rows.find(({ index }) => index > after)?.index ?? next.positionAt(after)
+    next.keptFrom = ending.firstIndex > era.beginning + 1 ? firstKept(ending.firstIndex - 1) : era.keptFrom
+    if (store.erasureIndex > era.beginning) next.keptFrom = Math.max(next.keptFrom, firstKept(store.erasureIndex))
+    next.hasState = ending.snapshotIndex > era.beginning ? era.positionAt(ending.snapshotIndex) > 0 : era.hasState
+    first.app.mayMissBefore = Math.max(next.keptFrom, day.plan.isCompacting ? Number.POSITIVE_INFINITY : 0)
+    this.#begin(next, ending)
+    return { store, results: ending.results }
+  }
+
+  restore(ending: Ending, backup: Backup): Expected {
+    const day = this.#day
+    day.tell(`restore ${day.first.name}`)
+    copyBackups(day, day.first)
+    operate(day, day.first, (place) => restore(place, backup.path))
+    return { store: this.#goBack(ending, backup, backup.index), results: backup.results }
+  }
+
+  /** `byTime`: the operator gives the time of the entry, which later entries may share. */
+  restoreUntil(ending: Ending, given: number, byTime = false): Expected {
+    const day = this.#day
+    const { era, first, backups } = day
+    const timeOf = (index: number) => era.entries[index - era.beginning - 1]?.timestampMs
+    let index = given
+    while (byTime && timeOf(index + 1) === timeOf(index)) index++
+    const point: Point = byTime && index < ending.sureIndex ? { unixMs: timeOf(index) as number } : { index: given }
+    if ('index' in point) index = given
+    day.tell(`restore ${first.name} --until`)
+    copyBackups(day, first)
+    const paths = day.random.shuffled(backups.map(({ path }) => path))
+    const path = operate(day, first, (place) => restoreUntil(place, paths, point))
+    const backup = backups.findLast((each) => each.era === era && each.index <= index) as Backup
+    if (path !== backup.path) day.fail('a restore takes the newest backup before its point', `${path}, ${backup.path}`)
+    return { store: this.#goBack(ending, backup, index), results: new Set([...backup.results, ...ending.results]) }
+  }
+
+  /** Returns how the cluster had ended to which all machines return. */
+  undo(): Ending {
+    const day = this.#day
+    const { era, cluster, hosts, ending, first } = this.#left as Left
+    day.tell('undo')
+    this.#left = null
+    day.era = era
+    day.first = first
+    day.tokens.floor = 0
+    for (const [host, { old, rows, wholeFrom }] of hosts) {
+      operate(day, host, (place) => undo(place, old))
+      host.use(host.directory, cluster)
+      host.wholeFrom = wholeFrom
+      host.app.mayMissBefore = Number.POSITIVE_INFINITY
+      // Without a position, no node can notice that the application has gone on.
+      if (!day.receiver.hasPosition || day.random.chance(0.5)) host.app.load(rows)
+    }
+    return ending
+  }
+
+  #goBack(ending: Ending, backup: Backup, index: number): Store {
+    const day = this.#day
+    const { era } = backup
+    const { store, commands } = day.result(era.after(era.entries.slice(0, index - era.beginning)))
+    const next = new Era(commands)
+    next.keptFrom = era.positionAt(Math.max(backup.index, store.erasureIndex))
+    next.hasState = era.positionAt(backup.index) > 0
+    day.first.app.mayMissBefore = Number.POSITIVE_INFINITY
+    this.#begin(next, ending)
+    return store
+  }
+
+  /** The other machines are reset, or replaced by new ones. */
+  #begin(next: Era, ending: Ending): void {
+    const day = this.#day
+    const { era, first, hosts, random, receiver } = day
+    const cluster = first.cluster as Cluster
+    const before = hosts.map((host) => ({ host, rows: host.app.rows, wholeFrom: host.wholeFrom }))
+    const areLost = random.chance(0.3)
+    day.era = next
+    day.tokens.floor = day.tokens.highest
+    first.use(first.directory, day.truth.begin('gone back'))
+    for (const host of day.others) {
+      if (areLost) host.loseDisk()
+      reset(day, host)
+    }
+    if (!receiver.hasPosition && !(receiver.hasSnapshots && next.hasState) && !next.beginsWith(first.app.rows))
+      if (receiver.kind === 'hooks') first.app.load([])
+    const olds = before.map(
+      ({ host, ...rest }) => [host, { ...rest, old: operateOnce(day, host, lastUsed) ?? '' }] as const,
+    )
+    this.#left = areLost || this.#hasCrashed ? null : { era, cluster, ending, first, hosts: new Map(olds) }
+    this.#hasCrashed = false
+    for (const host of hosts) host.wholeFrom = 0
+  }
+
+  #mustRefuse(without: readonly number[], words: string): void {
+    const day = this.#day
+    const files = () => [...day.first.disk.files.keys()].sort().join()
+    const before = files()
+    let answer = 'It has accepted that'
+    try {
+      operateOnce(day, day.first, (place) => recover(place, without))
+    } catch (error) {
+      if (!(error instanceof FatalError)) throw error
+      answer = messageOf(error)
+    }
+    if (!answer.includes(words) || files() !== before)
+      day.fail('recover leaves out exactly the entries that throw', `With --without [${without}]: ${answer}`)
+  }
+
+  /** The cluster acknowledges commands that some applications do not get. */
+  #lag(trouble: Trouble): void {
+    const { hosts, random } = this.#day
+    const count = 1 + random.below(25)
+    const poisonAt = trouble === 'poison' ? random.below(count) : -1
+    for (let at = 0; at < count; at++) {
+      if (random.chance(0.3)) random.pick(hosts).app.isDown = true
+      const order = this.#traffic.newOrder()
+      this.#traffic.commit(at === poisonAt ? { ...order, payload: Buffer.from(poison) } : order)
+    }
+  }
+
+  /** One machine leads alone, and the others commit other commands under the same indexes. */
+  #split(): void {
+    const day = this.#day
+    const { random, hosts } = day
+    const lone = random.chance(0.7) ? day.first : random.pick(hosts)
+    const others = hosts.filter((host) => host !== lone)
+    const nodeOf = (host: Host) => host.node as RaftNode
+    day.letLead(lone)
+    day.run(200)
+    for (const other of others) day.wires.cut(lone.name, other.name)
+    for (let count = 1 + random.below(8); count > 0; count--)
+      nodeOf(lone)
+        .proposeCommitted(this.#traffic.newOrder(), 500)
+        .catch(() => {})
+    day.until('the majority elects a leader', () => others.some((host) => nodeOf(host).leader()?.self))
+    for (let count = 1 + random.below(8); count > 0; count--)
+      day.result(nodeOf(random.pick(others)).proposeCommitted(this.#traffic.newOrder(), timeoutMs))
+  }
+
+  #crashStore(): void {
+    const day = this.#day
+    const { node } = day
+    for (const command of [this.#traffic.newOrder(), fatalCommand, this.#traffic.newOrder()])
+      node.proposeCommitted(command, timeoutMs).catch(() => {})
+    day.until('the store crashes', () => day.hosts.some(({ isRunning }) => !isRunning))
+    day.run(200)
+    this.#hasCrashed = true
+  }
+}

@@ -1,0 +1,60 @@
+// One worst day. A cluster works, and goes back up to three times: by a recovery, a restore, a restore to a point or an
+// undo. Each time, clients must see what the old cluster had at that point, or a message must name the loss.
+
+import { Day } from './day.ts'
+import { Disasters, type Expected, type Trouble } from './disasters.ts'
+import { poison } from './era.ts'
+import { startAgain } from './morning.ts'
+import type { DayPlan } from './plan.ts'
+import { Traffic } from './traffic.ts'
+
+/** Must be called from a macrotask. The world of the day has the result. */
+export function runWorstDay(plan: DayPlan, listener?: (line: string) => void): Day {
+  const day = new Day(plan, listener)
+  const traffic = new Traffic(day)
+  const disasters = new Disasters(day, traffic)
+  day.play(() => {
+    traffic.catchUp()
+    for (let count = 0; count < plan.disasters; count++) {
+      traffic.work(day.random.below(30))
+      const old = day.era
+      startAgain(day, traffic, old, goBack(day, traffic, disasters))
+    }
+    traffic.work(5)
+    traffic.backUp()
+    traffic.catchUp()
+  })
+  return day
+}
+
+function goBack(day: Day, traffic: Traffic, disasters: Disasters): Expected {
+  const { random, receiver, hosts } = day
+  // A backup alone cannot bring back hooks without snapshots.
+  const hasWholeBackups = receiver.kind !== 'hooks' || receiver.hasSnapshots
+  const ways = ['recover', 'recover', 'until', 'until', hasWholeBackups ? 'restore' : 'recover']
+  const way = disasters.canUndo && random.chance(0.3) ? 'undo' : random.pick(ways)
+  const troubles: Trouble[] = ['none', 'lag', 'fatal entry']
+  if (receiver.kind !== 'none') troubles.push('poison')
+  if (hosts.length > 1) troubles.push('split', 'split')
+  day.first = random.pick(hosts)
+  const stop = () => disasters.stop(way === 'undo' ? 'none' : random.pick(troubles), random.chance(0.5))
+  if (way === 'recover') return disasters.recover(stop())
+  if (way === 'undo') {
+    stop()
+    const ending = disasters.undo()
+    return random.chance(0.4) ? disasters.recover(ending) : { store: null, results: new Set() }
+  }
+  const usable = () => day.backups.filter(({ era, index }) => era === day.era && index >= day.first.wholeFrom)
+  while (usable().length === 0 || random.chance(0.3)) {
+    traffic.backUp()
+    traffic.work(random.below(15))
+  }
+  const ending = stop()
+  if (way === 'restore') return disasters.restore(ending, random.pick(day.backups))
+  const from = usable()[0]?.index ?? 0
+  // The points at a command that is skipped later, and at its hold.
+  const skips = day.era.commands.flatMap(({ index, json }) => (json === poison ? [index, index + 1] : []))
+  const edges = [...usable().map(({ index }) => index), ...skips, ending.sureIndex]
+  const index = random.chance(0.4) ? random.pick(edges) : from + random.below(ending.sureIndex - from + 1)
+  return disasters.restoreUntil(ending, Math.min(Math.max(index, from), ending.sureIndex), random.chance(0.5))
+}

@@ -1,0 +1,124 @@
+// Starts the machines after a way back, and compares all that a client can see with what the old cluster had.
+
+import { CompactedError } from '../../../src/server/base/errors.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import { type Day, type Host, timeoutMs } from './day.ts'
+import { type Expected, fatalCommand } from './disasters.ts'
+import { bytesOf, type Era, fatalKey, poison, type Row, rowOf, textOf } from './era.ts'
+import { continuesFrom, settle } from './settle.ts'
+import { noteAbsence, type Traffic } from './traffic.ts'
+
+/** `old` is the cluster that has just ended. */
+export function startAgain(day: Day, traffic: Traffic, old: Era, { store, results }: Expected): void {
+  const { first, hosts, random } = day
+  for (const host of hosts) chooseDatabase(day, host)
+  if (store !== null) {
+    startAmidCrashes(day, first)
+    day.until('the new cluster begins', () => day.era.lastIndex > 0)
+    compareStores(day, day.result(bytesOf(store.copy())))
+    if (day.era.beginning <= old.lastIndex) day.fail('no index repeats', `${day.era.beginning}`)
+    traffic.catchUp([first])
+    compareReads(day, first, old)
+    repeatRequests(day, results)
+    // The first snapshot must still reach the others after a later one.
+    if (random.chance(0.3)) traffic.backUp()
+    for (const host of day.others) startAmidCrashes(day, host)
+  }
+  traffic.catchUp()
+  for (const host of hosts) {
+    host.app.lossShare = 0
+    host.app.mayMissBefore = Number.POSITIVE_INFINITY
+    noteAbsence(day, host)
+  }
+  compareReads(day, random.pick(hosts), old)
+  traffic.lock()
+}
+
+/** An application may have kept its state or lost it, and a database may be loaded from an older dump. */
+function chooseDatabase({ receiver, random, era }: Day, { app }: Host): void {
+  app.lossShare = 0.2
+  if (!receiver.hasPosition || random.chance(0.5)) return
+  const dumps = era.rows.filter(({ index }) => index >= era.keptFrom || random.chance(0.1))
+  const position = receiver.isMachine || dumps.length === 0 || random.chance(0.15) ? 0 : random.pick(dumps).index
+  app.load(era.rows.filter(({ index }) => index <= position))
+}
+
+/** The crashes hit the delivery of the kept commands. */
+function startAmidCrashes(day: Day, host: Host): void {
+  const { random, world } = day
+  host.start()
+  while (random.chance(0.4)) {
+    const { rows } = host.app
+    world.run(world.nowMs + 3000, () => host.app.rows !== rows)
+    day.run(random.below(12))
+    if (random.chance(0.5)) host.losePower()
+    else host.crash()
+    host.start()
+  }
+}
+
+function compareStores(day: Day, wanted: Buffer): void {
+  // The result of an entry that is left out is the product's choice.
+  const linesOf = (bytes: Buffer) => new Set(`${bytes}`.split('\n').filter((line) => !line.includes(fatalKey)))
+  const [old, now] = [linesOf(wanted), linesOf(day.result(day.era.firstStore()))]
+  const [lost, added] = [[...old].filter((line) => !now.has(line)), [...now].filter((line) => !old.has(line))]
+  const quote = (lines: readonly string[]) => lines.slice(0, 3).map((line) => line.slice(0, 200))
+  if (lost.length + added.length > 0)
+    day.fail('the store is as it was', `It lacks ${lost.length} rows: ${quote(lost)}. It has new ones: ${quote(added)}`)
+}
+
+/** Reads as `watch()` does, from a position of this history and from one that it has lost. */
+function compareReads(day: Day, host: Host, old: Era): void {
+  const { era, random } = day
+  const kept = era.rows.map(({ index }) => index).filter((index) => index >= era.keptFrom)
+  for (const after of [0, era.keptFrom, random.pick(kept), random.pick(era.rows).index]) {
+    const { rows, through } = read(day, host, after)
+    if (rows === null && after < continuesFrom(day, host)) continue
+    const wanted = era.rows.filter(({ index }) => index > after && index <= through)
+    const [got, all] = [rows, wanted].map((list) => list?.map((row) => textOf({ ...row, version: 1 })).join(', '))
+    if (got !== all) day.fail('a watch continues from any kept command', `After ${after}, it gets ${got}, not ${all}`)
+  }
+  const lost = old.rows.filter((row) => !era.commands.some(({ index }) => index === row.index)).at(-1)
+  if (lost !== undefined && lost.index < era.beginning && read(day, host, lost.index).rows !== null)
+    day.fail('a watch beyond the point is told', `It continues after ${lost.index}`)
+}
+
+/** `rows` is null when the node refuses the position. */
+function read(day: Day, host: Host, after: number): { readonly rows: readonly Row[] | null; readonly through: number } {
+  const node = host.node as RaftNode
+  const [rows, last] = [[] as Row[], node.store.appliedIndex]
+  let through = after
+  try {
+    while (through < last) {
+      const page = day.result(node.readCommitted(through, 1 + day.random.below(40), 100_000))
+      if (page.through <= through) day.fail('a watch moves on', `It stays at ${through}`)
+      rows.push(...page.commands.map((command) => rowOf(command)))
+      through = page.through
+    }
+  } catch (error) {
+    if (error instanceof CompactedError) return { rows: null, through: last }
+    throw error
+  }
+  return { rows: rows.filter(({ json }) => json !== poison), through }
+}
+
+/** A repeated request of this history takes no effect again, and gets its first answer. */
+function repeatRequests(day: Day, results: ReadonlySet<number>): void {
+  const { node, random, receiver } = day
+  // The comparison of the stores has shown that no key is missing.
+  const kept = day.requests.filter(
+    ({ command, answer }) => node.store.find(command.key ?? '')?.id.index === answer.index,
+  )
+  for (const { command, answer } of [...kept.slice(-6), ...random.shuffled(kept).slice(0, 6)]) {
+    const hasResult = command.kind === 'store' || receiver.kind !== 'hooks' || results.has(answer.index)
+    const outcome = day.outcome(
+      hasResult ? node.propose(command, timeoutMs) : node.proposeCommitted(command, timeoutMs),
+    )
+    const got = outcome?.status === 'fulfilled' ? { ...answer, ...outcome.value } : String(outcome?.reason)
+    const [first, repeat] = [{ ...answer, duplicate: true }, got].map((each) => JSON.stringify(each))
+    if (first !== repeat) day.fail('a repeated request gets its first answer', `${command.key}: ${first}, ${repeat}`)
+  }
+  if (node.store.find(fatalKey) === null) return
+  day.outcome(node.propose(fatalCommand, timeoutMs))
+  settle(day, [day.first])
+}

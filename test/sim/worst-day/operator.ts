@@ -1,0 +1,62 @@
+// Runs the commands of the way back on a stopped machine. A crash or a power cut may hit any step, and the operator
+// then repeats the command. A command that has ended may be repeated too, because its answer can be lost.
+
+import { createDurably } from '../../../src/server/storage/disk/disk.ts'
+import { todayMs } from '../clusters/machine.ts'
+import type { Owner } from '../world/world.ts'
+import { type Place, resetFiles } from './commands.ts'
+import type { Day, Host } from './day.ts'
+
+/** Returns the result of the last run. Throws what the command throws. */
+export function operate<T>(day: Day, host: Host, command: (place: Place) => Promise<T>): T {
+  const { random } = day
+  for (;;) {
+    const owner = host.reserve() as Owner
+    if (random.chance(0.35)) {
+      const strike = random.pick([() => host.release(), () => host.losePower()])
+      host.disk.beforeNextChanges(1 + random.below(random.pick([8, 30])), () => owner.isAlive && strike())
+    }
+    const outcome = day.outcome(command(placeOf(day, host, owner)), () => !owner.isAlive)
+    host.disk.heal()
+    host.release()
+    if (outcome?.status === 'rejected') throw outcome.reason
+    if (outcome !== null && random.chance(0.2)) host.losePower()
+    if (outcome !== null && random.chance(0.9)) return outcome.value
+    day.tell(`${host.name} repeats`)
+    day.run(1000)
+  }
+}
+
+/** Without a fault. */
+export function operateOnce<T>(day: Day, host: Host, command: (place: Place) => Promise<T>): T {
+  try {
+    return day.result(command(placeOf(day, host, host.reserve() as Owner)))
+  } finally {
+    host.release()
+  }
+}
+
+function placeOf({ world }: Day, host: Host, owner: Owner): Place {
+  const { directory, nodeId: name, address: peerAddress } = host
+  const disk = { ...host.disk.of(owner), removeDirectory: async () => {} }
+  return { disk, directory, name, peerAddress, incarnation: host.randomId(), unixMs: todayMs + world.nowMs }
+}
+
+/** Empties the node, so that it joins again. Its application keeps its state, if the product can know that state. */
+export function reset(day: Day, host: Host): void {
+  const { receiver, era } = day
+  operate(day, host, resetFiles)
+  host.use(host.directory, null)
+  host.app.mayMissBefore = Number.POSITIVE_INFINITY
+  // No node can notice that such hooks are ahead.
+  if (receiver.kind === 'hooks' && !receiver.hasPosition && !(receiver.hasSnapshots && era.hasState))
+    if (!era.beginsWith(host.app.rows)) host.app.load([])
+}
+
+/** Copies all backups to this machine. */
+export function copyBackups(day: Day, host: Host): void {
+  operateOnce(day, host, async ({ disk }) => {
+    for (const { path, bytes } of day.backups.filter((backup) => !host.disk.file(backup.path)))
+      await createDurably(disk, '/backups', path.replace('/backups/', ''), (file) => file.write(bytes, 0))
+  })
+}

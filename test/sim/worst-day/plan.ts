@@ -1,0 +1,51 @@
+// The parameters of a worst day, drawn from its seed.
+
+import { Random } from '../world/random.ts'
+
+/** What each node delivers its commands to. */
+export interface Receiver {
+  readonly kind: 'none' | 'hooks' | 'listener'
+  /** Hooks have GET /position, or a listener saves its position. */
+  readonly hasPosition?: boolean
+  readonly hasSnapshots?: boolean
+  /** It describes itself, has versions, and keeps its state in memory. */
+  readonly isMachine?: boolean
+  /** A listener also saves the timestamp of its position. */
+  readonly hasTimestamp?: boolean
+}
+
+export const receivers = {
+  'no application': { kind: 'none' },
+  hooks: { kind: 'hooks', hasPosition: true, hasSnapshots: true },
+  'hooks without snapshots': { kind: 'hooks', hasPosition: true },
+  'hooks without a position': { kind: 'hooks', hasSnapshots: true },
+  'hooks with neither snapshots nor a position': { kind: 'hooks' },
+  machines: { kind: 'hooks', hasPosition: true, hasSnapshots: true, isMachine: true },
+  'listeners with a timestamp': { kind: 'listener', hasPosition: true, hasTimestamp: true },
+  'listeners without a timestamp': { kind: 'listener', hasPosition: true },
+  'listeners without a position': { kind: 'listener' },
+} as const satisfies Record<string, Receiver>
+
+export interface DayPlan {
+  readonly seed: number
+  readonly receiver: keyof typeof receivers
+  readonly size: number
+  /** Whether the nodes take snapshots and shorten their logs without being asked. */
+  readonly isCompacting: boolean
+  readonly disasters: number
+}
+
+export function drawDay(seed: number): DayPlan {
+  const random = new Random(seed, 'worst day')
+  return {
+    seed,
+    receiver: random.pick(Object.keys(receivers) as DayPlan['receiver'][]),
+    size: random.pick([1, 3, 3, 3]),
+    isCompacting: random.chance(0.35),
+    disasters: 1 + random.below(3),
+  }
+}
+
+export function describeDay({ receiver, size, isCompacting }: DayPlan): string {
+  return `a worst day of ${size} nodes with ${receiver} and ${isCompacting ? 'short' : 'long'} logs`
+}

@@ -1,0 +1,87 @@
+// Ways back that a random day seldom takes, or whose messages it does not read.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { inMacrotask } from '../world/drain.ts'
+import { Day, obstacleOf, timeoutMs } from './day.ts'
+import { Disasters } from './disasters.ts'
+import { startAgain } from './morning.ts'
+import type { DayPlan } from './plan.ts'
+import { settle } from './settle.ts'
+import { Traffic } from './traffic.ts'
+
+interface Stage {
+  readonly day: Day
+  readonly traffic: Traffic
+  readonly disasters: Disasters
+}
+
+async function play(receiver: DayPlan['receiver'], script: (stage: Stage) => void): Promise<void> {
+  const day = new Day({ seed: 1, receiver, size: 3, isCompacting: false, disasters: 0 })
+  const traffic = new Traffic(day)
+  await inMacrotask(() =>
+    day.play(() => {
+      traffic.catchUp()
+      script({ day, traffic, disasters: new Disasters(day, traffic) })
+    }),
+  )
+  assert.equal(day.world.violation, null)
+}
+
+test('two restores in a row keep the versions, and a skip that came after the point', () =>
+  play('machines', ({ day, traffic, disasters }) => {
+    traffic.backUp()
+    for (let restores = 0; restores < 2; restores++) {
+      traffic.order()
+      traffic.upgrade()
+      traffic.order()
+      const [old, index] = [day.era, traffic.skip()]
+      const expected = disasters.restoreUntil(disasters.stop('none', true), index)
+      for (const { app } of day.hosts) app.load([])
+      day.copyFirstSnapshot()
+      startAgain(day, traffic, old, expected)
+      assert.ok(!day.story.includes('skip of a kept command'))
+    }
+  }))
+
+test('a repeated request gets its first result after a restore, although no node has saved it', () =>
+  play('hooks', ({ day, traffic, disasters }) => {
+    traffic.backUp()
+    const command = traffic.newOrder()
+    const first = day.result(day.node.propose(command, timeoutMs))
+    traffic.order()
+    const ending = disasters.stop('none', false)
+    disasters.restoreUntil(ending, ending.sureIndex)
+    day.first.app.load([])
+    settle(day, [day.first])
+    assert.deepEqual(day.result(day.node.propose(command, timeoutMs)), { ...first, duplicate: true })
+  }))
+
+test('the status names a kept command on which the application fails, and the replay continues there after a fix', () =>
+  play('hooks', ({ day, traffic, disasters }) => {
+    const { app } = day.first
+    traffic.backUp()
+    const index = Array.from({ length: 50 }, () => traffic.order().index)[30] ?? 0
+    const ending = disasters.stop('none', true)
+    disasters.restoreUntil(ending, ending.sureIndex)
+    app.load([])
+    app.failsOn = index
+    day.first.start()
+    const advice = new RegExp(`fails on command ${index}.*answered 500.*skip ${index}`)
+    day.until('the status names it', () => advice.test(obstacleOf(day.first) ?? ''))
+    day.first.crash()
+    app.failsOn = 0
+    settle(day)
+    assert.deepEqual([app.rows.length, app.restores], [51, 1])
+  }))
+
+test('an entry that no majority has is not restored', () =>
+  play('hooks', ({ day, traffic, disasters }) => {
+    traffic.backUp()
+    day.letLead(day.first)
+    const ending = disasters.stop('split', false)
+    assert.throws(
+      () => disasters.restoreUntil(ending, ending.lastIndex),
+      /not known to be committed that far.*another member/,
+    )
+  }))

@@ -1,0 +1,79 @@
+// Brings all machines up to date, as an operator does who follows the status. The operator touches an application only
+// when its node says that it has stopped, and fails the history if that application should have continued.
+
+import { SkipError } from '../../../src/server/base/errors.ts'
+import type { RaftNode } from '../../../src/server/node/node.ts'
+import { type Day, type Host, obstacleOf, shortLog, timeoutMs } from './day.ts'
+
+/** An obstacle that lasts this long is no passing one. */
+const stoppedAfterMs = 3000
+
+/** Starts these nodes, and waits until they vote and their applications have everything. */
+export function settle(day: Day, hosts: readonly Host[] = day.hosts): void {
+  const obstacles = new Map<Host, { readonly text: string; readonly sinceMs: number }>()
+  const helped = new Set<Host>()
+  function isWell(host: Host): boolean {
+    const { node, app } = host
+    if (!node?.leader() || node.store.version === 0) return false
+    const obstacle = obstacleOf(host)
+    if (obstacle === null) {
+      obstacles.delete(host)
+      const voters = node.status().configuration.members.filter(({ role }) => role === 'voter')
+      const hasAll = day.receiver.kind === 'none' || app.position === day.era.positionAt(Number.POSITIVE_INFINITY)
+      return hasAll && voters.length >= hosts.length && node.appliedIndex('application') >= day.era.lastIndex
+    }
+    const text = `${app.position} ${obstacle.slice(0, 40)}`
+    const { nowMs } = day.world
+    if (obstacles.get(host)?.text !== text) obstacles.set(host, { text, sinceMs: nowMs })
+    const isNamed = obstacle.includes(`${app.refused}`) || node.status().listener?.stopsAt === app.refused
+    if (app.refused > 0 && isNamed) skip(day, node, app.refused)
+    else if (nowMs - (obstacles.get(host)?.sinceMs ?? 0) > stoppedAfterMs && /empt|database|dump/.test(obstacle)) {
+      replaceDatabase(day, host, obstacle, helped.has(host))
+      helped.add(host)
+      obstacles.delete(host)
+    }
+    return false
+  }
+  for (const host of hosts) host.start()
+  day.until('all machines catch up', () => !hosts.map(isWell).includes(false))
+  for (const { app, name } of hosts)
+    if (!day.era.beginsWith(app.rows)) day.fail('an application has the commands of its history', name)
+}
+
+function skip(day: Day, node: RaftNode, index: number): void {
+  if (day.hosts.some((host) => host.node?.store.skips.skipOf(index))) return
+  const outcome = day.outcome(node.skip(index, 'plain', timeoutMs))
+  const error: unknown = outcome?.status === 'rejected' ? outcome.reason : null
+  // Another member may not know yet where its application is.
+  if (error !== null && !(error instanceof SkipError && error.code === 'member-unreachable'))
+    day.fail('a rejected command can be skipped', String(error))
+  if (index <= day.era.beginning) day.tell('skip of a kept command')
+}
+
+function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: boolean): void {
+  const { era, receiver, random } = day
+  const { app } = host
+  const from = continuesFrom(day, host)
+  const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === app.position)
+  const isDoubtful = !era.beginsWith(app.rows) || (isUnsure && !receiver.hasTimestamp && host !== day.first)
+  const mayStop =
+    receiver.kind === 'listener'
+      ? isDoubtful || app.position < from
+      : isDoubtful && (!receiver.hasSnapshots || !era.hasState || app.position > era.beginning)
+  if (!mayStop) {
+    const invariant = receiver.kind === 'listener' ? 'a listener continues from any kept command' : 'hooks continue'
+    day.fail(invariant, `${host.name} is at ${app.position}, and commands are kept after ${from}: ${obstacle}`)
+  }
+  day.tell(`${host.name} needs another database`)
+  const dumps = era.rows.filter(({ index, isUnsure }) => index >= from && (!isUnsure || receiver.hasTimestamp))
+  const position = isSecondTime || dumps.length === 0 ? Number.POSITIVE_INFINITY : random.pick(dumps).index
+  app.load(receiver.kind === 'listener' ? era.rows.filter(({ index }) => index <= position) : [])
+}
+
+/** The oldest position from which this node must still have the commands. */
+export function continuesFrom({ era, plan }: Day, { node }: Host): number {
+  const { firstIndex, lastIndex } = (node as RaftNode).status()
+  const isLong = plan.isCompacting && lastIndex - era.beginning > shortLog.maxLogEntries
+  const isErased = (node as RaftNode).store.erasureIndex > era.beginning
+  return firstIndex > era.beginning + 1 && (isLong || isErased) ? firstIndex : era.keptFrom
+}
