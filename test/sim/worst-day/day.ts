@@ -125,7 +125,8 @@ export class Day {
   letLead({ nodeId }: Host): void {
     const leader = () => this.hosts.find(({ node }) => node?.leader()?.self)
     this.until('a leader is elected', leader)
-    if (leader()?.nodeId !== nodeId) this.result((leader()?.node as RaftNode).transferLeadership(nodeId, timeoutMs))
+    const node = leader()?.node as RaftNode
+    if (node.id !== nodeId) this.result(node.transferLeadership(nodeId, timeoutMs))
   }
 
   tell(what: string): void {

@@ -128,7 +128,7 @@ export class Disasters {
     const firstKept = (after: number) => next.rows.find(({ index }) => index > after)?.index ?? next.positionAt(after)
     next.keptFrom = ending.firstIndex > era.beginning + 1 ? firstKept(ending.firstIndex - 1) : era.keptFrom
     if (store.erasureIndex > era.beginning) next.keptFrom = Math.max(next.keptFrom, firstKept(store.erasureIndex))
-    next.hasState = ending.snapshotIndex > era.beginning ? era.positionAt(ending.snapshotIndex) > 0 : era.hasState
+    next.hasState = hasStateAt(era, ending.snapshotIndex)
     first.app.mayMissBefore = Math.max(next.keptFrom, day.plan.isCompacting ? Number.POSITIVE_INFINITY : 0)
     this.#begin(next, ending)
     return { store, results: ending.results }
@@ -186,7 +186,7 @@ export class Disasters {
     const { store, commands } = day.result(era.after(era.entries.slice(0, index - era.beginning)))
     const next = new Era(commands)
     next.keptFrom = era.positionAt(Math.max(backup.index, store.erasureIndex))
-    next.hasState = era.positionAt(backup.index) > 0
+    next.hasState = hasStateAt(era, backup.index)
     day.first.app.mayMissBefore = Number.POSITIVE_INFINITY
     this.#begin(next, ending)
     return store
@@ -271,4 +271,9 @@ export class Disasters {
     day.run(200)
     this.#hasCrashed = true
   }
+}
+
+/** Whether the snapshot at this entry has a state that hooks with snapshots can load. */
+function hasStateAt(era: Era, index: number): boolean {
+  return index > era.beginning ? era.positionAt(index) > 0 : era.hasState
 }

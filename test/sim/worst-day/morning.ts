@@ -5,6 +5,7 @@ import type { RaftNode } from '../../../src/server/node/node.ts'
 import { type Day, type Host, timeoutMs } from './day.ts'
 import { type Expected, fatalCommand } from './disasters.ts'
 import { bytesOf, type Era, fatalKey, poison, type Row, rowOf, textOf } from './era.ts'
+import { copyFirstSnapshot } from './operator.ts'
 import { continuesFrom, settle } from './settle.ts'
 import { noteAbsence, type Traffic } from './traffic.ts'
 
@@ -13,6 +14,7 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
   const { first, hosts, random } = day
   for (const host of hosts) chooseDatabase(day, host)
   if (store !== null) {
+    if (random.chance(0.2)) copyFirstSnapshot(day)
     startAmidCrashes(day, first)
     day.until('the new cluster begins', () => day.era.lastIndex > 0)
     compareStores(day, day.result(bytesOf(store.copy())))
@@ -73,14 +75,15 @@ function compareReads(day: Day, host: Host, old: Era): void {
   const kept = era.rows.map(({ index }) => index).filter((index) => index >= era.keptFrom)
   for (const after of [0, era.keptFrom, random.pick(kept), random.pick(era.rows).index]) {
     const { rows, through } = read(day, host, after)
-    if (rows === null && after < continuesFrom(day, host)) continue
+    const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === after)
+    if (rows === null && (isUnsure || after < continuesFrom(day, host))) continue
     const wanted = era.rows.filter(({ index }) => index > after && index <= through)
     const [got, all] = [rows, wanted].map((list) => list?.map((row) => textOf({ ...row, version: 1 })).join(', '))
     if (got !== all) day.fail('a watch continues from any kept command', `After ${after}, it gets ${got}, not ${all}`)
   }
-  const lost = old.rows.filter((row) => !era.commands.some(({ index }) => index === row.index)).at(-1)
-  if (lost !== undefined && lost.index < era.beginning && read(day, host, lost.index).rows !== null)
-    day.fail('a watch beyond the point is told', `It continues after ${lost.index}`)
+  const own = new Set(era.commands.map(textOf))
+  for (const { index } of old.rows.filter((row) => row.index < era.beginning && !own.has(textOf(row))).slice(-8))
+    if (read(day, host, index).rows !== null) day.fail('a watch of a lost command is told', `It continues at ${index}`)
 }
 
 /** `rows` is null when the node refuses the position. */

@@ -1,7 +1,8 @@
 // Runs the commands of the way back on a stopped machine. A crash or a power cut may hit any step, and the operator
 // then repeats the command. A command that has ended may be repeated too, because its answer can be lost.
 
-import { createDurably } from '../../../src/server/storage/disk/disk.ts'
+import { createDurably, readWhole } from '../../../src/server/storage/disk/disk.ts'
+import { readSnapshotHead } from '../../../src/server/storage/snapshots/stored-snapshot.ts'
 import { todayMs } from '../clusters/machine.ts'
 import type { Owner } from '../world/world.ts'
 import { type Place, resetFiles } from './commands.ts'
@@ -51,6 +52,16 @@ export function reset(day: Day, host: Host): void {
   // No node can notice that such hooks are ahead.
   if (receiver.kind === 'hooks' && !receiver.hasPosition && !(receiver.hasSnapshots && era.hasState))
     if (!era.beginsWith(host.app.rows)) host.app.load([])
+}
+
+/** The snapshot with which a new cluster begins is a backup too. Call it before the first start. */
+export function copyFirstSnapshot(day: Day): void {
+  operateOnce(day, day.first, async ({ disk, directory }) => {
+    const file = `${directory}/${(await disk.list(directory)).find((name) => name.endsWith('.snapshot'))}`
+    const index = (await readSnapshotHead(disk, file))?.metadata.lastIncluded.index ?? 0
+    const bytes = await readWhole(disk, file, null)
+    day.backups.push({ era: day.era, index, path: `/backups/first-${index}`, bytes, results: new Set() })
+  })
 }
 
 /** Copies all backups to this machine. */

@@ -6,6 +6,7 @@ import { inMacrotask } from '../world/drain.ts'
 import { Day, obstacleOf, timeoutMs } from './day.ts'
 import { Disasters } from './disasters.ts'
 import { startAgain } from './morning.ts'
+import { copyFirstSnapshot } from './operator.ts'
 import type { DayPlan } from './plan.ts'
 import { settle } from './settle.ts'
 import { Traffic } from './traffic.ts'
@@ -38,7 +39,7 @@ test('two restores in a row keep the versions, and a skip that came after the po
       const [old, index] = [day.era, traffic.skip()]
       const expected = disasters.restoreUntil(disasters.stop('none', true), index)
       for (const { app } of day.hosts) app.load([])
-      day.copyFirstSnapshot()
+      copyFirstSnapshot(day)
       startAgain(day, traffic, old, expected)
       assert.ok(!day.story.includes('skip of a kept command'))
     }
