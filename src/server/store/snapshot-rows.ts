@@ -263,6 +263,8 @@ export class RowReader {
         Object.assign(this.#tables.listeners, { members: head.members, lastCommand: head.lastCommand })
         if (this.#tables.version >= since.lulls && head.lull !== undefined)
           Object.assign(this.#tables.listeners, { safeIndexes: head.safeIndexes, lull: head.lull })
+        if (this.#tables.version >= since.skippedEnds && head.skippedEnd !== undefined)
+          this.#tables.listeners.skippedEnd = head.skippedEnd
         return head.lastCommand <= this.#tables.now.index
       case 'y ':
         if (this.#tables.version < since.keptMembers || !rowShapes.roster(head)) return false

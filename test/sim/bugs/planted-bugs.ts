@@ -24,6 +24,7 @@ import { nodeStatusBugs } from './node/status.ts'
 import { nodeTimeBugs } from './node/time.ts'
 import { nodeWritesBugs } from './node/writes.ts'
 import { raftBugs } from './raft.ts'
+import { recoveryBugs } from './recovery.ts'
 import { roomBugs } from './room.ts'
 import { storageBugs } from './storage.ts'
 import { storeBugs } from './store.ts'
@@ -35,6 +36,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...deliveryBugs,
   ...listenerBugs,
   ...foundingBugs,
+  ...recoveryBugs,
   ...nodeApplyingBugs,
   ...nodeDiskBugs,
   ...nodeLoopBugs,

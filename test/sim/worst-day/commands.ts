@@ -2,10 +2,21 @@
 
 import { beginningAfter } from '../../../src/server/founding/beginning.ts'
 import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
-import { lastUsedIn, logDirectoryFor, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
-import type { Plan } from '../../../src/server/recovery/plan.ts'
+import {
+  lastUsedIn,
+  logDirectoryFor,
+  nextOldName,
+  oldDirectoriesIn,
+} from '../../../src/server/recovery/old-directories.ts'
+import type { ClusterPlan } from '../../../src/server/recovery/plan.ts'
 import { planRecovery } from '../../../src/server/recovery/recover.ts'
-import { markJoinOnly, type NestedDisk, putBack, replaceFiles, rollBack } from '../../../src/server/recovery/replace-files.ts'
+import {
+  markJoinOnly,
+  type NestedDisk,
+  putBack,
+  replaceFiles,
+  rollBack,
+} from '../../../src/server/recovery/replace-files.ts'
 import { planRestore } from '../../../src/server/recovery/restore.ts'
 import { openSurvivor } from '../../../src/server/recovery/survivor.ts'
 import { type Point, planUntil } from '../../../src/server/recovery/until.ts'
@@ -29,7 +40,9 @@ const nextTurn = async () => {}
 const replaying = { digest: digestOf, nextTurn, onProgress: () => {} }
 
 export async function recover(place: Place, without: readonly number[]): Promise<void> {
-  await begin(place, async () => planRecovery(await openSurvivor(place.disk, place.directory), { ...replaying, without }))
+  await begin(place, async () =>
+    planRecovery(await openSurvivor(place.disk, place.directory), { ...replaying, without }),
+  )
 }
 
 export async function restore(place: Place, path: string): Promise<void> {
@@ -72,7 +85,7 @@ async function hold({ disk, directory, unixMs }: Place) {
   return { held, oldName: await nextOldName(disk, directory, unixMs) }
 }
 
-async function begin<P extends Plan>(place: Place, makePlan: () => Promise<P>): Promise<P> {
+async function begin<P extends ClusterPlan>(place: Place, makePlan: () => Promise<P>): Promise<P> {
   const { name, peerAddress, incarnation, unixMs } = place
   const holding = await hold(place)
   const plan = await makePlan()

@@ -12,7 +12,7 @@ import { type Backup, type Day, type Host, timeoutMs } from './day.ts'
 import { Era, fatalKey, isFatal, poison, type Row } from './era.ts'
 import { copyBackups, operate, operateOnce, reset } from './operator.ts'
 import { settle } from './settle.ts'
-import { resultsOf, type Traffic } from './traffic.ts'
+import { erasure, resultsOf, type Traffic } from './traffic.ts'
 
 /** What the first machine knew when the cluster stopped. */
 export interface Ending {
@@ -53,7 +53,7 @@ export const fatalCommand: NewCommand = {
   }),
 }
 
-export type Trouble = 'none' | 'lag' | 'poison' | 'split' | 'fatal entry'
+export type Trouble = 'none' | 'lag' | 'late erasure' | 'poison' | 'split' | 'fatal entry'
 
 export class Disasters {
   readonly #day: Day
@@ -80,16 +80,14 @@ export class Disasters {
     // A node saves its commit index in the background.
     day.run(3000)
     if (trouble !== 'none') day.tell(trouble)
-    if (trouble === 'lag' || trouble === 'poison') this.#lag(trouble)
+    if (trouble === 'lag' || trouble === 'late erasure' || trouble === 'poison') this.#lag(trouble)
     if (trouble === 'split') this.#split()
     const { lastIndex } = day.node.status()
     day.run(200)
     const { firstIndex, snapshot } = day.node.status()
-    let results = isOrderly && trouble !== 'fatal entry' ? resultsOf(day, first) : new Set<number>()
+    const results = isOrderly && trouble !== 'fatal entry' ? resultsOf(day, first) : new Set<number>()
     if (trouble === 'fatal entry') this.#crashStore()
     else if (isOrderly) day.result(Promise.all(hosts.map(({ node }) => node?.stop(1000))))
-    if (day.era.entries.some(({ index, payload }) => index > sureIndex && String(payload).includes('"erase"')))
-      results = new Set()
     for (const host of hosts) {
       if (!isOrderly && day.random.chance(0.5)) host.losePower()
       else host.crash()
@@ -124,12 +122,17 @@ export class Disasters {
     }
     operate(day, first, async (place) => recover(place, await readLog(place)))
     const { store, commands } = day.result(era.after(entries))
-    const next = new Era(commands.map((each) => (each.index > ending.sureIndex ? { ...each, isUnsure: true } : each)))
+    const next = new Era(
+      commands.map((each) => (each.index > ending.sureIndex ? { ...each, isUnsure: true } : each)),
+      era.skipped,
+    )
     const firstKept = (after: number) => next.rows.find(({ index }) => index > after)?.index ?? next.positionAt(after)
     next.keptFrom = ending.firstIndex > era.beginning + 1 ? firstKept(ending.firstIndex - 1) : era.keptFrom
-    if (store.erasureIndex > era.beginning) next.keptFrom = Math.max(next.keptFrom, firstKept(store.erasureIndex))
+    next.isErasing =
+      store.erasureIndex >= ending.firstIndex || (era.isErasing && ending.firstIndex === era.beginning + 1)
+    next.isWhole = era.isWhole && ending.firstIndex === era.beginning + 1
     next.hasState = hasStateAt(era, ending.snapshotIndex)
-    first.app.mayMissBefore = Math.max(next.keptFrom, day.plan.isCompacting ? Number.POSITIVE_INFINITY : 0)
+    first.app.mayMissBefore = next.keptFrom
     this.#begin(next, ending)
     return { store, results: ending.results }
   }
@@ -184,8 +187,10 @@ export class Disasters {
     const day = this.#day
     const { era } = backup
     const { store, commands } = day.result(era.after(era.entries.slice(0, index - era.beginning)))
-    const next = new Era(commands)
-    next.keptFrom = era.positionAt(Math.max(backup.index, store.erasureIndex))
+    const next = new Era(commands, era.skipped)
+    next.keptFrom = era.positionAt(backup.index)
+    next.isErasing = store.erasureIndex > backup.index || (era.isErasing && backup.index === era.beginning)
+    next.isWhole = false
     next.hasState = hasStateAt(era, backup.index)
     day.first.app.mayMissBefore = Number.POSITIVE_INFINITY
     this.#begin(next, ending)
@@ -235,11 +240,13 @@ export class Disasters {
   #lag(trouble: Trouble): void {
     const { hosts, random } = this.#day
     const count = 1 + random.below(25)
-    const poisonAt = trouble === 'poison' ? random.below(count) : -1
+    const troubleAt = random.below(count)
     for (let at = 0; at < count; at++) {
       if (random.chance(0.3)) random.pick(hosts).app.isDown = true
       const order = this.#traffic.newOrder()
-      this.#traffic.commit(at === poisonAt ? { ...order, payload: Buffer.from(poison) } : order)
+      if (at === troubleAt && trouble === 'poison') this.#traffic.commit({ ...order, payload: Buffer.from(poison) })
+      else if (at === troubleAt && trouble === 'late erasure') this.#traffic.commit(erasure)
+      else this.#traffic.commit(order)
     }
   }
 

@@ -33,15 +33,22 @@ export class Era {
   /** All commands for the application, also the inherited ones and the poison. */
   readonly commands: Command[]
   readonly entries: Entry[] = []
+  /** The commands that this cluster or an earlier one has skipped. */
+  readonly skipped: Set<number>
   /** A listener or a watch at this position or later can continue, until a compaction. */
   keptFrom = 0
+  /** Whether all commands since the founding are kept. */
+  isWhole = true
+  /** An erasure of the old cluster was not complete, so the kept commands must go. */
+  isErasing = false
   /** Whether the first snapshot has a state that an application can load. */
   hasState = false
   /** The store before the first entry. */
   #first: { readonly index: number; readonly copy: StoreCopy } | null = null
   #firstBytes: Promise<Buffer> | null = null
 
-  constructor(inherited: readonly Command[] = []) {
+  constructor(inherited: readonly Command[] = [], skipped: ReadonlySet<number> = new Set()) {
+    this.skipped = new Set(skipped)
     this.commands = [...inherited]
   }
 
@@ -56,6 +63,12 @@ export class Era {
   /** The rows of an application that has everything. */
   get rows(): readonly Command[] {
     return this.commands.filter(({ json }) => json !== poison)
+  }
+
+  /** The rows that an application can have got. None gets past poison that is not skipped. */
+  get reachableRows(): readonly Command[] {
+    const stop = this.commands.find(({ index, json }) => json === poison && !this.skipped.has(index))
+    return this.rows.filter(({ index }) => stop === undefined || index < stop.index)
   }
 
   /** The position of an application that has everything through this entry. */
@@ -78,6 +91,7 @@ export class Era {
   noteEntry(store: Store, entry: Entry): void {
     if (entry.index !== this.lastIndex + 1) return
     this.entries.push(entry)
+    for (const { index } of store.skips.skipped) this.skipped.add(index)
     if (isCommand(entry)) this.commands.push(rowOf(entry, versionAt(store.application, entry.index)))
   }
 
@@ -92,12 +106,12 @@ export class Era {
     async function* chunks() {
       yield bytes
     }
-    const metadata = { lastIncluded: { index: this.beginning, term: 0 } } as SnapshotMetadata
+    const metadata = { lastIncluded: { index: this.beginning, term: Number.MAX_SAFE_INTEGER } } as SnapshotMetadata
     const store = new Store(digestOf, await decodeStore(chunks(), metadata, nextTurn))
     const commands = this.commands.filter(({ index }) => index <= this.beginning)
     for (const entry of entries) {
       // An entry that is left out changes nothing, but keeps its idempotency key.
-      store.apply(isFatal(entry) ? { ...entry, payload: new Uint8Array() } : entry)
+      store.apply(isFatal(entry) ? { ...entry, key: entry.key, payload: new Uint8Array() } : entry)
       if (isCommand(entry)) commands.push(rowOf(entry, versionAt(store.application, entry.index)))
     }
     return { store, commands }

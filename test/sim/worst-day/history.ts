@@ -35,6 +35,7 @@ function goBack(day: Day, traffic: Traffic, disasters: Disasters): Expected {
   const way = disasters.canUndo && random.chance(0.3) ? 'undo' : random.pick(ways)
   const troubles: Trouble[] = ['none', 'lag', 'fatal entry']
   if (receiver.kind !== 'none') troubles.push('poison')
+  if (way === 'recover') troubles.push('late erasure')
   if (hosts.length > 1) troubles.push('split', 'split')
   day.first = random.pick(hosts)
   const stop = () => disasters.stop(way === 'undo' ? 'none' : random.pick(troubles), random.chance(0.5))

@@ -14,7 +14,7 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
   const { first, hosts, random } = day
   for (const host of hosts) chooseDatabase(day, host)
   if (store !== null) {
-    if (random.chance(0.2)) copyFirstSnapshot(day)
+    if (random.chance(0.2) && day.era.commands.every(({ json }) => json !== poison)) copyFirstSnapshot(day)
     startAmidCrashes(day, first)
     day.until('the new cluster begins', () => day.era.lastIndex > 0)
     compareStores(day, day.result(bytesOf(store.copy())))
@@ -40,7 +40,7 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
 function chooseDatabase({ receiver, random, era }: Day, { app }: Host): void {
   app.lossShare = 0.2
   if (!receiver.hasPosition || random.chance(0.5)) return
-  const dumps = era.rows.filter(({ index }) => index >= era.keptFrom || random.chance(0.1))
+  const dumps = era.reachableRows.filter(({ index }) => index >= era.keptFrom || random.chance(0.1))
   const position = receiver.isMachine || dumps.length === 0 || random.chance(0.15) ? 0 : random.pick(dumps).index
   app.load(era.rows.filter(({ index }) => index <= position))
 }
@@ -55,6 +55,7 @@ function startAmidCrashes(day: Day, host: Host): void {
     day.run(random.below(12))
     if (random.chance(0.5)) host.losePower()
     else host.crash()
+    if (day.receiver.isMachine) host.app.load([])
     host.start()
   }
 }
@@ -76,7 +77,7 @@ function compareReads(day: Day, host: Host, old: Era): void {
   for (const after of [0, era.keptFrom, random.pick(kept), random.pick(era.rows).index]) {
     const { rows, through } = read(day, host, after)
     const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === after)
-    if (rows === null && (isUnsure || after < continuesFrom(day, host))) continue
+    if (rows === null && (isUnsure || after < watchesFrom(day, host))) continue
     const wanted = era.rows.filter(({ index }) => index > after && index <= through)
     const [got, all] = [rows, wanted].map((list) => list?.map((row) => textOf({ ...row, version: 1 })).join(', '))
     if (got !== all) day.fail('a watch continues from any kept command', `After ${after}, it gets ${got}, not ${all}`)
@@ -84,6 +85,18 @@ function compareReads(day: Day, host: Host, old: Era): void {
   const own = new Set(era.commands.map(textOf))
   for (const { index } of old.rows.filter((row) => row.index < era.beginning && !own.has(textOf(row))).slice(-8))
     if (read(day, host, index).rows !== null) day.fail('a watch of a lost command is told', `It continues at ${index}`)
+}
+
+/** A watch needs a position among the kept commands, or the start of a whole history. */
+function watchesFrom(day: Day, host: Host): number {
+  const { era, receiver } = day
+  const { firstIndex } = (host.node as RaftNode).status()
+  const keepsCommands = era.rows.some(({ index }) => index > era.keptFrom && index <= era.beginning)
+  // A machine that joins gets the newest snapshot, if that has the state of hooks, or if no commands are kept.
+  if ((receiver.hasSnapshots || !keepsCommands) && host !== day.first && firstIndex > era.beginning + 1)
+    return firstIndex
+  const from = continuesFrom(day, host)
+  return from === 0 && era.isWhole ? 0 : from + 1
 }
 
 /** `rows` is null when the node refuses the position. */
@@ -117,7 +130,10 @@ function repeatRequests(day: Day, results: ReadonlySet<number>): void {
     const outcome = day.outcome(
       hasResult ? node.propose(command, timeoutMs) : node.proposeCommitted(command, timeoutMs),
     )
-    const got = outcome?.status === 'fulfilled' ? { ...answer, ...outcome.value } : String(outcome?.reason)
+    const got =
+      outcome?.status === 'fulfilled'
+        ? { ...outcome.value, ...(!hasResult && { result: answer.result }) }
+        : String(outcome?.reason)
     const [first, repeat] = [{ ...answer, duplicate: true }, got].map((each) => JSON.stringify(each))
     if (first !== repeat) day.fail('a repeated request gets its first answer', `${command.key}: ${first}, ${repeat}`)
   }

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { inMacrotask } from '../world/drain.ts'
 import { Day, obstacleOf, timeoutMs } from './day.ts'
 import { Disasters } from './disasters.ts'
+import { poison } from './era.ts'
 import { startAgain } from './morning.ts'
 import { copyFirstSnapshot } from './operator.ts'
 import type { DayPlan } from './plan.ts'
@@ -85,4 +86,17 @@ test('an entry that no majority has is not restored', () =>
       () => disasters.restoreUntil(ending, ending.lastIndex),
       /not known to be committed that far.*another member/,
     )
+  }))
+
+test('a listener continues after a restore, although the last command of the backup was skipped', () =>
+  play('listeners with a timestamp', ({ day, traffic, disasters }) => {
+    traffic.commit({ kind: 'json', payload: Buffer.from(poison) })
+    day.until('the command is skipped', () => {
+      settle(day)
+      return day.era.skipped.size > 0
+    })
+    const backup = traffic.backUp()
+    disasters.restore(disasters.stop('none', true), backup)
+    traffic.catchUp()
+    assert.ok(!day.story.some((what) => what.includes('needs another database')))
   }))

@@ -65,15 +65,15 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
     day.fail(invariant, `${host.name} is at ${app.position}, and commands are kept after ${from}: ${obstacle}`)
   }
   day.tell(`${host.name} needs another database`)
-  const dumps = era.rows.filter(({ index, isUnsure }) => index >= from && (!isUnsure || receiver.hasTimestamp))
+  const dumps = era.reachableRows.filter(({ index, isUnsure }) => index >= from && (!isUnsure || receiver.hasTimestamp))
   const position = isSecondTime || dumps.length === 0 ? Number.POSITIVE_INFINITY : random.pick(dumps).index
-  app.load(receiver.kind === 'listener' ? era.rows.filter(({ index }) => index <= position) : [])
+  app.load(receiver.kind === 'listener' ? era.reachableRows.filter(({ index }) => index <= position) : [])
 }
 
 /** The oldest position from which this node must still have the commands. */
 export function continuesFrom({ era, plan }: Day, { node }: Host): number {
   const { firstIndex, lastIndex } = (node as RaftNode).status()
   const isLong = plan.isCompacting && lastIndex - era.beginning > shortLog.maxLogEntries
-  const isErased = (node as RaftNode).store.erasureIndex > era.beginning
+  const isErased = era.isErasing || (node as RaftNode).store.erasureIndex > era.beginning
   return firstIndex > era.beginning + 1 && (isLong || isErased) ? firstIndex : era.keptFrom
 }

@@ -12,6 +12,8 @@ import { settle } from './settle.ts'
 
 type StoreCommand = Parameters<typeof encodeStoreCommand>[0]
 
+export const erasure: NewCommand = { kind: 'store', payload: encodeStoreCommand({ op: 'erase' }) }
+
 export class Traffic {
   readonly #day: Day
   #count = 0
@@ -65,7 +67,7 @@ export class Traffic {
     const host = day.random.pick(day.hosts.filter(({ isRunning }) => isRunning))
     const node = host.node as RaftNode
     day.result(node.readBarrier('application', timeoutMs))
-    const results = resultsOf(day, host)
+    const results = day.receiver.hasSnapshots ? resultsOf(day, host) : new Set<number>()
     const opened = day.outcome(node.openBackup())
     if (opened?.status !== 'fulfilled') return day.fail('backups work', String(opened?.reason))
     const { index, sizeBytes } = opened.value.snapshot
@@ -148,7 +150,7 @@ export class Traffic {
   #erase(): void {
     const day = this.#day
     if (day.random.chance(0.5)) return
-    const { index } = this.#propose({ kind: 'store', payload: encodeStoreCommand({ op: 'erase' }) })
+    const { index } = this.#propose(erasure)
     day.tell('erasure')
     for (const host of day.hosts) host.wholeFrom = index
   }
@@ -205,7 +207,8 @@ export class Traffic {
 
 /** A snapshot of the leader may have replaced the log of a node that was away. */
 export function noteAbsence(day: Day, host: Host): void {
-  if (day.plan.isCompacting || day.node.store.erasureIndex > day.era.beginning) host.wholeFrom = day.era.lastIndex
+  if (day.plan.isCompacting || day.era.isErasing || day.node.store.erasureIndex > day.era.beginning)
+    host.wholeFrom = day.era.lastIndex
 }
 
 /** The commands whose results this node knows, and may keep. */

@@ -1,0 +1,131 @@
+// The planted bugs of the way back: src/server/recovery/, and the delivery of kept commands. See planted-bugs.ts.
+
+import { bug, type PlantedBug } from './bug.ts'
+
+const [keeping, recover, replay] = ['keeping', 'recover', 'replay'].map((name) => `server/recovery/${name}.ts`) as [
+  string,
+  string,
+  string,
+]
+const hooksReplay = 'server/delivery/loop/replay.ts'
+const restoration = 'server/delivery/snapshots/restoration.ts'
+const namedPosition = 'server/delivery/listener/named-position.ts'
+
+function onWorstDays(...planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return planted.map((each) => ({ ...each, needsWorstDay: true }))
+}
+
+function scripted(title: string, ...planted: readonly PlantedBug[]): readonly PlantedBug[] {
+  return onWorstDays(...planted).map((each) => ({ ...each, directed: `test/sim/worst-day/scripted.test.ts: ${title}` }))
+}
+
+export const recoveryBugs: readonly PlantedBug[] = [
+  ...onWorstDays(
+    // One replay keeps every entry as it was.
+    bug('going back by recover drops the unsure end', recover, 'lastIndex: last.index', 'lastIndex: log.commitIndex'),
+    bug('going back keeps a later store', replay, 'if (index === lastIndex)', 'if (index >= lastIndex)'),
+    bug('going back loses hooks without snapshots', keeping, 'const empty = log.isWhole ?', 'const empty = false ?'),
+    // An index in the unsure end may name another command on another machine.
+    bug('going back trusts hooks in the unsure end', restoration, '!isRepair && !isDoubted', '!isRepair'),
+    bug('going back trusts a listener in the unsure end', namedPosition, 'isUnsure(position, source) &&', 'false &&'),
+    bug('going back takes the whole log for sure', keeping, 'Math.min(log.commitIndex, lastIndex)', 'lastIndex'),
+    // An application that is beyond the point.
+    bug(
+      'going back continues hooks beyond the point',
+      restoration,
+      'canContinue && at.position === position',
+      'canContinue && at.position >= position',
+    ),
+    bug(
+      'going back continues a listener beyond the point',
+      'server/delivery/listener/log-start.ts',
+      "source.beginning.index ? 'foreign'",
+      'source.beginning.index ? { index, position }',
+    ),
+    // Kept commands.
+    bug('going back keeps only the commands after the snapshot', recover, 'from: log.baseIndex', 'from: start.index'),
+    bug(
+      'going back hides kept commands from a listener',
+      'server/delivery/listener/listener.ts',
+      'kept.read(this.#place.now.index + 1,',
+      'kept.read(this.#place.now.index + 2,',
+    ),
+    bug(
+      'going back hides kept commands from machines that join',
+      'server/node/application/listeners.ts',
+      "hasApplicationState ? 'newest' : 'held'",
+      "hasApplicationState ? 'newest' : 'newest'",
+    ),
+    bug(
+      'going back hides kept commands from a watch',
+      'server/node/reads/committed.ts',
+      'kept !== null && after < beginning.index',
+      'false',
+    ),
+    bug(
+      'going back drops the saved results',
+      keeping,
+      'merged(state?.part.results ?? [], results)',
+      'merged(state?.part.results ?? [], [])',
+    ),
+    bug(
+      'going back cannot skip a kept command',
+      'server/node/writes/skipping.ts',
+      'const isKept = kept !== null &&',
+      'const isKept = false &&',
+    ),
+    // An entry at which the store throws.
+    bug('going back accepts --without for a sound entry', replay, 'if (sound === undefined) return', 'return'),
+    bug(
+      'going back drops the key of an entry that is left out',
+      replay,
+      'sequence, key, record, traceparent',
+      'sequence, key: null, record, traceparent',
+    ),
+    bug(
+      'going back fails at an entry beyond the point',
+      replay,
+      'if (copy === null) return { index, cause }',
+      'return { index, cause }',
+    ),
+  ),
+  ...scripted(
+    'two restores in a row',
+    bug(
+      'going back forgets a later skip',
+      keeping,
+      'skips.has(index) || store.skips.skipOf(index) !== null',
+      'copy.skipped.some((skip) => skip.index === index)',
+    ),
+    bug(
+      'going back replays under the newest version',
+      hooksReplay,
+      ': rules.versionAt',
+      ': () => release.versionInForce',
+    ),
+    bug('going back gives the state a later version', restoration, 'later?.version ?? version', 'version'),
+    bug('going back twice loses commands', keeping, '(await earlier())?.commands ?? []', '[]'),
+  ),
+  ...scripted(
+    'a repeated request gets its first result',
+    bug('going back forgets results', hooksReplay, 'if (!rules.isSetAside)', 'if (rules.isSetAside)'),
+  ),
+  ...scripted(
+    'an entry that no majority has',
+    bug(
+      'going back keeps uncommitted entries',
+      'server/recovery/until.ts',
+      'momentAt(log, log.commitIndex)',
+      'momentAt(log, log.known.index)',
+    ),
+  ),
+  ...scripted(
+    'a listener continues after a restore, although the last command',
+    bug(
+      'going back forgets the command before a skipped end',
+      'server/store/snapshot-rows.ts',
+      'head.skippedEnd !== undefined',
+      'false',
+    ),
+  ),
+]
