@@ -55,7 +55,11 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   // A listener may have a skipped command, and then names it as its position. Hooks of release 0.8 would apply it.
   const isWritten = (command: Entry) => state === null || !isLeftOut(command)
   const found = { kept: 0, first: 0, through: 0, skipped: [] as number[] }
+  const held = new Set(store.skips.held.map(({ index }) => index))
+  // An earlier restore may have left out a skipped command, and kept the hold that preceded the skip.
+  const undecided = [...held].filter((index) => index > log.baseIndex)
   for await (const command of commands('Counting the commands')) {
+    if (command.index <= log.baseIndex && held.has(command.index)) undecided.push(command.index)
     if (isLeftOut(command)) found.skipped.push(command.index)
     else found.kept++
     if (!isWritten(command)) continue
@@ -67,7 +71,7 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
     from: before?.from ?? from,
     after: before ? before.after : commandBefore(from, keeping, replayed),
     through: found.through,
-    sure: sureRanges(before?.sure ?? [], { from, log, lastIndex, hasHooks: state !== null }, replayed),
+    sure: sureRanges(before?.sure ?? [], { from, log, lastIndex, hasHooks: state !== null }, { ...replayed, held: undecided }),
     skipped: state === null ? found.skipped.filter((index) => !known.has(index)) : [],
   }
   const results = (await log.results()).filter(
@@ -124,11 +128,11 @@ function commandBefore(from: number, { log, start }: Keeping, { listenersBefore 
 function sureRanges(
   before: KeptHead['sure'],
   { from, log, lastIndex, hasHooks }: Pick<Keeping, 'from' | 'log' | 'lastIndex'> & { readonly hasHooks: boolean },
-  { store, skips }: Replayed,
+  { held, skips }: Pick<Replayed, 'skips'> & { readonly held: readonly number[] },
 ): KeptHead['sure'] {
   // Other instances may have decided otherwise about a command whose skip is not known to be committed.
   const undecided = [
-    ...store.skips.held.map(({ index }) => index),
+    ...held,
     ...[...skips].flatMap(([command, entry]) => (entry > log.commitIndex ? [command] : [])),
   ]
   const limits = hasHooks ? undecided.map((index) => index - 1) : []

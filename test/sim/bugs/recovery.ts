@@ -111,6 +111,18 @@ export const recoveryBugs: readonly PlantedBug[] = [
     bug('going back forgets results', hooksReplay, 'if (!rules.isSetAside)', 'if (rules.isSetAside)'),
   ),
   ...scripted(
+    'listeners on the other machines continue from a backup',
+    bug('going back sends listeners a later backup', 'server/node/application/listeners.ts', 'Boolean(options.listener) && !beginning.isEmpty', 'false'),
+  ),
+  ...scripted(
+    'a watch reads one command at a time',
+    bug('going back twice ends a watch', 'server/node/reads/committed.ts', 'last > end && last < end + half', 'false'),
+  ),
+  ...scripted(
+    'hooks continue after a recovery, although an earlier restore',
+    bug('going back twice doubts all after an old hold', keeping, '(index) => index > log.baseIndex', '() => true'),
+  ),
+  ...scripted(
     'an entry that no majority has',
     bug(
       'going back keeps uncommitted entries',

@@ -53,7 +53,7 @@ export const fatalCommand: NewCommand = {
   }),
 }
 
-export type Trouble = 'none' | 'lag' | 'late erasure' | 'poison' | 'split' | 'fatal entry'
+export type Trouble = 'none' | 'lag' | 'late erasure' | 'poison' | 'split' | 'split elsewhere' | 'fatal entry'
 
 export class Disasters {
   readonly #day: Day
@@ -81,7 +81,8 @@ export class Disasters {
     day.run(3000)
     if (trouble !== 'none') day.tell(trouble)
     if (trouble === 'lag' || trouble === 'late erasure' || trouble === 'poison') this.#lag(trouble)
-    if (trouble === 'split') this.#split()
+    if (trouble === 'split') this.#split(first)
+    if (trouble === 'split elsewhere') this.#split(day.random.pick(day.others))
     const { lastIndex } = day.node.status()
     day.run(200)
     const { firstIndex, snapshot } = day.node.status()
@@ -130,6 +131,7 @@ export class Disasters {
     next.keptFrom = ending.firstIndex > era.beginning + 1 ? firstKept(ending.firstIndex - 1) : era.keptFrom
     next.isErasing =
       store.erasureIndex >= ending.firstIndex || (era.isErasing && ending.firstIndex === era.beginning + 1)
+    next.ownFrom = era.beginning
     next.isWhole = era.isWhole && ending.firstIndex === era.beginning + 1
     next.hasState = hasStateAt(era, ending.snapshotIndex)
     first.app.mayMissBefore = next.keptFrom
@@ -251,10 +253,9 @@ export class Disasters {
   }
 
   /** One machine leads alone, and the others commit other commands under the same indexes. */
-  #split(): void {
+  #split(lone: Host): void {
     const day = this.#day
     const { random, hosts } = day
-    const lone = random.chance(0.7) ? day.first : random.pick(hosts)
     const others = hosts.filter((host) => host !== lone)
     const nodeOf = (host: Host) => host.node as RaftNode
     day.letLead(lone)

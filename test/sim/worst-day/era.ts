@@ -41,6 +41,8 @@ export class Era {
   isWhole = true
   /** An erasure of the old cluster was not complete, so the kept commands must go. */
   isErasing = false
+  /** After this entry, the first machine knows that it has delivered only commands of this history. */
+  ownFrom = Number.POSITIVE_INFINITY
   /** Whether the first snapshot has a state that an application can load. */
   hasState = false
   /** The store before the first entry. */
@@ -111,11 +113,16 @@ export class Era {
     const commands = this.commands.filter(({ index }) => index <= this.beginning)
     for (const entry of entries) {
       // An entry that is left out changes nothing, but keeps its idempotency key.
-      store.apply(isFatal(entry) ? { ...entry, key: entry.key, payload: new Uint8Array() } : entry)
+      store.apply(isFatal(entry) ? emptied(entry) : entry)
       if (isCommand(entry)) commands.push(rowOf(entry, versionAt(store.application, entry.index)))
     }
     return { store, commands }
   }
+}
+
+function emptied(entry: Entry): Entry {
+  const { index, term, timestampMs, clusterTimeMs, kind, key } = entry
+  return { ...entry, index, term, timestampMs, clusterTimeMs, kind, key, payload: new Uint8Array() }
 }
 
 export function isFatal({ payload }: Pick<Entry, 'payload'>): boolean {

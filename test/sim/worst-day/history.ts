@@ -36,7 +36,7 @@ function goBack(day: Day, traffic: Traffic, disasters: Disasters): Expected {
   const troubles: Trouble[] = ['none', 'lag', 'fatal entry']
   if (receiver.kind !== 'none') troubles.push('poison')
   if (way === 'recover') troubles.push('late erasure')
-  if (hosts.length > 1) troubles.push('split', 'split')
+  if (hosts.length > 1) troubles.push('split', 'split', 'split elsewhere')
   day.first = random.pick(hosts)
   const stop = () => disasters.stop(way === 'undo' ? 'none' : random.pick(troubles), random.chance(0.5))
   if (way === 'recover') return disasters.recover(stop())

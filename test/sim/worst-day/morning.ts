@@ -112,6 +112,7 @@ function read(day: Day, host: Host, after: number): { readonly rows: readonly Ro
       through = page.through
     }
   } catch (error) {
+    day.world.tell(host.name, `watch ends at ${through}: ${error}`)
     if (error instanceof CompactedError) return { rows: null, through: last }
     throw error
   }

@@ -80,7 +80,6 @@ test('the status names a kept command on which the application fails, and the re
 test('an entry that no majority has is not restored', () =>
   play('hooks', ({ day, traffic, disasters }) => {
     traffic.backUp()
-    day.letLead(day.first)
     const ending = disasters.stop('split', false)
     assert.throws(
       () => disasters.restoreUntil(ending, ending.lastIndex),
@@ -97,6 +96,43 @@ test('a listener continues after a restore, although the last command of the bac
     })
     const backup = traffic.backUp()
     disasters.restore(disasters.stop('none', true), backup)
+    traffic.catchUp()
+    assert.ok(!day.story.some((what) => what.includes('needs another database')))
+  }))
+
+test('listeners on the other machines continue from a backup, also when they join after the next one', () =>
+  play('listeners with a timestamp', ({ day, traffic, disasters }) => {
+    const backup = traffic.backUp()
+    disasters.restore(disasters.stop('none', true), backup)
+    traffic.catchUp([day.first])
+    traffic.backUp()
+    traffic.catchUp()
+    assert.ok(!day.story.some((what) => what.includes('needs another database')))
+  }))
+
+test('a watch reads one command at a time through the unsure ends of two recoveries', () =>
+  play('no application', ({ day, traffic, disasters }) => {
+    for (let recoveries = 0; recoveries < 2; recoveries++) {
+      disasters.recover(disasters.stop('split', false))
+      traffic.catchUp()
+    }
+    const indexes: number[] = []
+    for (let after = 0; after < day.era.lastIndex; ) {
+      const { commands, through } = day.result(day.node.readCommitted(after, 1, 100_000))
+      indexes.push(...commands.map(({ index }) => index))
+      after = through
+    }
+    assert.deepEqual(indexes, day.era.commands.map(({ index }) => index))
+  }))
+
+test('hooks continue after a recovery, although an earlier restore has kept the hold of a skipped command', () =>
+  play('hooks without snapshots', ({ day, traffic, disasters }) => {
+    traffic.backUp()
+    traffic.skip()
+    const hold = day.era.entries.find(({ payload }) => String(payload).includes('"hold"'))
+    disasters.restoreUntil(disasters.stop('none', true), hold?.index ?? 0)
+    traffic.catchUp()
+    disasters.recover(disasters.stop('none', true))
     traffic.catchUp()
     assert.ok(!day.story.some((what) => what.includes('needs another database')))
   }))

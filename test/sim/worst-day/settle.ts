@@ -20,6 +20,7 @@ export function settle(day: Day, hosts: readonly Host[] = day.hosts): void {
       obstacles.delete(host)
       const voters = node.status().configuration.members.filter(({ role }) => role === 'voter')
       const hasAll = day.receiver.kind === 'none' || app.position === day.era.positionAt(Number.POSITIVE_INFINITY)
+      if (!hasAll && host.listener !== null) reportGap(day, host)
       return hasAll && voters.length >= hosts.length && node.appliedIndex('application') >= day.era.lastIndex
     }
     const text = `${app.position} ${obstacle.slice(0, 40)}`
@@ -40,6 +41,13 @@ export function settle(day: Day, hosts: readonly Host[] = day.hosts): void {
     if (!day.era.beginsWith(app.rows)) day.fail('an application has the commands of its history', name)
 }
 
+/** A node can report a gap only together with a command. */
+function reportGap(day: Day, { node, app }: Host): void {
+  const last = day.era.positionAt(Number.POSITIVE_INFINITY)
+  if (node === null || last <= day.era.beginning || last >= node.status().firstIndex || app.isDown) return
+  day.outcome(node.proposeCommitted({ kind: 'json', payload: Buffer.from('"after the gap"') }, timeoutMs))
+}
+
 function skip(day: Day, node: RaftNode, index: number): void {
   if (day.hosts.some((host) => host.node?.store.skips.skipOf(index))) return
   const outcome = day.outcome(node.skip(index, 'plain', timeoutMs))
@@ -55,7 +63,8 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
   const { app } = host
   const from = continuesFrom(day, host)
   const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === app.position)
-  const isDoubtful = !era.beginsWith(app.rows) || (isUnsure && !receiver.hasTimestamp && host !== day.first)
+  const isOwn = host === day.first && app.position > era.ownFrom
+  const isDoubtful = !era.beginsWith(app.rows) || (isUnsure && !receiver.hasTimestamp && !isOwn)
   const mayStop =
     receiver.kind === 'listener'
       ? isDoubtful || app.position < from

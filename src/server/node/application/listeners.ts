@@ -94,8 +94,8 @@ export class Listeners {
    */
   snapshotFor(id: NodeId): 'held' | 'newest' {
     this.#holdSnapshot()
-    const { kept, beginning, options } = this.#core
-    if (kept !== null && this.#heldIndex === beginning.index)
+    const { beginning, options } = this.#core
+    if (this.#needsFirst && this.#heldIndex === beginning.index)
       return options.storage.hasApplicationState ? 'newest' : 'held'
     const { role = 'joining' } = this.#core.members.find((member) => member.id === id) ?? {}
     const safeIndex = this.#safeIndexOf(id)
@@ -214,11 +214,17 @@ export class Listeners {
     return Math.max(this.#lull?.after ?? Number.POSITIVE_INFINITY, this.#core.store.listeners.lastCommand)
   }
 
+  /** Even without kept commands, only the first snapshot lets a listener continue from the end of a backup. */
+  get #needsFirst(): boolean {
+    const { kept, beginning, firstIndex, options } = this.#core
+    return kept !== null || (Boolean(options.listener) && !beginning.isEmpty && firstIndex === beginning.index + 1)
+  }
+
   #holdSnapshot(): void {
-    const { members, firstIndex, kept, beginning, options } = this.#core
+    const { members, firstIndex, beginning, options } = this.#core
     // A full disk may take the first snapshot back, unless it is the only copy of the application's state.
     const isReplaced = options.delivery === null || options.storage.hasApplicationState
-    const holdsFirst = kept !== null && !(isReplaced && options.storage.isFull)
+    const holdsFirst = this.#needsFirst && !(isReplaced && options.storage.isFull)
     const through = holdsFirst ? beginning.index : (this.#lull?.through ?? 0)
     const isNeeded = holdsFirst || (this.#keepsLog && members.some(({ id }) => this.#safeIndexOf(id) < through))
     this.#heldIndex = options.storage.holdSnapshot(isNeeded ? { from: firstIndex - 1, through } : null)

@@ -55,6 +55,7 @@ export async function readCommitted(
  *
  * A position in the unsure end of a recovered log may be from a machine that had other commands there. So a page that
  * ends there names an unused index instead. It lies as far before the new log as its command lies before the last one.
+ * The unsure end of an earlier recovery moves halfway to the next part of the log, where no index was used either.
  */
 async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<CommittedRead | null> {
   const { after, limit, maxBytes } = page
@@ -62,13 +63,19 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
   const lastSure = Math.max(kept.sure.at(-1)?.[1] ?? 0, kept.through - maxUnsureEntries)
   const isShifted = after - shift > lastSure
   const isSure = kept.sure.some(([first, last]) => first <= after && after <= last)
-  if (!isShifted && !(isSure && (after >= kept.from || after === kept.after))) return null
-  const entries = (await kept.read((isShifted ? after - shift : after) + 1, maxBytes)).slice(0, Math.max(limit, 1))
+  const gaps = kept.sure.slice(1).map(([next], at) => {
+    const end = kept.sure[at]?.[1] ?? next
+    return { end, next, half: Math.floor((next - end) / 2) }
+  })
+  const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
+  if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
+  const entries = (await kept.read(after - (movedBy ?? 0) + 1, maxBytes)).slice(0, Math.max(limit, 1))
   if (entries.length === 0 && !kept.isStored()) return null
   const commands: LoggedCommand[] = []
   for (const entry of entries) addCommand(commands, entry, core)
   const last = entries.at(-1)?.index ?? kept.through
-  return { commands, through: last > lastSure || last === kept.through ? last + shift : last }
+  if (last > lastSure || last === kept.through) return { commands, through: last + shift }
+  return { commands, through: last + (gaps.find(({ end, half }) => last > end && last < end + half)?.half ?? 0) }
 }
 
 function addCommand(commands: LoggedCommand[], entry: Entry, { store, kept }: Uses): void {
