@@ -71,7 +71,11 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
     from: before?.from ?? from,
     after: before ? before.after : commandBefore(from, keeping, replayed),
     through: found.through,
-    sure: sureRanges(before?.sure ?? [], { from, log, lastIndex, hasHooks: state !== null }, { ...replayed, held: undecided }),
+    sure: sureRanges(
+      before?.sure ?? [],
+      { from, log, lastIndex, hasHooks: state !== null },
+      { ...replayed, held: undecided },
+    ),
     skipped: state === null ? found.skipped.filter((index) => !known.has(index)) : [],
   }
   const results = (await log.results()).filter(
@@ -131,10 +135,7 @@ function sureRanges(
   { held, skips }: Pick<Replayed, 'skips'> & { readonly held: readonly number[] },
 ): KeptHead['sure'] {
   // Other instances may have decided otherwise about a command whose skip is not known to be committed.
-  const undecided = [
-    ...held,
-    ...[...skips].flatMap(([command, entry]) => (entry > log.commitIndex ? [command] : [])),
-  ]
+  const undecided = [...held, ...[...skips].flatMap(([command, entry]) => (entry > log.commitIndex ? [command] : []))]
   const limits = hasHooks ? undecided.map((index) => index - 1) : []
   const last = limits.reduce((a, b) => Math.min(a, b), Math.min(log.commitIndex, lastIndex))
   const ranges = [...before, [before.length === 0 ? 0 : from, last] as const]

@@ -112,7 +112,12 @@ export const recoveryBugs: readonly PlantedBug[] = [
   ),
   ...scripted(
     'listeners on the other machines continue from a backup',
-    bug('going back sends listeners a later backup', 'server/node/application/listeners.ts', 'Boolean(options.listener) && !beginning.isEmpty', 'false'),
+    bug(
+      'going back sends listeners a later backup',
+      'server/node/application/listeners.ts',
+      'Boolean(options.listener) && !beginning.isEmpty',
+      'false',
+    ),
   ),
   ...scripted(
     'a watch reads one command at a time',

@@ -53,7 +53,7 @@ export class Day {
   /** What the operator has done, for the report of a failure. */
   readonly story: string[] = []
   era = new Era()
-  /** The machine on which the operator has begun the present cluster. */
+  /** The machine that clients use, and on which the operator goes back. */
   first: Host
   /** The highest fencing token so far, and the one that the next must exceed. Only an undo lowers the second. */
   tokens = { highest: 0, floor: 0 }

@@ -44,13 +44,10 @@ interface Left {
 }
 
 /** Its first change is made before the store throws. */
-export const fatalCommand: NewCommand = {
-  kind: 'store',
-  key: fatalKey,
-  payload: encodeStoreCommand({
-    op: 'transactions',
-    list: [{ changes: ['half', fatalKey].map((key) => ({ op: 'set', key, json: '1' })) }],
-  }),
+export function fatalCommand({ beginning }: Era): NewCommand {
+  const changes = ['half', fatalKey].map((key) => ({ op: 'set', key, json: '1' }) as const)
+  const payload = encodeStoreCommand({ op: 'transactions', list: [{ changes }] })
+  return { kind: 'store', key: `${fatalKey}${beginning}`, payload }
 }
 
 export type Trouble = 'none' | 'lag' | 'late erasure' | 'poison' | 'split' | 'split elsewhere' | 'fatal entry'
@@ -207,6 +204,7 @@ export class Disasters {
     const before = hosts.map((host) => ({ host, rows: host.app.rows, wholeFrom: host.wholeFrom }))
     const areLost = random.chance(0.3)
     day.era = next
+    next.founder = first.name
     day.tokens.floor = day.tokens.highest
     first.use(first.directory, day.truth.begin('gone back'))
     for (const host of day.others) {
@@ -273,7 +271,7 @@ export class Disasters {
   #crashStore(): void {
     const day = this.#day
     const { node } = day
-    for (const command of [this.#traffic.newOrder(), fatalCommand, this.#traffic.newOrder()])
+    for (const command of [this.#traffic.newOrder(), fatalCommand(day.era), this.#traffic.newOrder()])
       node.proposeCommitted(command, timeoutMs).catch(() => {})
     day.until('the store crashes', () => day.hosts.some(({ isRunning }) => !isRunning))
     day.run(200)

@@ -41,7 +41,9 @@ export class Era {
   isWhole = true
   /** An erasure of the old cluster was not complete, so the kept commands must go. */
   isErasing = false
-  /** After this entry, the first machine knows that it has delivered only commands of this history. */
+  /** The machine on which the operator has begun this cluster. */
+  founder = ''
+  /** After this entry, the founder knows that it has delivered only commands of this history. */
   ownFrom = Number.POSITIVE_INFINITY
   /** Whether the first snapshot has a state that an application can load. */
   hasState = false

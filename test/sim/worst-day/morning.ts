@@ -21,7 +21,7 @@ export function startAgain(day: Day, traffic: Traffic, old: Era, { store, result
     if (day.era.beginning <= old.lastIndex) day.fail('no index repeats', `${day.era.beginning}`)
     traffic.catchUp([first])
     compareReads(day, first, old)
-    repeatRequests(day, results)
+    repeatRequests(day, old, results)
     // The first snapshot must still reach the others after a later one.
     if (random.chance(0.3)) traffic.backUp()
     for (const host of day.others) startAmidCrashes(day, host)
@@ -93,7 +93,7 @@ function watchesFrom(day: Day, host: Host): number {
   const { firstIndex } = (host.node as RaftNode).status()
   const keepsCommands = era.rows.some(({ index }) => index > era.keptFrom && index <= era.beginning)
   // A machine that joins gets the newest snapshot, if that has the state of hooks, or if no commands are kept.
-  if ((receiver.hasSnapshots || !keepsCommands) && host !== day.first && firstIndex > era.beginning + 1)
+  if ((receiver.hasSnapshots || !keepsCommands) && host.name !== era.founder && firstIndex > era.beginning + 1)
     return firstIndex
   const from = continuesFrom(day, host)
   return from === 0 && era.isWhole ? 0 : from + 1
@@ -120,7 +120,7 @@ function read(day: Day, host: Host, after: number): { readonly rows: readonly Ro
 }
 
 /** A repeated request of this history takes no effect again, and gets its first answer. */
-function repeatRequests(day: Day, results: ReadonlySet<number>): void {
+function repeatRequests(day: Day, old: Era, results: ReadonlySet<number>): void {
   const { node, random, receiver } = day
   // The comparison of the stores has shown that no key is missing.
   const kept = day.requests.filter(
@@ -138,7 +138,8 @@ function repeatRequests(day: Day, results: ReadonlySet<number>): void {
     const [first, repeat] = [{ ...answer, duplicate: true }, got].map((each) => JSON.stringify(each))
     if (first !== repeat) day.fail('a repeated request gets its first answer', `${command.key}: ${first}, ${repeat}`)
   }
-  if (node.store.find(fatalKey) === null) return
-  day.outcome(node.propose(fatalCommand, timeoutMs))
+  const fatal = fatalCommand(old)
+  if (node.store.find(fatal.key ?? '') === null) return
+  day.outcome(node.propose(fatal, timeoutMs))
   settle(day, [day.first])
 }

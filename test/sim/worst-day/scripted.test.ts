@@ -78,7 +78,7 @@ test('the status names a kept command on which the application fails, and the re
   }))
 
 test('an entry that no majority has is not restored', () =>
-  play('hooks', ({ day, traffic, disasters }) => {
+  play('hooks', ({ traffic, disasters }) => {
     traffic.backUp()
     const ending = disasters.stop('split', false)
     assert.throws(
@@ -122,7 +122,10 @@ test('a watch reads one command at a time through the unsure ends of two recover
       indexes.push(...commands.map(({ index }) => index))
       after = through
     }
-    assert.deepEqual(indexes, day.era.commands.map(({ index }) => index))
+    assert.deepEqual(
+      indexes,
+      day.era.commands.map(({ index }) => index),
+    )
   }))
 
 test('hooks continue after a recovery, although an earlier restore has kept the hold of a skipped command', () =>

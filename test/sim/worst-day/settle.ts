@@ -63,7 +63,7 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
   const { app } = host
   const from = continuesFrom(day, host)
   const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === app.position)
-  const isOwn = host === day.first && app.position > era.ownFrom
+  const isOwn = host.name === era.founder && app.position > era.ownFrom
   const isDoubtful = !era.beginsWith(app.rows) || (isUnsure && !receiver.hasTimestamp && !isOwn)
   const mayStop =
     receiver.kind === 'listener'
