@@ -43,6 +43,7 @@ export const recoveryBugs: readonly PlantedBug[] = [
       'source.beginning.index ? { index, position }',
     ),
     // Kept commands.
+    bug('going back twice loses commands', keeping, '(await earlier())?.commands ?? []', '[]'),
     bug('going back keeps only the commands after the snapshot', recover, 'from: log.baseIndex', 'from: start.index'),
     bug(
       'going back hides kept commands from a listener',
@@ -104,7 +105,6 @@ export const recoveryBugs: readonly PlantedBug[] = [
       ': () => release.versionInForce',
     ),
     bug('going back gives the state a later version', restoration, 'later?.version ?? version', 'version'),
-    bug('going back twice loses commands', keeping, '(await earlier())?.commands ?? []', '[]'),
   ),
   ...scripted(
     'a repeated request gets its first result',
@@ -126,6 +126,15 @@ export const recoveryBugs: readonly PlantedBug[] = [
   ...scripted(
     'hooks continue after a recovery, although an earlier restore',
     bug('going back twice doubts all after an old hold', keeping, '(index) => index > log.baseIndex', '() => true'),
+  ),
+  ...scripted(
+    'a listener without a timestamp continues in the unsure end',
+    bug(
+      'going back refuses its own delivery after a crash',
+      'server/delivery/listener/listener.ts',
+      'if (unsureAt === 0) await',
+      'if (false) await',
+    ),
   ),
   ...scripted(
     'an entry that no majority has',

@@ -139,3 +139,19 @@ test('hooks continue after a recovery, although an earlier restore has kept the 
     traffic.catchUp()
     assert.ok(!day.story.some((what) => what.includes('needs another database')))
   }))
+
+test('a listener without a timestamp continues in the unsure end, after a crash of the node that has sent it', () =>
+  play('listeners without a timestamp', ({ day, traffic, disasters }) => {
+    const { first, world } = day
+    disasters.recover(disasters.stop('split', false))
+    const host = day.others[0] ?? first
+    const last = day.era.positionAt(Number.POSITIVE_INFINITY)
+    traffic.catchUp([first])
+    host.app.load([])
+    host.start()
+    world.run(world.nowMs + 60_000, () => host.app.position >= last)
+    assert.equal(host.app.position, last)
+    host.losePower()
+    traffic.catchUp()
+    assert.ok(!day.story.some((what) => what.includes('needs another database')))
+  }))

@@ -25,7 +25,7 @@ import { atMost } from '../shared/at-most.ts'
 import type { Logger } from '../shared/logger.ts'
 import { type FailedAttempt, failed, Obstacle, pollMs } from '../shared/obstacle.ts'
 import { mayHideGap, oldestStart, startAt } from './log-start.ts'
-import { judgePosition } from './named-position.ts'
+import { isUnsure, judgePosition } from './named-position.ts'
 import { Place, type PlaceStore } from './place.ts'
 import { Redelivery } from './redelivery.ts'
 
@@ -222,7 +222,7 @@ export class ListenerDelivery implements Listener {
     const { clock, logger } = this.#options
     const { beginning, kept } = source
     const { index, position } = this.#place.now
-    if (kept !== null && index > 0 && index >= kept.from) return await this.#readKept(kept, beginning.index)
+    if (kept !== null && index > 0 && index >= kept.from) return await this.#readKept(kept, source)
     if (source.hasAllCommandsAfter(this.#place.now.index)) {
       this.#batches.advance(source.firstIndex - 1)
       return this.#place.move({ index: source.firstIndex - 1 })
@@ -243,11 +243,15 @@ export class ListenerDelivery implements Listener {
   }
 
   /** The commands that a restore or a recovery has kept come before the log. */
-  async #readKept(kept: KeptCommands, beginningIndex: number): Promise<void> {
+  async #readKept(kept: KeptCommands, source: ListenerSource): Promise<void> {
     const { maxBatchBytes, maxBatchCommands } = this.#options
-    const commands = await kept.read(this.#place.now.index + 1, maxBatchBytes)
-    if (commands.length > 0) this.#batches.add(commands.slice(0, maxBatchCommands))
-    else if (kept.isStored()) this.#place.move({ index: beginningIndex })
+    const commands = (await kept.read(this.#place.now.index + 1, maxBatchBytes)).slice(0, maxBatchCommands)
+    // An unsure position counts only if the saved place shows that the listener follows this history. Otherwise a crash
+    // would make this node refuse what it has delivered itself.
+    const unsureAt = commands.findIndex(({ index }) => isUnsure(index, source))
+    if (unsureAt === 0) await this.#place.flush()
+    if (commands.length > 0) this.#batches.add(unsureAt > 0 ? commands.slice(0, unsureAt) : commands)
+    else if (kept.isStored()) this.#place.move({ index: source.beginning.index })
   }
 
   async #read(source: ListenerSource): Promise<void> {

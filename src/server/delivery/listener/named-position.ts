@@ -56,7 +56,7 @@ export async function judgePosition(
 }
 
 /** After a recovery, the machines that join may have got other commands under the last indexes of the old log. */
-function isUnsure(position: number, { kept }: ListenerSource): boolean {
+export function isUnsure(position: number, { kept }: ListenerSource): boolean {
   return (
     kept !== null &&
     position <= kept.through &&
