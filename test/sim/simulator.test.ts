@@ -23,7 +23,7 @@ test('small histories and one of the whole stack keep every invariant', async ()
 test('half of the seeds are small, and a tenth run the whole stack', () => {
   const kinds = Array.from({ length: 10_000 }, (_, seed) => kindOfSeed(seed))
   const percentOf = (wanted: string) => Math.round(kinds.filter((kind) => kind === wanted).length / 500) * 5
-  assert.deepEqual(['small', 'whole-stack', 'worst-day', 'full'].map(percentOf), [50, 10, 40])
+  assert.deepEqual(['small', 'whole-stack', 'full'].map(percentOf), [50, 10, 40])
   assert.ok(seeds.every((seed) => kindOfSeed(seed, ['small', 'whole-stack', 'worst-day']) === 'full'))
 })
 

@@ -90,6 +90,7 @@ export class Disasters {
       if (!isOrderly && day.random.chance(0.5)) host.losePower()
       else host.crash()
       host.app.isDown = false
+      host.app.refused = 0
     }
     day.wires.heal()
     day.run(1000)
@@ -151,7 +152,10 @@ export class Disasters {
     const timeOf = (index: number) => era.entries[index - era.beginning - 1]?.timestampMs
     let index = given
     while (byTime && timeOf(index + 1) === timeOf(index)) index++
-    const point: Point = byTime && index < ending.sureIndex ? { unixMs: timeOf(index) as number } : { index: given }
+    const point: Point =
+      byTime && given > era.beginning && index < ending.sureIndex
+        ? { unixMs: timeOf(index) as number }
+        : { index: given }
     if ('index' in point) index = given
     day.tell(`restore ${first.name} --until`)
     copyBackups(day, first)

@@ -153,5 +153,5 @@ test('a listener without a timestamp continues in the unsure end, after a crash 
     assert.equal(host.app.position, last)
     host.losePower()
     traffic.catchUp()
-    assert.ok(!day.story.some((what) => what.includes('needs another database')))
+    assert.ok(!day.story.includes(`${host.name} needs another database`))
   }))

@@ -50,9 +50,15 @@ export class Traffic {
   /** Takes a lock, and writes with its fencing token. */
   lock(): void {
     const day = this.#day
-    const [session, lock] = [this.#session(), `lock-${this.#count}`]
-    this.#change({ op: 'lock', lock, session, claim: 'claim', waits: false })
-    const token = day.node.store.locks.holderOf(lock)?.token ?? 0
+    let [session, lock, token] = ['', '', 0]
+    // The leader may still be ending the sessions of a member that was away.
+    day.until('a lock is granted', () => {
+      session = this.#session()
+      lock = `lock-${this.#count}`
+      this.#change({ op: 'lock', lock, session, claim: 'claim', waits: false })
+      token = day.node.store.locks.holderOf(lock)?.token ?? 0
+      return token > 0
+    })
     if (token <= day.tokens.floor) day.fail('fencing tokens rise', `${token} follows ${day.tokens.floor}`)
     day.tokens = { highest: Math.max(day.tokens.highest, token), floor: token }
     const changes = [{ op: 'set', key: 'fenced', json: `${token}`, session }] as const
@@ -207,8 +213,8 @@ export class Traffic {
 
 /** A snapshot of the leader may have replaced the log of a node that was away. */
 export function noteAbsence(day: Day, host: Host): void {
-  if (day.plan.isCompacting || day.era.isErasing || day.node.store.erasureIndex > day.era.beginning)
-    host.wholeFrom = day.era.lastIndex
+  if ((host.node as RaftNode).status().firstIndex > day.era.beginning + 1) host.wholeFrom = day.era.lastIndex
+  if (day.era.isErasing) host.wholeFrom = day.era.lastIndex
 }
 
 /** The commands whose results this node knows, and may keep. */
