@@ -67,7 +67,10 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
     const end = kept.sure[at]?.[1] ?? next
     return { end, next, half: Math.floor((next - end) / 2) }
   })
-  const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
+  const gap = gaps.find(
+    ({ end, next, half }) => after > end + half && after < Math.min(next, end + half + maxUnsureEntries),
+  )
+  const movedBy = isShifted ? shift : gap?.half
   if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
   const entries = (await kept.read(after - (movedBy ?? 0) + 1, maxBytes)).slice(0, Math.max(limit, 1))
   if (entries.length === 0 && !kept.isStored()) return null
