@@ -83,12 +83,6 @@ export const recoveryBugs: readonly PlantedBug[] = [
       'sequence, key, record, traceparent',
       'sequence, key: null, record, traceparent',
     ),
-    bug(
-      'going back fails at an entry beyond the point',
-      replay,
-      'if (copy === null) return { index, cause }',
-      'return { index, cause }',
-    ),
   ),
   ...scripted(
     'two restores in a row',
@@ -134,6 +128,15 @@ export const recoveryBugs: readonly PlantedBug[] = [
       'server/delivery/listener/listener.ts',
       'if (unsureAt === 0) await',
       'if (false) await',
+    ),
+  ),
+  ...scripted(
+    'a restore passes over a committed entry beyond its point',
+    bug(
+      'going back fails at an entry beyond the point',
+      replay,
+      'if (copy === null) return { index, cause }',
+      'return { index, cause }',
     ),
   ),
   ...scripted(

@@ -58,6 +58,8 @@ export class Day {
   /** The highest fencing token so far, and the one that the next must exceed. Only an undo lowers the second. */
   tokens = { highest: 0, floor: 0 }
   committed = 0
+  /** Whether the store throws at the fatal key. */
+  hasBug = true
 
   constructor(plan: DayPlan, listener: ((line: string) => void) | null = null) {
     const world = new World(plan.seed, listener)
@@ -99,7 +101,7 @@ export class Day {
       return result
     }
     Tables.prototype.set = function (key, ...rest) {
-      if (key === fatalKey) throw new Error(`The store has a bug at ${fatalKey}`)
+      if (key === fatalKey && day.hasBug) throw new Error(`The store has a bug at ${fatalKey}`)
       return set.call(this, key, ...rest)
     }
     runTrapped(this.world, () => {

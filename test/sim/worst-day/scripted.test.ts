@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inMacrotask } from '../world/drain.ts'
 import { Day, obstacleOf, timeoutMs } from './day.ts'
-import { Disasters } from './disasters.ts'
+import { Disasters, fatalCommand } from './disasters.ts'
 import { poison } from './era.ts'
 import { startAgain } from './morning.ts'
 import { copyFirstSnapshot } from './operator.ts'
@@ -154,4 +154,15 @@ test('a listener without a timestamp continues in the unsure end, after a crash 
     host.losePower()
     traffic.catchUp()
     assert.ok(!day.story.includes(`${host.name} needs another database`))
+  }))
+
+test('a restore passes over a committed entry beyond its point at which the store throws', () =>
+  play('hooks', ({ day, traffic, disasters }) => {
+    traffic.backUp()
+    const [old, { index }] = [day.era, traffic.order()]
+    day.hasBug = false
+    traffic.commit(fatalCommand(old))
+    const ending = disasters.stop('none', true)
+    day.hasBug = true
+    startAgain(day, traffic, old, disasters.restoreUntil(ending, index))
   }))
