@@ -15,6 +15,8 @@ export interface Replacement extends HeldDirectory {
   readonly oldName: string
   /** Its path, or null when there are no files to keep. */
   readonly oldDirectory: string | null
+  /** Set with `--keep-as`. */
+  readonly named: Pick<ReplacingOptions, 'command' | 'choice'> | null
 }
 
 export async function holding<T>(directory: string, use: (held: HeldDirectory) => Promise<T>): Promise<T> {
@@ -39,6 +41,7 @@ export async function holding<T>(directory: string, use: (held: HeldDirectory) =
 
 export interface ReplacingOptions {
   readonly command: ReplacingCommand
+  readonly choice?: string | undefined
   /** The name that the operator has chosen for the old directory. */
   readonly keepAs?: string | undefined
   readonly warn: (sentence: string) => void
@@ -58,16 +61,24 @@ export function replacing(
     if (repeated !== null) return repeated
     const oldName = keepAs ?? (await nextOldName(nodeDisk, directory, Date.now()))
     const hasFiles = (await filesOfNode(nodeDisk, directory)).length > 0
-    return use({ ...held, oldName, oldDirectory: hasFiles ? `${directory}/${oldName}` : null })
+    return use({
+      ...held,
+      oldName,
+      named: keepAs === undefined ? null : options,
+      oldDirectory: hasFiles ? `${directory}/${oldName}` : null,
+    })
   })
 }
 
 /** Null unless the command has already run with this `--keep-as`. Only reads. */
 export async function answerIfRepeated(
   directory: string,
-  { command, keepAs }: ReplacingOptions,
+  { command, choice, keepAs }: ReplacingOptions,
 ): Promise<Printed | null> {
-  if (keepAs === undefined || !(await hasRun(nodeDisk, directory, { command, name: keepAs, unixMs: Date.now() })))
+  if (
+    keepAs === undefined ||
+    !(await hasRun(nodeDisk, directory, { command, choice, name: keepAs, unixMs: Date.now() }))
+  )
     return null
   const text = `Nothing was changed, because this command has already run with --keep-as ${keepAs}. To run it again, give a new name.`
   return { json: { dataDir: directory, oldDirectory: `${directory}/${keepAs}`, repeated: true }, text }

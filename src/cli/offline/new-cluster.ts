@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import type { EntryId } from '../../server/raft/entry.ts'
 import type { Kept } from '../../server/recovery/keeping.ts'
+import { saveCommandNote } from '../../server/recovery/named-command.ts'
 import { beginCluster, type NewCluster } from '../../server/recovery/new-cluster.ts'
 import type { ClusterPlan } from '../../server/recovery/plan.ts'
 import type { HeldDirectory } from '../../server/recovery/replace-files.ts'
@@ -46,6 +47,7 @@ export function carryOut(
       ...{ ...options, held, oldName: replacement?.oldName ?? null, unixMs: Date.now(), random: Math.random() },
       identity: { ...identity, incarnation: randomBytes(8).toString('hex') },
       async onWritten(path) {
+        if (replacement?.named) await saveCommandNote(held.disk, path, replacement.named)
         await giveToOwner(directory)
         await giveToOwner(path)
       },
@@ -70,5 +72,6 @@ export function whereListenersContinue(positions: Kept['positions']): string {
 /** What to do after `restore` and `recover`. */
 export function nextSteps(name: string, after: EntryId): string {
   return `Its indexes continue after ${after.index}, and its terms after ${after.term}: none of the old cluster repeats.
-Start ${name}. On each other machine, run \`raft-sidecar reset\` and start the node: it joins. Do not restore or recover there.`
+Start ${name}. On each other machine, run \`raft-sidecar reset\` and start the node: it joins. Do not restore or recover there.
+Those machines need this release too.`
 }

@@ -1,6 +1,7 @@
 // `restore`: creates this node's data directory from a backup, with the settings of `run`.
 
 import { existsSync } from 'node:fs'
+import { basename } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
@@ -40,7 +41,8 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
   }
   // A dry run leaves the directory to its node. But no node runs after an interrupted command, which is rolled back.
   const isHeld = settings.replace && (!settings.dryRun || existsSync(`${dataDir}/${replacingName}`))
-  const named = { ...settings, command: 'restore' } as const
+  const choice = settings.until === undefined ? basename(path) : `--until ${settings.until}`
+  const named = { ...settings, command: 'restore', choice } as const
   return isHeld ? await replacing(dataDir, named, run) : ((await answerIfRepeated(dataDir, named)) ?? (await run(null)))
 }
 

@@ -3,8 +3,8 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
-import { beginningAfter } from '../../server/founding/beginning.ts'
-import { isUnused, logDirectoryFor } from '../../server/recovery/old-directories.ts'
+import { chooseLog } from '../../server/recovery/log-choice.ts'
+import { isUnused } from '../../server/recovery/old-directories.ts'
 import { describeMoment } from '../../server/recovery/plan.ts'
 import { planRestore, type RestorePlan } from '../../server/recovery/restore.ts'
 import { planUntil, type UntilPlan } from '../../server/recovery/until.ts'
@@ -48,8 +48,7 @@ export async function readPlan(
   if (until === undefined) throw usageError('--log needs --until, with the time or the index to go back to')
   const point = parsePoint(until)
   if ('unixMs' in point && point.unixMs > Date.now()) warn(`By the clock of this machine, ${until} is in the future.`)
-  const index = 'index' in point ? point.index : beginningAfter({ index: 0, term: 0 }, point.unixMs).index
-  const directory = log === undefined ? replaced && (await logDirectoryFor(nodeDisk, replaced, index)) : resolve(log)
+  const directory = log === undefined ? replaced && (await chooseLog(nodeDisk, replaced, point)) : resolve(log)
   if (directory === null)
     throw usageError('--until needs --replace, or --log with the data directory of a stopped member')
   const holder = directory === replaced || dryRun ? null : await holderOf(directory).catch(() => null)
@@ -59,8 +58,7 @@ export async function readPlan(
   }
   warn(`Checking the backups and the log in ${directory}.`)
   try {
-    const losesCurrent =
-      replaced !== null && log === undefined && directory !== replaced && !(await isUnused(nodeDisk, replaced))
+    const losesCurrent = replaced !== null && directory !== replaced && !(await isUnused(nodeDisk, replaced))
     const plan = await planUntil({
       ...options,
       disk: nodeDisk,
@@ -96,11 +94,10 @@ export function describePlan(plan: ReadPlan): string {
     ...unusable.map((path) => `${path} cannot be loaded, so an earlier backup is used.`),
     `Keeps everything through ${describeMoment(last)}: the backup ${backup.path}, and the log after it (entries: ${last.index - from}, commands among them: ${commands.kept}${skipped}).`,
     `Loses every later command, key and job (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
-    ...(losesCurrent ? ['Also loses everything that was written since the last restore or recovery.'] : []),
+    ...(losesCurrent ? ['That log is not the current one, so this also loses what only the current files have.'] : []),
     ...(commands.kept > 0 && hasState
       ? ['Each instance of the application gets the state of the backup, and then the kept commands.']
       : []),
-    ...ofListeners,
-    'Run release 0.9 or later on every machine. Earlier releases cannot use all that this command writes.',
+    ...ofListeners.map((line) => `${line} For an earlier dump, give an earlier backup file with the same --until.`),
   ].join('\n')
 }

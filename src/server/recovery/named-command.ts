@@ -5,14 +5,17 @@
 
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { isOldDirectoryName, replacingName } from '../storage/directory/judge-directory.ts'
-import { type ReadOnlyDisk, unlessMissing } from '../storage/disk/disk.ts'
+import { createDurably, type Disk, type ReadOnlyDisk, readWhole, unlessMissing } from '../storage/disk/disk.ts'
 import { metafileName, readMetafile } from '../storage/small-files/metafile.ts'
 import { nextOldName, oldDirectoriesIn, oldNameAt, timeOfOldName } from './old-directories.ts'
+import { commandNoteName } from './replace-files.ts'
 
 export type ReplacingCommand = 'restore' | 'recover' | 'reset'
 
 export interface NamedCommand {
   readonly command: ReplacingCommand
+  /** What else decides its result, such as the point of a restore. */
+  readonly choice?: string | undefined
   /** Name of the old directory for the current files. */
   readonly name: string
   readonly unixMs: number
@@ -25,7 +28,8 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
     const message = `Cannot keep the files as ${name}: ${problem}. Nothing was changed. Give a new name, such as ${example}.`
     return new FatalError(exitCodes.dataError, message)
   }
-  if (!isOldDirectoryName(name) || oldNameAt(timeOfOldName(name)) !== name)
+  // Later names must sort after this one, so it must leave room for them.
+  if (!isOldDirectoryName(name) || oldNameAt(timeOfOldName(name)) !== name || name >= 'old-9')
     throw refusal('the name must be "old-" and a time in UTC', oldNameAt(unixMs))
   const names = (await disk.list(directory).catch(unlessMissing)) ?? []
   // An interrupted command has no result.
@@ -38,5 +42,20 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
   const hasBegunCluster =
     names.includes(metafileName) && (await readMetafile(disk, directory)).identity.joinedIndex === 0
   if (hasBegunCluster === (command === 'reset')) throw refusal('another command has used that name', example)
+  const note = await readWhole(disk, `${directory}/${commandNoteName}`).catch(unlessMissing)
+  if (note && String(note) !== noteOf(named)) throw refusal(`\`${String(note).trim()}\` has used that name`, example)
   return true
+}
+
+/** Records among the new files which command has made them. */
+export function saveCommandNote(
+  disk: Disk,
+  path: string,
+  named: Pick<NamedCommand, 'command' | 'choice'>,
+): Promise<void> {
+  return createDurably(disk, path, commandNoteName, (file) => file.write(Buffer.from(noteOf(named)), 0))
+}
+
+function noteOf({ command, choice = '' }: Pick<NamedCommand, 'command' | 'choice'>): string {
+  return `${command} ${choice}\n`
 }

@@ -1,6 +1,7 @@
 // A restore, a recovery or a reset keeps the files that it replaces in a subdirectory of the data directory, such as
 // `old-20300101T125900Z`. No node reads an old directory, and only the operator deletes one.
 
+import { timeOfBeginning } from '../founding/beginning.ts'
 import { DamageError } from '../storage/damage.ts'
 import { isOldDirectoryName, oldDirectoryPattern } from '../storage/directory/judge-directory.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
@@ -66,4 +67,14 @@ function metafileUnlessDamaged(disk: ReadOnlyDisk, path: string): Promise<Metafi
     if (error instanceof DamageError) return null
     throw error
   })
+}
+
+/** Whether an old directory holds a cluster that began after this time, and has run. An undo leaves such a one. */
+export async function hasLaterCluster(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<boolean> {
+  for (const name of await oldDirectoriesIn(disk, directory)) {
+    const path = `${directory}/${name}`
+    const metafile = (await disk.list(path)).includes(metafileName) ? await metafileUnlessDamaged(disk, path) : null
+    if (metafile?.run && timeOfBeginning(metafile.identity.after) > unixMs) return true
+  }
+  return false
 }

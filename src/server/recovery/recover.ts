@@ -70,13 +70,21 @@ async function loadStore({ snapshot, identity }: Survivor, nextTurn: NextTurn) {
 }
 
 /** This machine's application has got only commands of this log, so it continues where it is. */
-function deliveredOf({ cursor, place, last, identity, hadHooks }: Survivor): NonNullable<ClusterPlan['delivered']> {
+function deliveredOf({
+  cursor,
+  place,
+  last,
+  identity,
+  hadHooks,
+  isUndone,
+}: Survivor): NonNullable<ClusterPlan['delivered']> {
   // A position beyond a damaged end of the log stays, so that the application is restored.
   const hooks = {
     position: cursor.position,
     trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,
   }
-  if (place === null || place.position > last.index) return { ...hooks, place: null }
+  // Without a place, the listener gets a request at once, and must name its position before a barrier passes.
+  if (place === null || place.position > last.index || isUndone) return { ...hooks, place: null }
   const index = Math.min(place.index, last.index)
   const notRenumbered = { renumberedAfter: 0, renumberedThrough: 0 }
   return { ...hooks, place: { ...place, ...notRenumbered, index } }

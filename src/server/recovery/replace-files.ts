@@ -41,6 +41,8 @@ interface Marker {
   readonly areOldFilesOut: boolean
 }
 
+/** See named-command.ts. */
+export const commandNoteName = 'made-by'
 const newFilesName = 'replacing-files'
 /** Written by telemetry/audit-journal.ts. A test resets a real node, and finds any file that stays behind. */
 const auditPositionName = 'audit-position'
@@ -125,7 +127,9 @@ export async function filesOfNode(disk: Disk, directory: string): Promise<string
   return (await disk.list(directory)).filter((name) => {
     const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
     if (finished === restoringName) return false
-    const isNamed = [knownPeersName, auditPositionName, undoneName, ...newcomerFiles].includes(finished)
+    const isNamed = [knownPeersName, auditPositionName, commandNoteName, undoneName, ...newcomerFiles].includes(
+      finished,
+    )
     return isNamed || isRemains(name) || isPastName(name) || isReplacedStateName(name)
   })
 }

@@ -18,6 +18,7 @@ import { decodePart } from '../storage/snapshots/application-part.ts'
 import { verifyNamed } from '../storage/snapshots/recover-snapshots.ts'
 import { snapshotName, type VerifiedSnapshot } from '../storage/snapshots/snapshot-file.ts'
 import { OpenSnapshot } from '../storage/snapshots/stored-snapshot.ts'
+import { hasLaterCluster } from './old-directories.ts'
 
 export interface Survivor {
   readonly identity: Identity
@@ -32,6 +33,8 @@ export interface Survivor {
   readonly first: OpenSnapshot | null
   /** Whether APP_URL was set at the last run. */
   readonly hadHooks: boolean
+  /** Whether this machine has been in a later cluster, so that its application may have other commands. */
+  readonly isUndone: boolean
   readonly cursor: Awaited<ReturnType<typeof readCursor>>
   /** Null without a listener. */
   readonly place: ListenerPlace | null
@@ -74,6 +77,7 @@ export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promi
       commitIndex: Math.min(Math.max(metafile.commitIndex, snapshotIndex), lastIndex),
       first: older ? await open(older) : snapshotIndex === base.index ? snapshot : null,
       hadHooks: await hadApplication(disk, directory),
+      isUndone: await hasLaterCluster(disk, directory, lastTimes.timestampMs),
       cursor: await readCursor(disk, directory),
       place: await readListenerPlace(disk, directory),
       entriesAfter: (index) => entriesOf(disk, directory, contents, index + 1, Number.MAX_SAFE_INTEGER),

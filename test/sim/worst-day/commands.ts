@@ -1,13 +1,8 @@
 // `recover`, `restore` and `reset` with --replace, put together from the production code as src/cli/offline/ does.
 
-import { beginningAfter } from '../../../src/server/founding/beginning.ts'
+import { chooseLog } from '../../../src/server/recovery/log-choice.ts'
 import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
-import {
-  lastUsedIn,
-  logDirectoryFor,
-  nextOldName,
-  oldDirectoriesIn,
-} from '../../../src/server/recovery/old-directories.ts'
+import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
 import type { ClusterPlan } from '../../../src/server/recovery/plan.ts'
 import { planRecovery } from '../../../src/server/recovery/recover.ts'
 import {
@@ -52,9 +47,8 @@ export async function restore(place: Place, path: string): Promise<void> {
 /** Resolves with the path of the backup that it has chosen. */
 export async function restoreUntil(place: Place, backups: readonly string[], point: Point): Promise<string> {
   const { disk } = place
-  const { index } = 'index' in point ? point : beginningAfter(noEntry, point.unixMs)
   const { backup } = await begin(place, async () =>
-    planUntil({ ...replaying, disk, backups, point, directory: await logDirectoryFor(disk, place.directory, index) }),
+    planUntil({ ...replaying, disk, backups, point, directory: await chooseLog(disk, place.directory, point) }),
   )
   return backup.path
 }

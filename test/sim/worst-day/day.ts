@@ -60,6 +60,8 @@ export class Day {
   committed = 0
   /** Whether the store throws at the fatal key. */
   hasBug = true
+  /** How far the clock of the operator's commands is ahead. */
+  operatorAheadMs = 0
 
   constructor(plan: DayPlan, listener: ((line: string) => void) | null = null) {
     const world = new World(plan.seed, listener)

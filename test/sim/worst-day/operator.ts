@@ -37,10 +37,17 @@ export function operateOnce<T>(day: Day, host: Host, command: (place: Place) => 
   }
 }
 
-function placeOf({ world }: Day, host: Host, owner: Owner): Place {
+function placeOf({ world, operatorAheadMs }: Day, host: Host, owner: Owner): Place {
   const { directory, nodeId: name, address: peerAddress } = host
   const disk = { ...host.disk.of(owner), removeDirectory: async () => {} }
-  return { disk, directory, name, peerAddress, incarnation: host.randomId(), unixMs: todayMs + world.nowMs }
+  return {
+    disk,
+    directory,
+    name,
+    peerAddress,
+    incarnation: host.randomId(),
+    unixMs: todayMs + world.nowMs + operatorAheadMs,
+  }
 }
 
 /** Empties the node, so that it joins again. Its application keeps its state, if the product can know that state. */

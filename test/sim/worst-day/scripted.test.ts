@@ -166,3 +166,28 @@ test('a restore passes over a committed entry beyond its point at which the stor
     day.hasBug = true
     startAgain(day, traffic, old, disasters.restoreUntil(ending, index))
   }))
+
+test('an earlier erasure leaves the first snapshot of a plain restore to the listeners that join', () =>
+  play('listeners with a timestamp', ({ day, traffic, disasters }) => {
+    traffic.order()
+    traffic.erase()
+    traffic.catchUp()
+    traffic.backUp()
+    const ending = disasters.stop('none', true)
+    disasters.restore(ending, day.backups.at(-1))
+    traffic.catchUp([day.first])
+    day.world.run(day.world.nowMs + 5000, () => false)
+    traffic.catchUp()
+    assert.ok(!day.story.some((what) => what.includes('needs another database')))
+  }))
+
+test('a time finds its log, although the restored cluster has begun at an index that is ahead of the clock', () =>
+  play('hooks', ({ day, traffic, disasters }) => {
+    day.operatorAheadMs = 30_000
+    startAgain(day, traffic, day.era, disasters.recover(disasters.stop('none', true)))
+    traffic.backUp()
+    const { index } = traffic.order()
+    day.world.run(day.world.nowMs + 100, () => false)
+    traffic.order()
+    disasters.restoreUntil(disasters.stop('none', true), index, true)
+  }))

@@ -25,7 +25,7 @@ export class Traffic {
   work(steps: number): void {
     const { random } = this.#day
     const usual = [this.order, this.order, this.order, this.#key, this.#job, this.#workflow, this.#schedule, this.lock]
-    const rare = [this.backUp, this.skip, this.upgrade, this.#erase, this.#cutPower, this.#replace]
+    const rare = [this.backUp, this.skip, this.upgrade, this.erase, this.#cutPower, this.#replace]
     for (let step = 0; step < steps; step++) {
       const act: () => unknown = random.pick(random.chance(0.12) ? rare : usual)
       act.call(this)
@@ -153,7 +153,7 @@ export class Traffic {
     })
   }
 
-  #erase(): void {
+  erase(): void {
     const day = this.#day
     if (day.random.chance(0.5)) return
     const { index } = this.#propose(erasure)

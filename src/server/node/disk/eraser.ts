@@ -67,11 +67,12 @@ export class Eraser implements Duty {
       )
   }
 
-  /** The first snapshot of a restored cluster must go too, unless all its commands are known to be later. */
+  /** The first snapshot of a restored cluster must go too if it may keep commands from before the erasure. */
   get #index(): number {
-    const { store, beginning, kept } = this.#core
+    const { store, beginning, firstIndex, kept } = this.#core
     const { erasureIndex } = store
-    return erasureIndex <= (kept?.from ?? 0) ? erasureIndex : Math.max(erasureIndex, beginning.index + 1)
+    const keptFrom = kept?.from ?? (firstIndex === beginning.index + 1 ? beginning.index : 0)
+    return erasureIndex <= keptFrom ? erasureIndex : Math.max(erasureIndex, beginning.index + 1)
   }
 
   #delay(): ErasureDelay | null {

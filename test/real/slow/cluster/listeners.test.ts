@@ -177,3 +177,30 @@ test('a listener becomes an application with hooks on a shortened log, and appli
   await propose(node, 'f')
   assert.match(await (await fetch(`${node.apiUrl}/v1/snapshot`)).text(), /state: a,b,c,d,e,f/)
 })
+
+test('after an undo and a recovery, no barrier passes a database of the cluster that was given up', async (t) => {
+  let position = 0
+  const server = await startServer((_request, body, response) => {
+    const { after, commands } = JSON.parse(String(body))
+    if (after !== position) return response.writeHead(409).end(JSON.stringify({ position }))
+    position = commands.at(-1).index
+    return response.end()
+  })
+  const cluster = await ClusterProcesses.start({ size: 1, env: () => ({ APP_WEBHOOK_URL: server.url }) })
+  t.after(() => Promise.all([cluster.close(), server.stop()]))
+  const node = await cluster.leader()
+  const recovering = ['recover', node.dataDir, '--replace', '--accept-loss']
+  for (const [value, steps] of [
+    ['kept', [recovering]],
+    ['given up', [['reset', '--undo'], recovering]],
+  ] as const) {
+    const { index } = await propose(node, value)
+    await until('the delivery', () => position === index)
+    await cluster.kill('n1', 'SIGTERM')
+    for (const words of steps) assert.equal((await command(node, ...words)).exitCode, 0)
+    cluster.start('n1')
+    await cluster.serve()
+  }
+  await until('the refusal', async () => /another cluster/.test((await cluster.status('n1'))?.listener?.blocked ?? ''))
+  assert.equal((await fetch(`${node.apiUrl}/v1/barrier?wait=delivered&timeout=500ms`)).ok, false)
+})

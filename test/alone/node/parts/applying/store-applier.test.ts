@@ -58,6 +58,7 @@ class Bench {
   readonly applied: number[] = []
   readonly core = some<Core & { state: 'running' | 'stopped' }>({
     state: 'running',
+    beginning: { index: 0, isEmpty: true },
     options: {
       version: 0,
       clock: { monotonicMs: () => this.appliedIndex * this.entryMs },

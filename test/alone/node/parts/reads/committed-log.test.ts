@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CompactedError } from '../../../../../src/server/base/errors.ts'
-import { readCommitted } from '../../../../../src/server/node/reads/reads.ts'
+import { readCommitted } from '../../../../../src/server/node/reads/committed.ts'
 import type { Core } from '../../../../../src/server/node/shared/core.ts'
 import type { Entry } from '../../../../../src/server/raft/entry.ts'
 import { entry } from '../../../../tools/entries.ts'
@@ -17,6 +17,7 @@ function logOver(entries: readonly Entry[], options: Partial<typeof defaults> = 
   const state = { firstIndex, reads: 0 }
   const core = some<Core>({
     beginning,
+    kept: null,
     readLog: async (from, through, maxBytes) => {
       state.reads++
       const wanted = entries.filter(({ index }) => index >= Math.max(from, state.firstIndex) && index <= through)

@@ -91,6 +91,7 @@ class Bench {
         raft: { currentTerm: 1 },
         store,
         receiver: delivery,
+        kept: null,
         readLog: async (index) => this.log.slice(index - 1, index),
         members: ids.map((each) => ({ id: each })),
       }),

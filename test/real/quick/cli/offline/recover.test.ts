@@ -7,9 +7,10 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { project } from '../../../../../scripts/build/compile.ts'
-import { replacing } from '../../../../../src/cli/offline/holding.ts'
+import { holding } from '../../../../../src/cli/offline/holding.ts'
 import { nodeName } from '../../../../../src/server/raft/configuration.ts'
 import type { Entry } from '../../../../../src/server/raft/entry.ts'
+import { nextOldName } from '../../../../../src/server/recovery/old-directories.ts'
 import { putBack } from '../../../../../src/server/recovery/replace-files.ts'
 import { lockDirectory } from '../../../../../src/server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../../../../src/server/storage/disk/node-disk.ts'
@@ -148,7 +149,9 @@ test('the new cluster begins above every old directory, even if the clock has go
   const clock = t.mock.method(Date, 'now', () => nowMs + 86_400_000)
   const { after: givenUp, oldDirectory } = await recover()
   clock.mock.restore()
-  await replacing(from, assert.fail, (held) => putBack(held, { from: basename(oldDirectory), to: held.oldName }))
+  await holding(from, async (held) =>
+    putBack(held, { from: basename(oldDirectory), to: await nextOldName(nodeDisk, from, nowMs) }),
+  )
   const { after, last } = await recover()
   assert.deepEqual([last.index, after.index > givenUp.index, after.term > givenUp.term], [5, true, true])
 })

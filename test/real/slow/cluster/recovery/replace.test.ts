@@ -144,7 +144,7 @@ test('a repeat with the same name keeps the new writes, and that name undoes the
   await writeHistory('wanted', 'regretted')
   const name = 'old-20510101T000000Z'
   const restoring = ['restore', backups, '--replace', '--until', String(times.get('wanted')), '--keep-as']
-  for (const wrong of ['yesterday', 'old-20510231T000000Z', 'old-20200101T000000Z'])
+  for (const wrong of ['yesterday', 'old-20510231T000000Z', 'old-20200101T000000Z', 'old-99991231T235959Z'])
     assert.match((await run(n1, ...restoring, wrong)).stderr, /Nothing was changed. Give a new name/)
   for (const value of ['wanted', 'since']) {
     for (const more of [['--dry-run'], []]) await succeeds(n1, ...restoring, name, ...more)
@@ -156,6 +156,11 @@ test('a repeat with the same name keeps the new writes, and that name undoes the
   }
   assert.match((await run(n1, 'reset', '--keep-as', name)).stderr, /another command has used that name/)
   assert.match((await run(n2, ...restoring, name)).stderr, /another command has used that name/)
+  for (const other of [
+    ['recover', n1.dataDir, '--accept-loss'],
+    ['restore', backups, '--until', String(times.get('regretted'))],
+  ])
+    assert.match((await run(n1, ...other, '--replace', '--keep-as', name)).stderr, /`restore --until .*` has used that/)
 
   const [restored, old] = (await succeeds(n1, 'reset', '--list')).directories
   assert.equal(old.name, name)

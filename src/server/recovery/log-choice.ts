@@ -1,0 +1,30 @@
+// Chooses the files whose log has a point: the data directory itself, or one of its old directories.
+
+import { FatalError } from '../base/errors.ts'
+import { beginningAfter } from '../founding/beginning.ts'
+import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { logDirectoryFor } from './old-directories.ts'
+import { openOldLog } from './old-log.ts'
+import type { Point } from './until.ts'
+
+export async function chooseLog(disk: ReadOnlyDisk, directory: string, point: Point): Promise<string> {
+  if ('index' in point) return await logDirectoryFor(disk, directory, point.index)
+  const chosen = await logDirectoryFor(disk, directory, beginningAfter({ index: 0, term: 0 }, point.unixMs).index)
+  // The index at which a cluster begins is ahead of the true time if a clock was wrong. Its entries show that.
+  return chosen === directory || (await hasEntryBy(disk, directory, point.unixMs)) ? directory : chosen
+}
+
+async function hasEntryBy(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<boolean> {
+  const log = await openOldLog(disk, directory).catch((error: unknown) => {
+    if (error instanceof FatalError) return null
+    throw error
+  })
+  try {
+    // The entries of `restore --paused` have the time of the backup, and the term that it ended with.
+    for await (const { term, timestampMs } of log?.entries(log.baseIndex, log.commitIndex) ?? [])
+      if (term > (log?.beginningTerm ?? 0)) return timestampMs <= unixMs
+    return false
+  } finally {
+    await log?.close()
+  }
+}
