@@ -20,9 +20,12 @@ async function hasEntryBy(disk: ReadOnlyDisk, directory: string, unixMs: number)
     throw error
   })
   try {
-    // The entries of `restore --paused` have the time of the backup, and the term that it ended with.
-    for await (const { term, timestampMs } of log?.entries(log.baseIndex, log.commitIndex) ?? [])
-      if (term > (log?.beginningTerm ?? 0)) return timestampMs <= unixMs
+    // The first entries of a restored cluster may still have the time of the last entry that it has kept.
+    let keptMs = log?.baseMs
+    for await (const { timestampMs } of log?.entries(log.baseIndex, log.commitIndex) ?? []) {
+      keptMs ??= timestampMs
+      if (timestampMs > keptMs) return timestampMs <= unixMs
+    }
     return false
   } finally {
     await log?.close()

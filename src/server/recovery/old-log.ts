@@ -24,8 +24,8 @@ export interface OldLog extends Pick<Survivor, 'hadHooks' | 'place' | 'results' 
   readonly isWhole: boolean
   /** The snapshot after which it begins, if that is still there. */
   readonly first: Earlier | null
-  /** Every leader of this cluster had a later term. */
-  readonly beginningTerm: number
+  /** The time of that snapshot. */
+  readonly baseMs: number | null
   /** Later entries may have been replaced by another leader. */
   readonly commitIndex: number
   /** The highest index and term that this member has seen. */
@@ -59,7 +59,7 @@ export function oldLogOf(survivor: Survivor): OldLog {
   return {
     baseIndex: base.index,
     ...{ commitIndex, hadHooks, place, results, close },
-    beginningTerm: identity.after.term,
+    baseMs: first?.metadata.timestampMs ?? null,
     isWhole: beginning.isEmpty && base.index === beginning.index,
     first: first && { index: base.index, application: () => first.application() },
     known: { index: lastIndex, term: hardState.currentTerm },

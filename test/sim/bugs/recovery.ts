@@ -20,6 +20,24 @@ function scripted(title: string, ...planted: readonly PlantedBug[]): readonly Pl
 }
 
 export const recoveryBugs: readonly PlantedBug[] = [
+  {
+    ...bug(
+      'an earlier erasure drops the first snapshot of a backup',
+      'server/node/disk/eraser.ts',
+      '? beginning.index : 0',
+      '? 0 : 0',
+    ),
+    directed: 'test/sim/worst-day/scripted.test.ts: an earlier erasure leaves the first snapshot',
+  },
+  {
+    ...bug(
+      'a time is looked up by its index alone',
+      'server/recovery/log-choice.ts',
+      'return timestampMs <= unixMs',
+      'return false',
+    ),
+    directed: 'test/sim/worst-day/scripted.test.ts: a time finds its log',
+  },
   ...onWorstDays(
     // One replay keeps every entry as it was.
     bug('going back by recover drops the unsure end', recover, 'lastIndex: last.index', 'lastIndex: log.commitIndex'),

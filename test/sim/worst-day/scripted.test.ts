@@ -170,7 +170,7 @@ test('a restore passes over a committed entry beyond its point at which the stor
 test('an earlier erasure leaves the first snapshot of a plain restore to the listeners that join', () =>
   play('listeners with a timestamp', ({ day, traffic, disasters }) => {
     traffic.order()
-    traffic.erase()
+    traffic.erase(1)
     traffic.catchUp()
     traffic.backUp()
     const ending = disasters.stop('none', true)

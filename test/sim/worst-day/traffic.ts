@@ -153,9 +153,9 @@ export class Traffic {
     })
   }
 
-  erase(): void {
+  erase(chance = 0.5): void {
     const day = this.#day
-    if (day.random.chance(0.5)) return
+    if (day.random.chance(1 - chance)) return
     const { index } = this.#propose(erasure)
     day.tell('erasure')
     for (const host of day.hosts) host.wholeFrom = index

@@ -192,7 +192,7 @@ test('after an undo and a recovery, no barrier passes a database of the cluster 
   const recovering = ['recover', node.dataDir, '--replace', '--accept-loss']
   for (const [value, steps] of [
     ['kept', [recovering]],
-    ['given up', [['reset', '--undo'], recovering]],
+    ['abandoned', [['reset', '--undo'], recovering]],
   ] as const) {
     const { index } = await propose(node, value)
     await until('the delivery', () => position === index)

@@ -82,6 +82,7 @@ test('a restored data directory continues from the backup, with this node as the
     `Restored ${dataDir}: n1 is the only member of a new cluster orders, with the state at entry 40 of term 7.
 Its indexes continue after ${index}, and its terms after ${term}: none of the old cluster repeats.
 Start n1. On each other machine, run \`raft-sidecar reset\` and start the node: it joins. Do not restore or recover there.
+Those machines need this release too.
 `,
   )
   const { storage } = await opened(dataDir)
