@@ -152,8 +152,10 @@ export class Disasters {
     const timeOf = (index: number) => era.entries[index - era.beginning - 1]?.timestampMs
     let index = given
     while (byTime && timeOf(index + 1) === timeOf(index)) index++
+    // A cluster's first entries may have the time of the last kept one, which means the old log.
+    const isOwnTime = timeOf(index) !== timeOf(era.beginning + 1)
     const point: Point =
-      byTime && given > era.beginning && index < ending.sureIndex
+      byTime && isOwnTime && given > era.beginning && index < ending.sureIndex
         ? { unixMs: timeOf(index) as number }
         : { index: given }
     if ('index' in point) index = given
