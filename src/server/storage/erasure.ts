@@ -30,7 +30,7 @@ export async function eraseFiles(
 ): Promise<readonly string[] | null> {
   const mark = `erased-${index}`
   let names = await disk.list(directory)
-  if (!names.includes(mark) && !names.includes(`erased-${entry}`)) {
+  if (!names.some((name) => isErasureMark(name) && Number(name.slice('erased-'.length)) >= entry)) {
     await forgetAnswers()
     if (!isOpen()) return null
     space.dropPast()

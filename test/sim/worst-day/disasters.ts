@@ -22,6 +22,7 @@ export interface Ending {
   readonly lastIndex: number
   readonly firstIndex: number
   readonly snapshotIndex: number
+  readonly hasErased: boolean
   /** The commands whose results it has saved. */
   readonly results: ReadonlySet<number>
 }
@@ -82,10 +83,12 @@ export class Disasters {
     if (trouble === 'split elsewhere') this.#split(day.random.pick(day.others))
     const { lastIndex } = day.node.status()
     day.run(200)
-    const { firstIndex, snapshot } = day.node.status()
+    const { node: firstNode } = day
     const results = isOrderly && trouble !== 'fatal entry' ? resultsOf(day, first) : new Set<number>()
     if (trouble === 'fatal entry') this.#crashStore()
     else if (isOrderly) day.result(Promise.all(hosts.map(({ node }) => node?.stop(1000))))
+    // An erasure may compact the log while the node stops.
+    const { firstIndex, snapshot } = firstNode.status()
     for (const host of hosts) {
       if (!isOrderly && day.random.chance(0.5)) host.losePower()
       else host.crash()
@@ -94,7 +97,8 @@ export class Disasters {
     }
     day.wires.heal()
     day.run(1000)
-    return { sureIndex, lastIndex, firstIndex, snapshotIndex: snapshot?.index ?? 0, results }
+    const hasErased = firstNode.store.erasureIndex > day.era.beginning
+    return { sureIndex, lastIndex, firstIndex, hasErased, snapshotIndex: snapshot?.index ?? 0, results }
   }
 
   recover(ending: Ending): Expected {

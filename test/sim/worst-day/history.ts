@@ -51,7 +51,9 @@ function goBack(day: Day, traffic: Traffic, disasters: Disasters): Expected {
     traffic.work(random.below(15))
   }
   const ending = stop()
-  if (way === 'restore') return disasters.restore(ending, random.pick(day.backups))
+  // An erasure that had to wait removes the log up to the moment at which it ends.
+  if (ending.hasErased) day.first.wholeFrom = Math.max(day.first.wholeFrom, ending.firstIndex - 1)
+  if (way === 'restore' || usable().length === 0) return disasters.restore(ending, random.pick(day.backups))
   const from = usable()[0]?.index ?? 0
   // The points at a command that is skipped later, and at its hold.
   const skips = day.era.commands.flatMap(({ index, json }) => (json === poison ? [index, index + 1] : []))

@@ -80,9 +80,12 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
 }
 
 /** The oldest position from which this node must still have the commands. */
-export function continuesFrom({ era, plan }: Day, { node }: Host): number {
+export function continuesFrom({ era, plan }: Day, { node, disk, directory }: Host): number {
   const { firstIndex, lastIndex } = (node as RaftNode).status()
   const isLong = plan.isCompacting && lastIndex - era.beginning > shortLog.maxLogEntries
   const isErased = era.isErasing || (node as RaftNode).store.erasureIndex > era.beginning
-  return firstIndex > era.beginning + 1 && (isLong || isErased) ? firstIndex : era.keptFrom
+  // A power cut can undo a compaction, but the first snapshot stays removed.
+  const first = `${directory}/${String(era.beginning).padStart(15, '0')}-`
+  const isCompacted = firstIndex > era.beginning + 1 || ![...disk.files.keys()].some((path) => path.startsWith(first))
+  return isCompacted && (isLong || isErased) ? firstIndex : era.keptFrom
 }

@@ -67,11 +67,10 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
     const end = kept.sure[at]?.[1] ?? next
     return { end, next, half: Math.floor((next - end) / 2) }
   })
-  const gap = gaps.find(
-    ({ end, next, half }) => after > end + half && after < Math.min(next, end + half + maxUnsureEntries),
-  )
-  const movedBy = isShifted ? shift : gap?.half
+  const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
   if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
+  // A cluster that was undone may have used indexes there. Only that of a moved command is from this node.
+  if (movedBy !== undefined && (await kept.read(after - movedBy, 0))[0]?.index !== after - movedBy) return null
   const entries = (await kept.read(after - (movedBy ?? 0) + 1, maxBytes)).slice(0, Math.max(limit, 1))
   if (entries.length === 0 && !kept.isStored()) return null
   const commands: LoggedCommand[] = []
