@@ -11,7 +11,7 @@ import {
   type KeptHead,
 } from '../storage/snapshots/application-part.ts'
 import { versionAt } from '../store/application.ts'
-import { lastUnskipped } from '../store/listeners.ts'
+import { type ListenerRecord, lastUnskipped } from '../store/listeners.ts'
 import type { Earlier, OldLog } from './old-log.ts'
 import { type OldWrites, type Replayed, type ReplayOptions, readOldLog } from './replay.ts'
 
@@ -20,6 +20,8 @@ export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'
   readonly start: Earlier
   /** The commands after this entry are kept. It is not after `start`. */
   readonly from: number
+  /** What the store knew of commands at that entry, if a snapshot shows it. */
+  readonly atFrom?: ListenerRecord | undefined
 }
 
 export interface Kept {
@@ -119,8 +121,9 @@ function hasHooks({ origin, later }: ApplicationPart, log: OldLog): boolean {
 }
 
 /** The last command through this entry that is not skipped, or 0 when there is none. Null when it is unknown. */
-function commandBefore(from: number, { log, start }: Keeping, { listenersBefore }: Replayed): number | null {
+function commandBefore(from: number, { log, start, atFrom }: Keeping, { listenersBefore }: Replayed): number | null {
   if (log.isWhole && from === log.baseIndex) return 0
+  if (atFrom !== undefined) return lastUnskipped(atFrom, atFrom.lastCommand)
   const { lastCommand, lull } = listenersBefore
   if (lastCommand <= from && from <= start.index) return lastUnskipped(listenersBefore, lastCommand)
   const { place } = log

@@ -35,6 +35,7 @@ export async function planRecovery(
   }
   const log = oldLogOf(survivor)
   const given = { log, lastIndex: last.index, without }
+  const atFrom = await listenersAtFirst(survivor, nextTurn)
   const replayed = await replayLog(options, { ...given, loadStore: () => loadStore(survivor, nextTurn) })
   const start = {
     index: snapshot?.metadata.lastIncluded.index ?? 0,
@@ -42,7 +43,7 @@ export async function planRecovery(
   }
   const { application, hasState, positions } = await keepCommands(
     options,
-    { ...given, start, from: log.baseIndex },
+    { ...given, start, from: log.baseIndex, atFrom },
     replayed,
   )
   const finding = replayed.store.application.instances.find(({ member }) => member === nodeId)?.finding
@@ -55,6 +56,17 @@ export async function planRecovery(
     delivered: deliveredOf(survivor),
     outvoted: finding?.isOutvoted && finding.isDeterministic ? finding : null,
     hasListenerGap: place !== null && place.index < log.baseIndex && place.position < (positions?.first ?? 0),
+  }
+}
+
+/** Only the snapshot before the log may know the command before it. Call this while no other store is in memory. */
+async function listenersAtFirst({ first, snapshot, hadHooks }: Survivor, nextTurn: NextTurn) {
+  if (first === null || first === snapshot || hadHooks) return undefined
+  try {
+    return (await decodeStore(first.store(), first.metadata, nextTurn)).listeners
+  } catch (error) {
+    if (error instanceof InvalidSnapshotError) return undefined
+    throw error
   }
 }
 

@@ -11,7 +11,7 @@ import { lastIndexOf, lastUsed, type Place, type Point, recover, restore, restor
 import { type Backup, type Day, type Host, timeoutMs } from './day.ts'
 import { Era, fatalKey, isFatal, poison, type Row } from './era.ts'
 import { copyBackups, operate, operateOnce, reset } from './operator.ts'
-import { settle } from './settle.ts'
+import { hasFirstSnapshot, settle } from './settle.ts'
 import { erasure, resultsOf, type Traffic } from './traffic.ts'
 
 /** What the first machine knew when the cluster stopped. */
@@ -117,6 +117,7 @@ export class Disasters {
       return entries.filter(isFatal).map(({ index }) => index)
     }
     const fatal = operateOnce(day, first, readLog)
+    const isFirstErased = (era.isErasing || ending.hasErased) && !hasFirstSnapshot(era, first)
     day.tell(`recover ${first.name}${fatal.length > 0 ? ' --without' : ''}`)
     for (const index of fatal) this.#mustRefuse([], `--without ${index}`)
     if (day.random.chance(0.2)) {
@@ -130,11 +131,12 @@ export class Disasters {
       era.skipped,
     )
     const firstKept = (after: number) => next.rows.find(({ index }) => index > after)?.index ?? next.positionAt(after)
-    next.keptFrom = ending.firstIndex > era.beginning + 1 ? firstKept(ending.firstIndex - 1) : era.keptFrom
+    next.keptFrom =
+      ending.firstIndex > era.beginning + 1 || isFirstErased ? firstKept(ending.firstIndex - 1) : era.keptFrom
     next.isErasing =
       store.erasureIndex >= ending.firstIndex || (era.isErasing && ending.firstIndex === era.beginning + 1)
     next.ownFrom = era.beginning
-    next.isWhole = era.isWhole && ending.firstIndex === era.beginning + 1
+    next.isWhole = era.isWhole && ending.firstIndex === era.beginning + 1 && !isFirstErased
     next.hasState = hasStateAt(era, ending.snapshotIndex)
     first.app.mayMissBefore = next.keptFrom
     this.#begin(next, ending)

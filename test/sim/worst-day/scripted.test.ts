@@ -191,3 +191,19 @@ test('a time finds its log, although the restored cluster has begun at an index 
     traffic.order()
     disasters.restoreUntil(disasters.stop('none', true), index, true)
   }))
+
+test('after a plain restore and a recovery, a listener continues from the end of the backup', () =>
+  play('listeners with a timestamp', ({ day, traffic, disasters }) => {
+    traffic.order()
+    traffic.catchUp()
+    traffic.backUp()
+    const { rows } = day.first.app
+    disasters.restore(disasters.stop('none', true), day.backups.at(-1))
+    traffic.catchUp()
+    traffic.order()
+    traffic.backUp()
+    disasters.recover(disasters.stop('none', true))
+    for (const { app } of day.hosts) app.load(rows)
+    traffic.catchUp()
+    assert.ok(!day.story.some((what) => what.includes('needs another database')))
+  }))

@@ -63,7 +63,8 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
   const { app } = host
   const from = continuesFrom(day, host)
   const isUnsure = era.rows.some(({ index, isUnsure }) => isUnsure && index === app.position)
-  const isOwn = host.name === era.founder && app.position > era.ownFrom
+  // After an undo, the database on that machine may have been in another history.
+  const isOwn = host.name === era.founder && app.position > era.ownFrom && !day.story.includes('undo')
   const isDoubtful = !era.beginsWith(app.rows) || (isUnsure && !receiver.hasTimestamp && !isOwn)
   const mayStop =
     receiver.kind === 'listener'
@@ -80,12 +81,17 @@ function replaceDatabase(day: Day, host: Host, obstacle: string, isSecondTime: b
 }
 
 /** The oldest position from which this node must still have the commands. */
-export function continuesFrom({ era, plan }: Day, { node, disk, directory }: Host): number {
+export function continuesFrom({ era, plan }: Day, host: Host): number {
+  const { node } = host
   const { firstIndex, lastIndex } = (node as RaftNode).status()
   const isLong = plan.isCompacting && lastIndex - era.beginning > shortLog.maxLogEntries
   const isErased = era.isErasing || (node as RaftNode).store.erasureIndex > era.beginning
-  // A power cut can undo a compaction, but the first snapshot stays removed.
-  const first = `${directory}/${String(era.beginning).padStart(15, '0')}-`
-  const isCompacted = firstIndex > era.beginning + 1 || ![...disk.files.keys()].some((path) => path.startsWith(first))
+  const isCompacted = firstIndex > era.beginning + 1 || !hasFirstSnapshot(era, host)
   return isCompacted && (isLong || isErased) ? firstIndex : era.keptFrom
+}
+
+/** A power cut can undo a compaction, but the first snapshot stays removed. */
+export function hasFirstSnapshot({ beginning }: Day['era'], { disk, directory }: Host): boolean {
+  const start = `${directory}/${String(beginning).padStart(15, '0')}-`
+  return [...disk.files.keys()].some((path) => path.startsWith(start))
 }

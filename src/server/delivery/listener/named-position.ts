@@ -38,7 +38,9 @@ export async function judgePosition(
     return await refuse(`. Its positionTimestamp is ${named}, but that entry has ${logged}. ${check}`)
   }
   if (entry !== undefined && timestampMs === undefined && isUnsure(position, source) && place.takenIndex === 0)
-    return await refuse('. It may have another command under that index, which only a positionTimestamp can rule out')
+    return await refuse(
+      '. It may have another command under that index, which only a positionTimestamp can rule out. Without one, use an earlier dump',
+    )
   if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
   // Only the right timestamp shows that the listener has got another database, which is at the same index.
   if (wasRefused && entry !== undefined && timestampMs === undefined) {
