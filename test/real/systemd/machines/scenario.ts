@@ -150,6 +150,8 @@ class Scenario {
     const runbooks = Object.keys(steps).filter((title) => this.#runbooks.has(title))
     // It is a part of "Move from npm to the deb".
     runbooks.push('Close an existing installation')
+    // It is a part of "Move from five to three machines".
+    runbooks.push('Remove a machine')
     assert.deepEqual(runbooks.sort(), titles.sort(), 'each runbook has a test')
     const all = Object.keys(steps)
     for (const word of words)
@@ -160,7 +162,9 @@ class Scenario {
     const chosen = all.filter((title) => isChosen(title, words))
     // The steps before Install have clusters of their own.
     if (chosen.some((title) => all.indexOf(title) > all.indexOf('Install'))) chosen.push('Install')
-    if (chosen.some((title) => title.startsWith('Renew '))) chosen.push('Use certificates')
+    if (chosen.some((title) => title.includes(' certificates'))) chosen.push('Use certificates')
+    const moves = ['Move from three to five machines', 'Move from five to three machines']
+    if (chosen.some((title) => moves.includes(title))) chosen.push(...moves)
     await this.#startHaproxy()
     for (const machine of [...this.#machines, new Machine(this.#site, 6)])
       void this.#protection.follow(machine, this.#end.signal)
@@ -408,7 +412,7 @@ class Scenario {
 
   /** The runbooks, and what may happen between them. */
   #steps(): Readonly<Record<string, (...blocks: string[]) => Promise<void>>> {
-    const [n1, n2, n3, , n5] = this.#machines as [Machine, Machine, Machine, Machine, Machine]
+    const [n1, n2, n3, n4, n5] = this.#machines as [Machine, Machine, Machine, Machine, Machine]
     const [install = ''] = this.#runbooks.get('Install') ?? []
     const restore = this.#runbooks.get('Restore a backup') ?? []
     return {
@@ -532,6 +536,23 @@ class Scenario {
         )
       },
       'Add machines that come and go': (add = '', removeLost = '') => this.#comeAndGo(add, removeLost),
+      'Move from five to three machines': async (commands = '') => {
+        const [remove = ''] = this.#runbooks.get('Remove a machine') ?? []
+        for (const machine of [n4, n5]) await machine.sh('systemctl disable --now application@orders')
+        this.#members = [n1, n2, n3]
+        await this.#operator.paste(commands)
+        this.#operator.adapt("machines='n1 n2 n3'")
+        for (const machine of [n5, n4]) {
+          await this.#operator.paste(remove.replaceAll('n5', machine.name))
+          for (const unit of ['raft-sidecar@orders', 'raft-sidecar-backup@orders.timer']) {
+            assert.equal(await machine.sh(`systemctl is-enabled ${unit} || true`), 'disabled')
+            await assert.rejects(machine.sh(`systemctl is-active ${unit}`))
+          }
+        }
+        await this.#settled()
+        const members = JSON.parse(await n1.sh('raft-sidecar members --instance orders --json')) as readonly Member[]
+        assert.deepEqual(members.map(({ id, role }) => `${id} ${role}`).sort(), ['n1 voter', 'n2 voter', 'n3 voter'])
+      },
       'Use certificates': async (authority = '', commands = '') => {
         this.#operator.adapt(String(commands.split('\n')[0]))
         await this.#operator.paste(authority)
@@ -553,6 +574,14 @@ class Scenario {
         const [renew = ''] = this.#runbooks.get('Renew certificates') ?? []
         await letExpire(this.#operator, this.#members, renew)
         await this.#renew(commands)
+      },
+      'A new machine with certificates': async () => {
+        const [issue = ''] = this.#runbooks.get('Use certificates') ?? []
+        await this.#replace(n3)
+        await this.#operator.paste(`machines=n3\n${issue}`)
+        await this.#operator.paste(`settings="\${settings/PEER_SECRET_FILE=peer.secret/$certificates}"\n${install}`)
+        await this.#settled()
+        assert.equal(await n3.sh('ls /run/credentials/raft-sidecar@orders.service'), 'TLS_CA\nTLS_CERT\nTLS_KEY')
       },
       Remove: async (commands = '') => {
         await this.#clients.stop()
