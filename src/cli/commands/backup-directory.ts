@@ -3,11 +3,12 @@
 // never indexes: after an undo, the abandoned history has the highest.
 
 import type { Stats } from 'node:fs'
-import { lstat, readdir, rm, statfs } from 'node:fs/promises'
+import { lstat, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
+import { diskRoom } from '../../server/storage/disk/disk-room.ts'
 import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
 
@@ -144,8 +145,8 @@ export class BackupDirectory {
 
   /** Free space beyond the share that must stay free. */
   async #spareBytes(share: number): Promise<number> {
-    const { bavail, blocks, bsize } = await statfs(this.#path)
-    return (bavail - blocks * share) * bsize
+    const { freeBytes, totalBytes } = await diskRoom(this.#path)
+    return freeBytes - totalBytes * share
   }
 
   #noRoom(lackingBytes: number): FatalError {

@@ -13,7 +13,6 @@ import {
   readdir,
   rename,
   stat,
-  statfs,
   unlink,
   write,
   writeSync,
@@ -22,6 +21,7 @@ import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { hasCode } from '../../base/errors.ts'
 import type { Disk, DiskFile, OpenMode } from './disk.ts'
+import { diskRoom } from './disk-room.ts'
 
 const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', create: 'w+' }
 const zeros = Buffer.alloc(256 * 1024)
@@ -59,10 +59,7 @@ export const nodeDisk: Disk = {
   rename: promisify(rename),
   remove: promisify(unlink),
   syncDirectory,
-  async room(directory) {
-    const { bavail, blocks, bsize } = await promisify(statfs)(directory)
-    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
-  },
+  room: diskRoom,
 }
 
 /**
