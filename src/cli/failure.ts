@@ -120,7 +120,9 @@ function messageOf(error: SidecarError, { api, instance }: SidecarPlace): string
   if (Object.hasOwn(finalErrors, code)) return text
   if (status === 0) {
     const reason = cause instanceof Error && 'code' in cause ? ` (${cause.code})` : ''
-    const help = instance === null ? 'is it running, and is --api right?' : serviceAdvice(instance)
+    // The port for peers closes the connection of a client without an answer.
+    const port = code === 'no-answer' ? " It needs the API's port, not the port for peers" : ''
+    const help = instance === null ? `is it running, and is --api right?${port}` : serviceAdvice(instance)
     const advice = outcome === 'unknown' ? 'the command may still be committed' : help
     const what = code === 'unreachable' && api !== null ? 'the connection failed' : message
     return `Cannot reach the sidecar${api === null ? '' : ` at ${api}`}: ${what}${reason}; ${advice}`

@@ -4,7 +4,7 @@ import type { NodeId } from '../../raft/entry.ts'
 import { departedCode } from '../handshake/handshake.ts'
 import type { PeerSettings } from '../settings.ts'
 import type { LinkChannel } from './channel.ts'
-import type { LinkEnd } from './link.ts'
+import { apiCode, type LinkEnd } from './link.ts'
 
 export class DiallerJournal {
   readonly #id: NodeId
@@ -81,5 +81,6 @@ function refusalSentence(peer: string, { cause, code, sentence }: LinkEnd): stri
   if (cause === 'refusedByPeer' && code === departedCode) return `${peer} says: ${sentence}`
   if (cause === 'refusedByPeer') return `Connection refused by ${peer} (${code}), it says: ${sentence}`
   if (cause === 'refusedByUs') return `Refused the node that answers as ${peer} (${code}): ${sentence}`
+  if (code === apiCode) return `Cannot reach ${peer}: ${sentence}`
   return `The process that answers as ${peer} is not a peer: ${sentence}; check the members' addresses`
 }

@@ -30,7 +30,7 @@ import { withoutUnknownTestimony } from '../wire/testimony-codec.ts'
 import { redialMs, refusedBackoffMs } from './backoff.ts'
 import type { ChannelLimits, LinkChannel } from './channel.ts'
 import { DiallerJournal } from './dialler-journal.ts'
-import { Link, type LinkEnd } from './link.ts'
+import { apiCode, Link, type LinkEnd } from './link.ts'
 import { SocketWriter } from './socket-writer.ts'
 
 export interface DiallerEvents {
@@ -390,7 +390,7 @@ export class Dialler {
 
   #refused(address: string, end: LinkEnd): void {
     const sentence = this.#journal.refused(address, end)
-    if (end.cause !== 'garbage') this.#events.refused(sentence)
+    if (end.cause !== 'garbage' || end.code === apiCode) this.#events.refused(sentence)
     if (!this.#closed) this.#attemptAfter(refusedBackoffMs(this.#settings.random))
   }
 

@@ -39,6 +39,12 @@ export interface LinkHandlers {
 
 const closeTimeoutMs = 500
 
+/** Code of a link whose other end has answered like a web server. */
+export const apiCode = 'api'
+const apiAdvice = 'use the port for peers, which is in MEMBERS or PEER_LISTEN of that node'
+/** The other end has answered a TLS handshake with other bytes. A node without TLS closes the connection instead. */
+const answersWithoutTls = /wrong version number|packet length too long/i
+
 export class Link {
   readonly socket: Socket
   readonly #settings: PeerSettings
@@ -69,7 +75,13 @@ export class Link {
     socket.on('data', (chunk) => this.#read(chunk))
     socket.on('end', () => this.end({ cause: 'closed', code: null, sentence: 'the other end closed it' }))
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      this.end({ cause: 'error', code: error.code ?? null, sentence: describeError(error) })
+      if (this.#phase === 'greeting' && answersWithoutTls.test(error.message))
+        this.end({
+          cause: 'garbage',
+          code: apiCode,
+          sentence: `that address answers without TLS, as an API does; ${apiAdvice}`,
+        })
+      else this.end({ cause: 'error', code: error.code ?? null, sentence: describeError(error) })
     })
     socket.on('close', () => this.#closed())
   }
@@ -187,7 +199,9 @@ export class Link {
     } catch (error) {
       // Any other error is a bug in the code that handled the message.
       if (!(error instanceof ProtocolError)) throw error
-      this.end({ cause: 'garbage', code: null, sentence: error.message })
+      if (this.#phase === 'greeting' && chunk.toString('latin1', 0, 5) === 'HTTP/')
+        this.end({ cause: 'garbage', code: apiCode, sentence: `that address answers as an API; ${apiAdvice}` })
+      else this.end({ cause: 'garbage', code: null, sentence: error.message })
     }
   }
 

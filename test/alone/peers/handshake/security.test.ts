@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { connect, type Socket } from 'node:net'
+import { createServer } from 'node:http'
+import { type AddressInfo, connect, type Socket } from 'node:net'
 import { describe, mock, test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
 import { encodeHello } from '../../../../src/server/peers/handshake/handshake.ts'
@@ -314,4 +315,26 @@ describe('log lines', () => {
       }
       assert.equal(a.lines.length, 2, a.lines.join('\n'))
     }))
+})
+
+describe('the address of an API', () => {
+  for (const [name, security, line] of [
+    ['without TLS', unprotected, /that address answers as an API; use the port for peers/],
+    ['with a secret', sharedSecret, /as an API does; use the port for peers/],
+    ['with a certificate', certificate(certificateOfA), /as an API does; use the port for peers/],
+    ['with an optional secret', { ...sharedSecret, allowsPlain: true }, /as an API; use the port for peers/],
+  ] as const) {
+    test(`a node ${name} names the mistake when it dials or visits that address`, (t) =>
+      withBench(async (bench) => {
+        const api = createServer().listen(0, '127.0.0.1')
+        t.after(() => api.close().closeAllConnections())
+        await once(api, 'listening')
+        const address = `127.0.0.1:${(api.address() as AddressInfo).port}`
+        const a = await bench.node('a', { security })
+        await assert.rejects(a.transport.visit(address), line)
+        a.transport.setMembers(members({ a: a.address, b: address }))
+        await until('a refusal', () => a.transport.peers().some(({ refusal }) => /port for peers/.test(`${refusal}`)))
+        assert.doesNotMatch(a.lines.join('\n'), /secret|frame|trusted/i)
+      }))
+  }
 })
