@@ -185,6 +185,8 @@ export const since = {
   skippedEnds: 13,
   /** The store records when each member has last copied its backups to another machine. */
   backupCopies: 13,
+  /** An erasure removes the texts of filters from the audit record. */
+  erasedFilters: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -1,6 +1,8 @@
 // What the store forgets at an `erase` entry: everything that may repeat or quote a deleted value.
 // node/disk/eraser.ts does the same for the files.
 
+import { since } from '../../common/cluster-version.ts'
+import { quotesText } from './audit/audit.ts'
 import { limits } from './commands/limits.ts'
 import type { Tables } from './tables.ts'
 
@@ -8,10 +10,15 @@ const erasedReason = 'The reason was erased'
 
 /** Returns false, and erases nothing, while sweeps are still removing data that readers no longer see. */
 export function erase(tables: Tables): boolean {
-  const { now, values, sessions, queues, skips, application } = tables
+  const { now, values, sessions, queues, skips, application, audit } = tables
   tables.expireKeys({ left: limits.itemsPerEntry })
   if (values.firstExpired(now.clusterTimeMs) !== undefined || sessions.firstEnded !== undefined) return false
   if (queues.all().some(({ isBeingDeleted }) => isBeingDeleted)) return false
+  if (tables.version >= since.erasedFilters) {
+    // Each later entry of a running action would bring its filter back.
+    if (audit.lines.some((line) => line.state === 'running' && quotesText(line))) return false
+    audit.eraseFilters()
+  }
   tables.erasureIndex = now.index
   tables.changes.clear()
   for (const { index } of skips.skipped) skips.skip({ index, reason: erasedReason })

@@ -42,7 +42,7 @@ export function addErasures(route: AddRoute, context: ApiContext): void {
         writeStore(context, request, encodeStoreCommand({ op: 'erase' })),
       )
       if ((result as StoreResult).ok) return { index }
-      const reason = 'the store is still removing a deleted queue, or expired keys'
+      const reason = 'the store is still removing a deleted queue or expired keys, or changing jobs by a filter'
       throw new Refusal('still-deleting', `Cannot erase yet: ${reason}. Send a new request in a moment.`)
     },
   )

@@ -4,6 +4,7 @@
 
 import { nodeName } from '../../raft/configuration.ts'
 import type { ErasureDelay, ErasureReport } from '../../status/erasure.ts'
+import { quotesText } from '../../store/audit/audit.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import { some } from '../shared/problem.ts'
@@ -44,7 +45,7 @@ export class Eraser implements Duty {
 
   get report(): ErasureReport | null {
     const index = this.#core.store.erasureIndex
-    return index === 0 ? null : { index, delay: this.#core.gate.erasureDelay ?? this.#delay() }
+    return index === 0 ? null : { index, delay: this.#core.gate.erasureDelay ?? this.#delay() ?? this.#delayOfAudit() }
   }
 
   tick(nowMs: number): void {
@@ -83,6 +84,13 @@ export class Eraser implements Duty {
     const remedy =
       'That may be the only copy of what was replaced. Delete it when you are sure that you need none of it'
     return { reason: `It keeps earlier data in ${some(copies)}`, remedy }
+  }
+
+  /** An erasure before cluster version 13 leaves the filters in the store. */
+  #delayOfAudit(): ErasureDelay | null {
+    const { audit, erasureIndex } = this.#core.store
+    if (!audit.lines.some((line) => line.index < erasureIndex && quotesText(line))) return null
+    return { reason: 'Its audit record keeps the text of a filter', remedy: 'Upgrade every member, and erase again' }
   }
 
   #delayOfLog(): ErasureDelay {

@@ -15,6 +15,11 @@ export const maxSilenceMs = 90_000
 /** Timers and applications repeat these actions. Beyond `maxRoutineLines`, their lines give way first. */
 const routineActions: readonly string[] = ['download-backup', 'set-schedule']
 const maxRoutineLines = 100
+/** The detail of these actions is the filter of the request, such as `state=failed search=ada@example.com`. */
+const filteredActions: readonly string[] = ['cancel-jobs', 'remove-jobs', 'retry-jobs', 'run-jobs']
+/** A filter of only states, numbers and times. Any other parameter, also a later one, counts as a user's text. */
+const filterWithoutText = /^(?:(?:state|waitsForMessage|hasFailureJob|minPriority|maxPriority|from|to)=\S*(?: |$))+$/
+const erasedFilter = 'The filter was erased'
 
 export const AuditLine = object({
   ...actionFields,
@@ -64,6 +69,11 @@ export class Audit {
     this.#keep(others)
   }
 
+  /** A text may contain spaces and `=`, so the whole filter goes. */
+  eraseFilters(): void {
+    this.#keep(this.#lines.map((line) => (quotesText(line) ? { ...line, detail: erasedFilter } : line)))
+  }
+
   isDue(clusterTimeMs: number): boolean {
     const [oldest] = this.#running
     return oldest !== undefined && isAbandoned(oldest, clusterTimeMs)
@@ -90,6 +100,13 @@ export class Audit {
     this.#lines = lines
     this.#running = lines.filter(({ state }) => state === 'running')
   }
+}
+
+/** Whether the line has a text by which a request has chosen jobs. That may be the very data that was deleted. */
+export function quotesText({ action, detail }: AuditLine): boolean {
+  return (
+    detail !== null && filteredActions.includes(action) && detail !== erasedFilter && !filterWithoutText.test(detail)
+  )
 }
 
 function isAbandoned(line: AuditLine, clusterTimeMs: number): boolean {

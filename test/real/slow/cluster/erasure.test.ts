@@ -9,7 +9,8 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { type Place, startCluster } from '../../../../scripts/harness/application-cluster.ts'
 import { until } from '../../../../scripts/harness/until.ts'
-import { createClient } from '../../../../src/js/client/client.ts'
+import { type Client, createClient } from '../../../../src/js/client/client.ts'
+import { FilterQuery } from '../../../../src/server/api/jobs/job-filter.ts'
 import { runAt } from '../../../tools/cli/command-line.ts'
 
 const mail = 'ada.lovelace@example.com'
@@ -43,6 +44,52 @@ function filesWithMail(directory: string): string[] {
     .map(({ name }) => name)
 }
 
+/** Puts the value into each field that the manual does not except, and deletes what holds it. */
+async function fillFields(client: Client, apiUrl: string): Promise<void> {
+  const call = async (method: string, path: string) => {
+    const response = await fetch(`${apiUrl}${path}`, { method })
+    return { status: response.status, text: await response.text() }
+  }
+  const fields = { name: mail, unique: mail, meta: { [mail]: mail } }
+  const queue = client.queue('fields')
+  const worker = queue.work(async (job, { step, progress, waitFor }) => {
+    await step(`to ${mail}`, () => mail)
+    await progress(mail)
+    if (job.id === 'fails') throw new Error(mail)
+    await waitFor(mail, { timeout: '1h' })
+    return mail
+  })
+  await queue.add(mail, { ...fields, id: 'succeeds' })
+  await queue.send('succeeds', mail, mail)
+  await queue.result('succeeds')
+  await queue.add(mail, { ...fields, id: 'fails', attempts: 1 })
+  await assert.rejects(queue.result('fails'))
+  await worker.stop()
+  await client.schedule('monthly', { every: '720h', job: { queue: 'fields', data: mail, name: mail } })
+  assert.equal((await call('DELETE', '/v1/schedules/monthly')).status, 200)
+
+  const { errors } = JSON.parse((await call('GET', '/v1/queues/fields/errors')).text)
+  const removed = await call('DELETE', `/v1/jobs/fields?error=${encodeURIComponent(errors[0].error)}`)
+  assert.match(removed.text, /"count":1/)
+  assert.match((await call('DELETE', `/v1/jobs/fields?search=${mail}`)).text, /"count":1/)
+  // Filters that take no text refuse the request.
+  for (const filter of Object.keys(FilterQuery.properties)) {
+    for (const [method, action] of [
+      ['POST', '/retry'],
+      ['POST', '/run'],
+      ['POST', '/cancel'],
+      ['DELETE', ''],
+    ] as const) {
+      await queue.add(mail, { ...fields, group: filter === 'group' ? mail : 'g', delay: '1h' })
+      const { status, text } = await call(method, `/v1/jobs/fields${action}?${filter}=${mail}`)
+      assert.ok(status === 200 || status === 400, text)
+    }
+    await call('DELETE', `/v1/jobs/fields?search=${mail}`)
+  }
+  const details = (await client.audit()).map(({ detail }) => detail)
+  for (const filter of ['name', 'group', 'unique', 'search']) assert.ok(details.includes(`${filter}=${mail}`), filter)
+}
+
 test('an erasure names its holders, and after its success no file has the value', async (t) => {
   const cluster = await startCluster({ application })
   const { processes } = cluster
@@ -56,6 +103,7 @@ test('an erasure names its holders, and after its success no file has the value'
   await client.reportBackup({ saved: { index: 1, sizeBytes: 1 }, maxAge: '1h' })
   await client.queue('mails').add(mail, patiently)
   await client.propose({ mail }, { ...patiently, key: 'order' })
+  await fillFields(client, apiUrl)
   await client.snapshot()
   await until('n3 has the value', async () =>
     (await runAt(processes.get('n3').apiUrl, ['get', 'customer'])).stdout.includes(mail),
