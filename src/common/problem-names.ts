@@ -497,6 +497,14 @@ export const problemNames = [
    */
   'token-file-unusable',
   /**
+   * This node cannot use the new files with its [certificate or secret](../operate/security.md#renew-certificates), and
+   * keeps the previous ones. Or it reaches no member, and its own `TLS_CA` refuses its certificate.
+   *
+   * Correct the files before the node restarts. The message names the fault. A certificate must be valid for both
+   * servers and clients.
+   */
+  'credentials-unusable',
+  /**
    * Queues or schedules are still paused after a restore with `--paused`. Jobs that finished after the backup run again
    * when you resume their queues.
    *

@@ -12,6 +12,7 @@ interface Verdict {
    * `too-few-voters`: all voters are well, but one or two never have a majority without one of them.
    * `last-instance`: a majority remains, but no other instance of the application would answer commands.
    * `certificate-expired`: the remaining majority would depend on connections that cannot be opened again.
+   * `credentials-unusable`: a majority remains, but this node may not connect again with its present files.
    * `part-broken`: a bug breaks a part of the status that the verdict needs.
    */
   readonly reason:
@@ -22,6 +23,7 @@ interface Verdict {
     | 'voters-unwell'
     | 'last-instance'
     | 'certificate-expired'
+    | 'credentials-unusable'
     | 'part-broken'
   readonly detail: string
 }
@@ -34,7 +36,12 @@ export async function showSafeToStop(client: Client): Promise<Printed> {
   const verdict = judgeStop(status)
   const { safeToStop } = verdict
   // Most stops are the first half of a restart.
-  const noStart = status.problems.filter(({ name }) => name === 'token-file-unusable' || name === 'certificate-expired')
+  const noStart = status.problems.filter(
+    ({ name }) =>
+      name === 'token-file-unusable' ||
+      name === 'certificate-expired' ||
+      (name === 'credentials-unusable' && verdict.reason !== name),
+  )
   const detail = [verdict.detail, ...noStart.map(({ what }) => what)].join(' ')
   const exitCode = safeToStop ? cliExitCodes.ok : cliExitCodes.refused
   return { json: { ...verdict, detail }, text: `${safeToStop ? 'Yes' : 'No'}. ${detail}`, exitCode }
@@ -45,7 +52,12 @@ export function judgeStop(status: Status): Verdict {
   if (broken !== undefined)
     return { safeToStop: false, reason: 'part-broken', detail: `${status.id} cannot tell. ${broken.what}` }
   const verdict = judgeVotes(status)
-  return (verdict.safeToStop && judgeInstances(status)) || verdict
+  return (verdict.safeToStop && (judgeCredentials(status) ?? judgeInstances(status))) || verdict
+}
+
+function judgeCredentials({ problems }: Status): Verdict | null {
+  const found = problems.find(({ name }) => name === 'credentials-unusable')
+  return found ? { safeToStop: false, reason: 'credentials-unusable', detail: `${found.what} ${found.next}` } : null
 }
 
 /**

@@ -91,7 +91,8 @@ export async function findCluster(
       reception.introduce(address, { cluster, name, incarnation, wantsToJoin }),
     freeBytes: async () => (await nodeDisk.room(dataDir)).freeBytes,
     onWaiting: async (newPlaces, plainSentence) => {
-      const sentence = forService(plainSentence, serviceName())
+      const doubt = credentials?.flaw ? ` The other nodes may refuse this one: ${credentials.flaw}.` : ''
+      const sentence = forService(plainSentence, serviceName()) + doubt
       reason = sentence
       // When all nodes start together, the wait is too short for a log line.
       if (places === newPlaces || systemClock.monotonicMs() < startedMs + 1000) return

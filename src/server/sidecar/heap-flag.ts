@@ -6,6 +6,7 @@ import { getHeapStatistics } from 'node:v8'
 import { givenStoreBytes } from '../config/config.ts'
 import { nodeOptions } from '../config/environment.ts'
 import { derivedHeapMiB } from '../node/shared/heap.ts'
+import { memoryLimitBytes } from './memory-limit.ts'
 
 /** The rest is left to the system and the application. */
 const shareOfMachine = 7 / 8
@@ -18,7 +19,7 @@ export function heapFlag(): string {
   const heapMiB = derivedHeapMiB({
     maxStoreBytes,
     heapLimitBytes: getHeapStatistics().heap_size_limit,
-    memoryBytes: Math.min(totalmem() * shareOfMachine, process.constrainedMemory() || Number.POSITIVE_INFINITY),
+    memoryBytes: Math.min(totalmem() * shareOfMachine, memoryLimitBytes()),
   })
   return heapMiB === null ? '' : `--max-old-space-size=${heapMiB}`
 }

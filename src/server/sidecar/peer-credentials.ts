@@ -12,7 +12,13 @@ import {
   parsePeerSecrets,
   type SecretSource,
 } from '../config/config.ts'
-import { type Certificate, type Credentials, isCertificateOf, type Secrets } from '../peers/handshake/security.ts'
+import {
+  type Certificate,
+  type Credentials,
+  flawOf,
+  isCertificateOf,
+  type Secrets,
+} from '../peers/handshake/security.ts'
 import { failsHandshakes } from '../status/member-state.ts'
 import type { Logger } from '../telemetry/logger.ts'
 import { CertificateDates } from './certificate-dates.ts'
@@ -57,7 +63,8 @@ export class CredentialFiles {
   readonly #logger: Pick<Logger, 'info' | 'warn'>
   #used: Credentials
   #dates: CertificateDates | null
-  #problem = ''
+  #problem: string | null = null
+  #flaw: string | null = null
   #isReading = false
 
   /** `used` are the credentials that the node has now. */
@@ -67,6 +74,23 @@ export class CredentialFiles {
     this.#used = used
     this.#dates = CertificateDates.of(used)
     this.#logger = logger
+  }
+
+  /** Rejects like `readCredentials`. A certificate with a flaw is used, because the peers may still accept it. */
+  static async open(source: PeerCredentialSource, nodeId: string, logger: Pick<Logger, 'info' | 'warn'>) {
+    const files = new CredentialFiles(source, nodeId, await readCredentials(source, nodeId), logger)
+    files.#flaw = await flawOf(files.#used)
+    return files
+  }
+
+  /** Why the present files are not used. */
+  get problem(): string | null {
+    return this.#problem
+  }
+
+  /** Why the certificate in use fails a handshake with itself. That is normal if TLS_CA lists only the peers. */
+  get flaw(): string | null {
+    return this.#flaw
   }
 
   get used(): Credentials {
@@ -94,8 +118,10 @@ export class CredentialFiles {
     this.#isReading = true
     try {
       const credentials = await readCredentials(this.#source, this.#nodeId)
-      if (!isDeepStrictEqual(credentials, this.#used)) this.#replace(credentials, use)
-      this.#problem = ''
+      if (!isDeepStrictEqual(credentials, this.#used)) await this.#replace(credentials, use)
+      // A certificate may have become valid since.
+      else if (this.#flaw !== null) this.#flaw = await flawOf(credentials)
+      this.#problem = null
     } catch (error) {
       const problem = messageOf(error)
       if (problem !== this.#problem)
@@ -107,14 +133,18 @@ export class CredentialFiles {
   }
 
   /** Throws rather than replace valid certificates with invalid ones, such as those of an issuer with a fast clock. */
-  #replace(credentials: Credentials, use: (credentials: Credentials) => void): void {
+  async #replace(credentials: Credentials, use: (credentials: Credentials) => void): Promise<void> {
     const dates = CertificateDates.of(credentials)
     const invalid = dates?.due(Date.now()).find(failsHandshakes)
     if (invalid !== undefined && !this.#dates?.due(Date.now()).some(failsHandshakes)) {
       const { kind, state, time } = invalid
       throw new Error(`the new ${kind} certificate is not valid ${state === 'expired' ? 'after' : 'before'} ${time}`)
     }
+    const flaw = await flawOf(credentials)
+    // If TLS_CA lists only the peers, every certificate of this node fails, and must still be renewable.
+    if (flaw !== null && (await flawOf(this.#used)) === null) throw new Error(flaw)
     use(credentials)
+    this.#flaw = flaw
     this.#used = credentials
     this.#dates = dates
     this.#logger.info({ event: 'credentials' }, 'New connections between peers use the new credentials')

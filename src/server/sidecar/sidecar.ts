@@ -50,14 +50,17 @@ import { ProcessEnding } from './ending.ts'
 import { setEngineFlags } from './engine-flags.ts'
 import { findCluster, knownIdentity, peerOptions } from './first-start.ts'
 import { awaitOwnNames } from './late-names.ts'
+import { memoryLimitBytes, parentLimitBytes } from './memory-limit.ts'
 import { openFileLimit } from './open-file-limit.ts'
-import { CredentialFiles, readCredentials } from './peer-credentials.ts'
+import { CredentialFiles } from './peer-credentials.ts'
 import { cacheFileOptions, loadDelivery, openReceivers } from './receivers.ts'
 import { TokenFile } from './token-file.ts'
 
 const mebibyte = 1024 * 1024
 const wholeHeapBytes = getHeapStatistics().heap_size_limit
 const heapLimitBytes = usableHeapBytes(wholeHeapBytes, nodeOptions())
+/** Node.js does not fit its heap to the limit of a parent cgroup, so that limit may be reached first. */
+const heldBytes = Math.min(heapLimitBytes, parentLimitBytes())
 
 /**
  * Limits on the messages and the memory of the Raft core. They are not settings, because no user needs other values.
@@ -100,9 +103,9 @@ async function start(ending: ProcessEnding): Promise<void> {
   await awaitOwnNames(given, logger)
   const config = await withReachableListeners(given)
   for (const warning of config.warnings) logger.warn({ event: 'settings' }, warning)
-  const shortage = heapShortage(node, config.maxStoreBytes, heapLimitBytes)
+  const shortage = heapShortage(node, config.maxStoreBytes, heldBytes)
   if (shortage !== null) logger.warn({ event: 'heap-small', heapLimitBytes }, `${shortage.what} ${shortage.next}`)
-  const overdraft = memoryShortage(node, wholeHeapBytes, process.constrainedMemory())
+  const overdraft = memoryShortage(node, wholeHeapBytes, memoryLimitBytes())
   if (overdraft !== null) logger.warn({ event: 'memory-small', heapLimitBytes }, overdraft)
   const notifier = createServiceNotifier({ ...serviceManager, logger })
   const starting = `${node} of ${cluster} is starting: it reads ${config.dataDir}`
@@ -185,7 +188,15 @@ async function assemble(
       apiTokensFile === null ? null : new TokenFile(apiTokensFile, tokens, (all) => api.renewTokens(all), logger)
     const apiUsage = () => api.usage()
     const ownPlace = { machines: machinesOf(config, identity), service: serviceName() }
-    const diagnosisSettings = { appUrl, heapLimitBytes, tokenFile, apiUsage, brokenParts, ...ownPlace }
+    const diagnosisSettings = {
+      appUrl,
+      heapLimitBytes: heldBytes,
+      tokenFile,
+      credentials,
+      apiUsage,
+      brokenParts,
+      ...ownPlace,
+    }
     const diagnosis = new Diagnosis(() => node.status(), diagnosisSettings, systemClock.unixMs)
     const metrics = createMetrics({
       version,
@@ -380,5 +391,5 @@ async function open(
 /** Null when the links between peers are not protected. */
 async function openCredentials(config: Config, logger: Logger): Promise<CredentialFiles | null> {
   const { peerCredentials: source, nodeId } = config
-  return source && new CredentialFiles(source, nodeId, await readCredentials(source, nodeId), logger)
+  return source && (await CredentialFiles.open(source, nodeId, logger))
 }

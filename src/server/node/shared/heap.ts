@@ -84,8 +84,8 @@ export function heapShortage(
 }
 
 /**
- * Node.js fits its heap to the limit of a cgroup, but not to a small one, and not with --max-old-space-size. Null when
- * the heap fits. Without a limit, `memoryBytes` is undefined, 0 or huge, depending on the version of Node.js.
+ * Node.js fits its heap to the limit of a cgroup, but not to a small one, not to that of a parent, and not with
+ * --max-old-space-size. Null when the heap fits. Without a limit, `memoryBytes` is undefined, 0 or huge.
  */
 export function memoryShortage(id: string, heapLimitBytes: number, memoryBytes: number | undefined): string | null {
   if (!memoryBytes || memoryBytes > heapLimitBytes) return null

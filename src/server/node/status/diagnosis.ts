@@ -9,7 +9,7 @@ import { type FoundProblem, type Problem, sentence, warning } from '../shared/pr
 import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
 import { brokenPartsOfOthers, ownBrokenParts } from './problems/broken-parts.ts'
-import { certificateProblems } from './problems/certificates.ts'
+import { type CredentialState, certificateProblems, credentialProblems } from './problems/certificates.ts'
 import { clusterProblems, countVoters, notAMember } from './problems/cluster.ts'
 import { differingInstances } from './problems/differing-instances.ts'
 import { failingCalls } from './problems/failing-calls.ts'
@@ -44,6 +44,7 @@ export interface DiagnosisSettings {
   readonly heapLimitBytes: number
   /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
   readonly tokenFile: { readonly problem: string | null } | null
+  readonly credentials?: CredentialState | null
   readonly apiUsage?: () => ApiUsage
   readonly machines?: NamedMachines
   /** The NAME of raft-sidecar@NAME, if the node runs as that service. */
@@ -125,6 +126,7 @@ function problemsOfParts(
       ...memberProblems(status),
       ...missingMembers(status, settings.machines),
       ...certificateProblems(status),
+      ...credentialProblems(status, settings.credentials),
     ]),
     ...brokenPartsOfOthers(status),
     ...of('status.store', () => storeProblems(status, settings.heapLimitBytes, settings.apiUsage?.())),

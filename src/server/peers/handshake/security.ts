@@ -3,6 +3,7 @@
 
 import { constants, type X509Certificate } from 'node:crypto'
 import { connect as connectPlain, type Socket, type TcpNetConnectOpts } from 'node:net'
+import { duplexPair } from 'node:stream'
 import {
   type ConnectionOptions,
   connect,
@@ -210,6 +211,38 @@ export function describeError(error: NodeJS.ErrnoException & { readonly reason?:
       return 'its certificate or an authority is not valid yet: check the clocks of this machine and of the issuer'
     default:
       return error.reason ?? (error.message || String(error.code))
+  }
+}
+
+/**
+ * Why a peer with the same authorities would refuse this certificate, or null. A handshake in memory tries it in both
+ * roles, which covers its purpose, issuer, chain, key and dates. It does not check the name.
+ */
+export async function flawOf(credentials: Credentials): Promise<string | null> {
+  if (credentials.kind === 'secret') return null
+  const { server, clients } = optionsFor(credentials.kind === 'both' ? credentials.certificate : credentials, '')
+  const [near, far] = duplexPair()
+  try {
+    return await new Promise((resolve) => {
+      const refuse = (role: string, error: NodeJS.ErrnoException) => {
+        const code = error.code ?? String(error)
+        const advice = code === 'INVALID_PURPOSE' ? ': it must be valid for both servers and clients' : ''
+        resolve(`TLS_CA does not accept the certificate in TLS_CERT for a ${role} (${code})${advice}`)
+      }
+      // A server that rejects the caller itself does not say why.
+      createServer({ ...server, rejectUnauthorized: false })
+        .on('secureConnection', (caller) => {
+          caller.on('error', () => {})
+          if (caller.authorized) resolve(null)
+          else refuse('client', caller.authorizationError)
+        })
+        .on('tlsClientError', (error) => refuse('client', error))
+        .emit('connection', far)
+      connect({ ...clients[0], socket: near }).on('error', (error) => refuse('server', error))
+    })
+  } finally {
+    near.destroy()
+    far.destroy()
   }
 }
 

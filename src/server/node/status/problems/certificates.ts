@@ -1,10 +1,10 @@
-// Certificates of the members that are not valid, or soon expire. Open connections outlast a certificate, so nothing
-// else shows an expiry until a node restarts.
+// Certificates of the members that are not valid, or soon expire, and credentials that this node cannot use. Open
+// connections outlast a certificate, so nothing else shows these faults until a node restarts.
 
 import type { DueCertificate } from '../../../status/certificate.ts'
 import { failsHandshakes } from '../../../status/member-state.ts'
 import type { NodeStatus } from '../../contract.ts'
-import { type FoundProblem, warning } from '../../shared/problem.ts'
+import { type FoundProblem, sentence, warning } from '../../shared/problem.ts'
 import { oneOfEachKind } from './members.ts'
 
 const subjects: Readonly<Record<DueCertificate['kind'], string>> = {
@@ -24,6 +24,28 @@ export function certificateProblems({ members, leader }: NodeStatus): readonly F
   return oneOfEachKind(found).map((problem) =>
     isCutOff && problem.name === 'certificate-expired' ? { ...problem, severity: 'critical' } : problem,
   )
+}
+
+export interface CredentialState {
+  /** Why the present files are not used. */
+  readonly problem: string | null
+  /** Why the certificate in use fails a handshake with itself. */
+  readonly flaw: string | null
+}
+
+export function credentialProblems(
+  { id, members }: NodeStatus,
+  state?: CredentialState | null,
+): readonly FoundProblem[] {
+  const next = 'Correct the files. The node reads them every ten seconds. With the installer, give it the new files.'
+  if (state?.problem) {
+    const what = `${id} keeps its previous credentials, and may not connect after a restart. ${sentence(state.problem)}`
+    return [warning('credentials-unusable', what, next)]
+  }
+  const others = members.filter(({ self }) => !self)
+  // Peers may trust other authorities than this node does, so one working connection disproves the flaw.
+  if (!state?.flaw || others.length === 0 || others.some(({ reachable }) => reachable)) return []
+  return [warning('credentials-unusable', `The other members may refuse ${id}. ${sentence(state.flaw)}`, next)]
 }
 
 function problemOf(id: string, { kind, state, time }: DueCertificate): FoundProblem {

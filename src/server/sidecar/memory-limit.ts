@@ -1,0 +1,37 @@
+// The memory that the cgroups of this process allow. Node.js reads only the limit of the process's own cgroup, but the
+// kernel also enforces those of its parents, such as MemoryMax= of a systemd slice.
+
+import { readFileSync } from 'node:fs'
+
+const unlimited = Number.POSITIVE_INFINITY
+
+export function memoryLimitBytes(): number {
+  return Math.min(process.constrainedMemory() || unlimited, parentLimitBytes())
+}
+
+/** The lowest limit of the parents that this process can see. Infinite without one. */
+export function parentLimitBytes(read = readOrNothing): number {
+  const groups = read('/proc/self/cgroup')
+  const version1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1]
+  const names = (version1 ?? /^0::(.*)$/m.exec(groups)?.[1] ?? '').split('/').filter((name) => name !== '')
+  const [root, files] =
+    version1 === undefined
+      ? ['/sys/fs/cgroup', ['memory.max', 'memory.high']]
+      : ['/sys/fs/cgroup/memory', ['memory.limit_in_bytes']]
+  // With version 1, a container sees its own cgroup as the root, and Node.js has read that limit.
+  if (version1 !== undefined && read([root, ...names, files[0]].join('/')) === '') return unlimited
+  let lowest = unlimited
+  for (let depth = 0; depth < names.length; depth++)
+    for (const file of files)
+      lowest = Math.min(lowest, Number(read([root, ...names.slice(0, depth), file].join('/'))) || unlimited)
+  return lowest
+}
+
+function readOrNothing(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    // Only Linux has these files, and the root of all cgroups has no limit.
+    return ''
+  }
+}
