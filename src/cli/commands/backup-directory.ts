@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
-import { diskRoom } from '../../server/storage/disk/disk-room.ts'
 import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
 
@@ -145,7 +144,8 @@ export class BackupDirectory {
 
   /** Free space beyond the share that must stay free. */
   async #spareBytes(share: number): Promise<number> {
-    const { freeBytes, totalBytes } = await diskRoom(this.#path)
+    const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
+    const { freeBytes, totalBytes } = await nodeDisk.room(this.#path)
     return freeBytes - totalBytes * share
   }
 

@@ -13,6 +13,7 @@ import {
   readdir,
   rename,
   stat,
+  statfs,
   unlink,
   write,
   writeSync,
@@ -20,8 +21,8 @@ import {
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { hasCode } from '../../base/errors.ts'
+import { blockBytes } from './block-size.ts'
 import type { Disk, DiskFile, OpenMode } from './disk.ts'
-import { diskRoom } from './disk-room.ts'
 
 const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', create: 'w+' }
 const zeros = Buffer.alloc(256 * 1024)
@@ -59,7 +60,11 @@ export const nodeDisk: Disk = {
   rename: promisify(rename),
   remove: promisify(unlink),
   syncDirectory,
-  room: diskRoom,
+  async room(directory) {
+    const stats = await promisify(statfs)(directory)
+    const unitBytes = await blockBytes(directory, stats)
+    return { freeBytes: stats.bavail * unitBytes, totalBytes: stats.blocks * unitBytes }
+  },
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import files from 'node:fs/promises'
+import files from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ const skip = process.platform !== 'linux' && 'it needs the `stat` of Linux'
 test('the room of a disk is counted in fragments, also if Node.js does not report their size', { skip }, async (t) => {
   const unitBytes = Number(execFileSync('stat', ['-f', '-c', '%S', tmpdir()]))
   const stats: Record<string, number> = { bavail: 10, blocks: 30, bsize: 2 ** 20 }
-  t.mock.method(files, 'statfs', async () => stats)
+  t.mock.method(files, 'statfs', (_path: string, answer: (error: null, stats: object) => void) => answer(null, stats))
   syncBuiltinESMExports()
   assert.deepEqual(await nodeDisk.room(tmpdir()), { freeBytes: 10 * unitBytes, totalBytes: 30 * unitBytes })
   stats.frsize = 512

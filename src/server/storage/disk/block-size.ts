@@ -1,7 +1,5 @@
-// The size and the free space of a file system. statfs(2) counts blocks in units of `frsize`, which older releases of
-// Node.js do not report. `bsize` is usually the same, but virtiofs may have 1 MiB there and count in 4 KiB.
-
-import { statfs } from 'node:fs/promises'
+// The unit in which a file system counts its blocks. That is `frsize` of statfs(2), which older releases of Node.js do
+// not report. `bsize` is usually the same, but virtiofs may have 1 MiB there and count in 4 KiB.
 
 /** A `bsize` up to this is taken as the unit, so that ordinary disks start no process. */
 const usualUnitBytes = 4096
@@ -9,11 +7,8 @@ const usualUnitBytes = 4096
 /** By directory. Each is asked for only once. */
 const units = new Map<string, Promise<number | null>>()
 
-export async function diskRoom(directory: string): Promise<{ freeBytes: number; totalBytes: number }> {
-  const stats: { bavail: number; blocks: number; bsize: number; frsize?: number } = await statfs(directory)
-  const { bavail, blocks, bsize, frsize } = stats
-  const unitBytes = frsize || (bsize > usualUnitBytes && (await unitOf(directory))) || bsize
-  return { freeBytes: bavail * unitBytes, totalBytes: blocks * unitBytes }
+export async function blockBytes(directory: string, stats: { bsize: number; frsize?: number }): Promise<number> {
+  return stats.frsize || (stats.bsize > usualUnitBytes && (await unitOf(directory))) || stats.bsize
 }
 
 function unitOf(directory: string): Promise<number | null> {
