@@ -76,6 +76,17 @@ function asAscii(source: string): string {
   return source.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
+/**
+ * An `import` of node:http reads all of its exports. Since Node.js 22, that loads Node's own copy of undici, which takes
+ * 2 MiB. `require` reads only the names that are used.
+ */
+function withoutOwnUndici(source: string): string {
+  return source.replace(
+    /^import (\{[^}]*\}|\w+) from "node:http";$/gm,
+    (_, names: string) => `var ${names.replaceAll(' as ', ': ')} = require("node:http");`,
+  )
+}
+
 export async function buildPackage(): Promise<void> {
   const [{ metafile, outputFiles }, dashboard] = await Promise.all([
     build({
@@ -94,7 +105,7 @@ export async function buildPackage(): Promise<void> {
     ...libraries.map(buildClient),
   ])
   await mkdir(join(project, 'dist'), { recursive: true })
-  await Promise.all(outputFiles.map(({ path, text }) => writeIfChanged(path, asAscii(text))))
+  await Promise.all(outputFiles.map(({ path, text }) => writeIfChanged(path, asAscii(withoutOwnUndici(text)))))
   await chmod(join(project, 'dist/main.js'), 0o755)
   await writeFile(join(project, 'dist/LICENCES.txt'), await licencesOf(metafile, dashboard))
   // Removes only files that no build writes, so that running processes of an unchanged build still find theirs.

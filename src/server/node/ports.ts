@@ -54,6 +54,8 @@ export interface Storage {
    * The log no longer needs the entries through this one. Storage removes them soon, so they must not be read any more.
    */
   compact(through: EntryId): void
+  /** Counts back from `index`, and returns the first durable entry that does not fit into `bytes`. 0 when all fit. */
+  lastBeyond(index: number, bytes: number): number
   /**
    * Removes all files from before this entry, through which the log must be compacted. Unless that was done before, it
    * first calls `forgetAnswers`. Resolves with the paths that only an operator may delete, or with null when the call

@@ -5,6 +5,9 @@ import { assert } from './assert.ts'
 import { isSilent } from './replication.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import type { RaftState } from './state.ts'
+import type { Input } from './work.ts'
+
+type Tick = Extract<Input, { type: 'tick' }>
 
 /**
  * The log keeps at most this many entries for a member that is catching up. It does not depend on MAX_LOG_ENTRIES: with
@@ -29,14 +32,16 @@ export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): v
  * Entries from `neededFrom` on stay in the log. Called at every tick, because the reason to keep other entries may be
  * gone.
  */
-export function compact(s: RaftState, neededFrom: number, erasureIndex: number): void {
+export function compact(s: RaftState, { neededFrom, erasureIndex = 0, excessThrough = 0 }: Tick): void {
   if (s.snapshot === null) return
   const { maxLogEntries } = s.options
   const erased = erasureIndex <= s.snapshot.lastIncluded.index ? erasureIndex : 0
+  // The storage may know a newer snapshot than this state does.
+  const excess = Math.min(excessThrough, s.snapshot.lastIncluded.index)
   const through = Math.min(
     // Some entries before the snapshot stay for slow followers. On a full disk, such followers have to take the
     // snapshot itself.
-    Math.max(s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries), erased),
+    Math.max(s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries), erased, excess),
     s.log.durableIndex,
     neededFrom - 1,
     smallestOf(snapshotsInTransfer(s)),

@@ -140,7 +140,7 @@ export class Raft {
         s.mayCommitEarly ||= input.mayCommitEarly === true
         if (s.role.name === 'leader') tickLeader(s, s.role)
         else tickElection(s, s.role)
-        compact(s, input.neededFrom, input.erasureIndex ?? 0)
+        compact(s, input)
         return
       case 'receive':
         this.#receive(input.message)

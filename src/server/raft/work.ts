@@ -25,6 +25,8 @@ export type Input =
       readonly isFull: boolean
       /** This entry and all later ones must stay in the log, even if a snapshot holds them. */
       readonly neededFrom: number
+      /** No entry through this one stays for slow followers, because the later ones are too large. */
+      readonly excessThrough?: number
       /** Once a snapshot holds this entry, no entry through it stays for slow followers. */
       readonly erasureIndex?: number
       /** This entry and all later ones should stay in memory, because members are about to fetch them. */

@@ -285,6 +285,10 @@ export class DurableStorage implements Storage {
     })
   }
 
+  lastBeyond(index: number, bytes: number): number {
+    return this.#log.lastBeyond(index, bytes)
+  }
+
   compact(through: EntryId): void {
     if (this.#failure || this.#closing || through.index <= this.#log.baseIndex) return
     const newest = this.#snapshots.newest?.lastIncluded.index ?? 0

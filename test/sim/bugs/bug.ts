@@ -19,6 +19,8 @@ export interface PlantedBug {
   readonly needsListeners?: boolean
   /** Only histories with erasures reach the bug. All other bugs are hunted without erasures. */
   readonly needsErasures?: boolean
+  /** Only histories with large values reach the bug. All other bugs are hunted without them. */
+  readonly needsLargeValues?: boolean
   /** Only worst days reach the bug. */
   readonly needsWorstDay?: boolean
   /** Only whole-stack histories with all these parts reach the bug. */

@@ -65,10 +65,11 @@ function groundsOf(bug: Prey): { readonly only: readonly Selection[]; readonly w
     instances: bug.needsInstances,
     listeners: bug.needsListeners,
     erasures: bug.needsErasures,
+    'large-values': bug.needsLargeValues,
   }
   const only = (Object.keys(needs) as (keyof typeof needs)[]).filter((name) => needs[name])
-  const unneeded = (['fleets', 'sessions', 'erasures'] as const).filter((name) => !needs[name])
-  const hasClusters = !needs.instances && !needs.listeners && !needs.erasures
+  const unneeded = (['fleets', 'sessions', 'erasures', 'large-values'] as const).filter((name) => !needs[name])
+  const hasClusters = !needs.instances && !needs.listeners && !needs.erasures && !needs['large-values']
   return {
     only,
     without: [

@@ -49,6 +49,10 @@ export const selections = {
     what: 'that erase deleted data',
     test: (seed, without) => ['small', 'full'].includes(kindOfSeed(seed, without)) && drawProfile(seed).hasErasures,
   },
+  'large-values': {
+    what: 'whose logs reach their limits in bytes',
+    test: (seed, without) => isFull(seed, without) && drawProfile(seed).hasLargeValues === true,
+  },
   status: {
     what: 'that also check the status under lasting faults',
     test: (seed, without) => isFull(seed, without) && seed % statusSeedStep === 0,

@@ -176,6 +176,10 @@ export class FakeStorage implements Storage {
     return null
   }
 
+  lastBeyond(): number {
+    return 0
+  }
+
   holdSnapshot(): null {
     return null
   }

@@ -15,6 +15,7 @@ import type { ListenersCommand } from '../../store/listeners.ts'
 import type { ListenerStatus } from '../contract.ts'
 import type { DiskWatch } from '../disk/disk-watch.ts'
 import { isNearlyFull } from '../disk/disk-watch.ts'
+import { compactionTarget } from '../disk/log-limits.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
@@ -120,7 +121,7 @@ export class Listeners {
   holders(nowMs: number): string | null {
     if (!this.#keepsLog) return null
     const { members, firstIndex, options } = this.#core
-    const wantedIndex = (options.storage.newestSnapshot?.lastIncluded.index ?? 0) - options.raft.maxLogEntries
+    const wantedIndex = compactionTarget(options)
     const names = members
       .filter((member) => this.#spareThrough(member.id) < wantedIndex && this.#isAbsent(member, nowMs))
       .map(({ id }) => nodeName(id))

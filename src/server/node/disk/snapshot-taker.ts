@@ -1,6 +1,6 @@
-// Decides when this node takes snapshots: after a number of entries, after an upgrade of the application's state, on
-// request, and immediately when the disk is full. It takes one snapshot at a time, and pauses between snapshots, so
-// that the disk has time for other work. It also decides which entries the log must keep.
+// Decides when this node takes snapshots: after a number of entries or bytes, after an upgrade of the application's
+// state, on request, and immediately when the disk is full. It takes one snapshot at a time, and pauses between
+// snapshots, so that the disk has time for other work. It also decides which entries the log must keep.
 
 import { FatalError, messageOf, SnapshotError, StorageFullError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -13,6 +13,7 @@ import type { SnapshotFile } from '../ports.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import { whyNoSnapshotIsTaken } from '../shared/gate.ts'
+import { compactionTarget, thresholdBytes } from './log-limits.ts'
 import { ReusablePart } from './reusable-part.ts'
 import type { SnapshotTurns } from './snapshot-turns.ts'
 import { viewOf } from './snapshots.ts'
@@ -43,8 +44,8 @@ const longRest = { factor: 40, maxMs: 2000, entriesPerMs: 2.5 }
  */
 const maxRestMs = 60 * 60 * 1000
 /**
- * After a failed snapshot, the next attempt waits for this share of the threshold in new entries. On a full disk, there
- * may be no new entries, so it waits only for `retryMs`.
+ * After a failed snapshot, the next attempt waits for this share of the threshold in new entries or bytes. On a full
+ * disk, there may be no new entries, so it waits only for `retryMs`.
  */
 const retryShare = 0.1
 const retryMs = 1000
@@ -77,7 +78,11 @@ export class SnapshotTaker implements Duty {
   #taking: Promise<SnapshotFile> | null = null
   /** After a failed attempt, the next one waits until the store has applied this index. */
   #notBefore = 0
+  /** Like `#notBefore`, for `#logBytes`. */
+  #notBeforeBytes = 0
   #restUntilMs = Number.NEGATIVE_INFINITY
+  /** The pause ends here if the log has grown by its limit in bytes. */
+  #shortRestUntilMs = Number.POSITIVE_INFINITY
   #startedMs = 0
   #requiredIndex = 0
   /** Size of the entries that were applied since the newest snapshot of this node began. */
@@ -131,7 +136,10 @@ export class SnapshotTaker implements Duty {
    */
   get problem(): string | null {
     const { store, options } = this.#core
-    return store.appliedIndex < this.#newestIndex + options.snapshots.threshold ? null : this.#problem
+    const newEntries = store.appliedIndex - this.#newestIndex
+    const isDue =
+      newEntries >= options.snapshots.threshold || (newEntries > 0 && this.#logBytes >= thresholdBytes(options))
+    return isDue ? this.#problem : null
   }
 
   /** Counts entries that the store has applied. */
@@ -159,7 +167,12 @@ export class SnapshotTaker implements Duty {
     if (raft.log.durableIndex < Math.max(store.erasureIndex, this.#requiredIndex)) return never
     if (this.#taking === null && this.#requiredIndex > this.#newestIndex && this.#requiredIndex <= store.appliedIndex)
       return this.#problem === null ? this.#startedMs : Math.max(this.#restUntilMs, this.#startedMs + retryErasureMs)
-    return this.#taking === null && this.#core.store.appliedIndex >= this.#dueIndex ? this.#restUntilMs : never
+    if (this.#taking !== null || store.appliedIndex < this.#dueIndex) return never
+    return this.#isDueByBytes ? Math.min(this.#restUntilMs, this.#shortRestUntilMs) : this.#restUntilMs
+  }
+
+  get #isDueByBytes(): boolean {
+    return this.#logBytes >= Math.max(thresholdBytes(this.#core.options), this.#notBeforeBytes)
   }
 
   /** Takes a snapshot when one is due. */
@@ -181,7 +194,7 @@ export class SnapshotTaker implements Duty {
   get #dueIndex(): number {
     const { storage, snapshots, delivery } = this.#core.options
     if (storage.isFull) return this.#newestIndex + 1
-    if (this.#isDueAfterUpgrade) return this.#newestIndex + 1
+    if (this.#isDueAfterUpgrade || this.#isDueByBytes) return this.#newestIndex + 1
     // The newest snapshot may be from before the cluster had an application. Only another one shows that.
     // After a recovery without a state, a joining instance that is beyond the kept commands needs one too.
     const isAfterKept = this.#hasOnlyCommands && (delivery?.appliedIndex ?? 0) > this.#newestIndex
@@ -286,7 +299,7 @@ export class SnapshotTaker implements Duty {
     if (this.problem !== null) return this.problem
     const { base, lastIndex } = raft.log
     const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
-    if (snapshotIndex - base.index <= options.raft.maxLogEntries || this.neededFrom > snapshotIndex) return null
+    if (this.neededFrom > snapshotIndex || compactionTarget(options) <= base.index) return null
     const kept = `the log keeps all ${lastIndex - base.index} entries`
     if (!this.#isHookMissing) return `No snapshot holds the application yet. Until one does, ${kept}`
     return `The application offers no snapshots. So ${kept}, as the only copy of its state`
@@ -330,6 +343,8 @@ export class SnapshotTaker implements Duty {
     const { appliedIndex } = store
     const logBytes = this.#logBytes
     this.#notBefore = appliedIndex + Math.max(1, Math.ceil(snapshots.threshold * retryShare))
+    this.#notBeforeBytes = logBytes + thresholdBytes(options) * retryShare
+    this.#shortRestUntilMs = Number.POSITIVE_INFINITY
     try {
       if (appliedIndex === 0)
         throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${this.#whyNothing()}`)
@@ -340,8 +355,11 @@ export class SnapshotTaker implements Duty {
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
+      // Large entries would outgrow their limit during the pause. But an application needs time to apply commands.
+      this.#shortRestUntilMs = clock.monotonicMs() + (options.delivery === null ? 0 : durationMs * restFactor)
       this.#problem = null
       this.#logBytes -= logBytes
+      this.#notBeforeBytes = 0
       if (this.#core.state !== 'stopped') {
         this.#events.publish({ type: 'snapshot', snapshot: viewOf(file), installedFrom: null })
         this.#core.enqueue({ type: 'snapshotTaken', snapshot: metadata })

@@ -82,6 +82,8 @@ export interface NodeOptions extends Ports {
   readonly snapshots: {
     /** Number of applied entries between two snapshots. */
     readonly threshold: number
+    /** Larger entries reach the log's limits in bytes before those in entries. The default is 8 KiB. */
+    readonly entryBytes?: number
     /** Limit for each follower. */
     readonly bytesPerSecond: number
     /** Size of the chunks that are sent. The default is 256 KiB, which is also the maximum. */

@@ -2,6 +2,7 @@
 // shared/duty.ts, and add a line here.
 
 import { since } from '../../../common/cluster-version.ts'
+import { excessThrough } from '../disk/log-limits.ts'
 import { PastWatch } from '../disk/past-watch.ts'
 import { RestoreRecorder } from '../members/restore-recorder.ts'
 import { LeftSessions } from '../services/sessions/left-sessions.ts'
@@ -71,6 +72,7 @@ function tickRaft(
     type: 'tick',
     isFull: options.storage.isFull,
     neededFrom,
+    excessThrough: excessThrough(options),
     fetchedFrom: relay.fetchedFrom,
     erasureIndex: eraser.dueIndex,
     mayCommitEarly: store.version >= since.earlyCommit,

@@ -1,5 +1,5 @@
 // Position of each entry's record, in 8 bytes per entry, so that a log of millions of entries can be read from
-// anywhere.
+// anywhere. It also measures parts of the log, without replaced entries and the unused ends of segments.
 
 import assert from 'node:assert/strict'
 import type { Position } from './segment.ts'
@@ -11,6 +11,13 @@ interface Chunk {
   readonly offsets: Uint32Array
 }
 
+/** Entries that follow each other in one segment. */
+interface Run {
+  readonly from: number
+  /** Add it to a record's offset to get the number of bytes that the log has before that record. */
+  readonly shiftBytes: number
+}
+
 /** Covers the entries after `baseIndex` without gaps. */
 export class EntryIndex {
   #chunks: Chunk[] = []
@@ -18,6 +25,11 @@ export class EntryIndex {
   #lastIndex = 0
   /** The index before the first slot of the chunks. It is never higher than `baseIndex`. */
   #origin = 0
+  #runs: Run[] = []
+  /** Segment of the last run. Null when the next entry begins a new run. */
+  #runSegment: number | null = null
+  /** Number of bytes before the next entry. Only differences of such numbers have a meaning. */
+  #endBytes = 0
 
   constructor(baseIndex: number) {
     this.reset(baseIndex)
@@ -31,7 +43,12 @@ export class EntryIndex {
     return this.#lastIndex
   }
 
-  append(segment: number, offset: number): void {
+  append(segment: number, offset: number, sizeBytes: number): void {
+    if (segment !== this.#runSegment) {
+      this.#runs.push({ from: this.#lastIndex + 1, shiftBytes: this.#endBytes - offset })
+      this.#runSegment = segment
+    }
+    this.#endBytes = (this.#runs.at(-1) as Run).shiftBytes + offset + sizeBytes
     const at = this.#lastIndex - this.#origin
     const slot = at % chunkEntries
     if (slot === 0) {
@@ -47,6 +64,9 @@ export class EntryIndex {
   truncate(index: number): void {
     assert(index > this.#baseIndex, `cannot truncate from ${index}: the log begins after ${this.#baseIndex}`)
     if (index > this.#lastIndex) return
+    this.#endBytes = this.#bytesBefore(index)
+    this.#runs = this.#runs.filter(({ from }) => from < index)
+    this.#runSegment = null
     this.#lastIndex = index - 1
     this.#chunks.length = Math.ceil((this.#lastIndex - this.#origin) / chunkEntries)
   }
@@ -55,6 +75,7 @@ export class EntryIndex {
   compact(index: number): void {
     assert(index >= this.#baseIndex && index <= this.#lastIndex, `cannot compact through ${index}: ${this.#range()}`)
     this.#baseIndex = index
+    while ((this.#runs[1]?.from ?? Number.POSITIVE_INFINITY) <= index + 1) this.#runs.shift()
     const forgotten = Math.floor((index - this.#origin) / chunkEntries)
     this.#chunks.splice(0, forgotten)
     this.#origin += forgotten * chunkEntries
@@ -63,6 +84,8 @@ export class EntryIndex {
   /** Forgets everything. The next entry is the one after `baseIndex`. */
   reset(baseIndex: number): void {
     this.#chunks = []
+    this.#runs = []
+    this.#runSegment = null
     this.#baseIndex = baseIndex
     this.#lastIndex = baseIndex
     this.#origin = baseIndex
@@ -75,6 +98,27 @@ export class EntryIndex {
     const chunk = this.#chunks[Math.floor(at / chunkEntries)] as Chunk
     const slot = at % chunkEntries
     return { segment: chunk.segments[slot] as number, offset: chunk.offsets[slot] as number }
+  }
+
+  /** Counts back from `index`, and returns the first entry that does not fit into `bytes`. 0 when all fit. */
+  lastBeyond(index: number, bytes: number): number {
+    let beyond = this.#baseIndex + 1
+    let within = Math.min(index, this.#lastIndex) + 1
+    if (within <= beyond) return 0
+    const limit = this.#bytesBefore(within) - bytes
+    if (this.#bytesBefore(beyond) >= limit) return 0
+    while (within - beyond > 1) {
+      const middle = Math.floor((beyond + within) / 2)
+      if (this.#bytesBefore(middle) < limit) beyond = middle
+      else within = middle
+    }
+    return beyond
+  }
+
+  #bytesBefore(index: number): number {
+    if (index > this.#lastIndex) return this.#endBytes
+    const { shiftBytes } = this.#runs.findLast(({ from }) => from <= index) as Run
+    return shiftBytes + (this.position(index) as Position).offset
   }
 
   #range(): string {

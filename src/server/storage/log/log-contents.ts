@@ -99,7 +99,7 @@ export class LogContents {
   }
 
   #addRecord(content: Buffer, offset: number, position: Position): void {
-    recordSizeAt(content, offset)
+    const sizeBytes = recordSizeAt(content, offset)
     const index = recordIndexAt(content, offset)
     const term = recordTermAt(content, offset)
     if (this.#base === null) {
@@ -116,7 +116,7 @@ export class LogContents {
       const configuration = decodeConfiguration(decodeRecordAt(content, offset).payload)
       this.configurations.push({ index, configuration })
     }
-    this.index.append(position.segment, position.offset + offset)
+    this.index.append(position.segment, position.offset + offset, sizeBytes)
   }
 
   #supersede(first: number, segment: number): void {

@@ -98,6 +98,10 @@ export class Log {
     return this.#releasedThrough
   }
 
+  lastBeyond(index: number, bytes: number): number {
+    return this.#index.lastBeyond(index, bytes)
+  }
+
   /** Call it before an append that replaces the entries from `index` on. They can no longer be read. */
   forget(index: number): void {
     this.#index.truncate(index)
@@ -140,7 +144,7 @@ export class Log {
         if (index < limit) {
           const { lastIndex } = this.#index
           if (index !== lastIndex + 1) assert.fail(`entry ${index} was written after ${lastIndex}`)
-          this.#index.append(segment, at)
+          this.#index.append(segment, at, record.length)
         }
         at += record.length
       }

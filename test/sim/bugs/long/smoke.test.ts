@@ -13,6 +13,8 @@ const smoke = [
   'acquired before the application has caught up',
   'lease promises ignored',
   'compacts past the snapshot',
+  'bytes of the log cause no snapshot',
+  'log keeps entries of any size',
   'commands lost after a restore',
   'member with an emptied disk accepted',
   'lost acknowledgement never corrected',

@@ -17,6 +17,19 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
   // Snapshots and what leaves the log (§7)
   {
     ...bug(
+      'bytes of the log cause no snapshot',
+      'server/node/disk/snapshot-taker.ts',
+      'this.#isDueAfterUpgrade || this.#isDueByBytes',
+      'this.#isDueAfterUpgrade',
+    ),
+    needsLargeValues: true,
+  },
+  {
+    ...bug('log keeps entries of any size', 'server/raft/compaction.ts', 'erased, excess)', 'erased)'),
+    needsLargeValues: true,
+  },
+  {
+    ...bug(
       'store captured after the application has answered',
       'server/node/disk/snapshot-taker.ts',
       'const copy = encodeStore(store.copy(), this.#core.nextTurn)',

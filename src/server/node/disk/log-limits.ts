@@ -1,0 +1,31 @@
+// SNAPSHOT_THRESHOLD and MAX_LOG_ENTRIES count entries, so large entries would fill the disk. Both therefore also limit
+// the bytes of the log. Both limits grow with the snapshot, so that a large store is not written or sent too often.
+
+import type { NodeOptions } from '../shared/core.ts'
+
+type Options = Pick<NodeOptions, 'raft' | 'snapshots' | 'storage'>
+
+const defaultEntryBytes = 8 * 1024
+
+/** So many bytes of new entries cause a snapshot. Such snapshots write at most half as much as the log. */
+export function thresholdBytes({ snapshots, storage }: Options): number {
+  const { threshold, entryBytes = defaultEntryBytes } = snapshots
+  return 2 * Math.max(threshold * entryBytes, storage.newestSnapshot?.sizeBytes ?? 0)
+}
+
+/**
+ * The entries through this one exceed the bytes that stay for slow followers. 0 when none does. A follower that lacks
+ * more bytes than the snapshot has is served faster by the snapshot.
+ */
+export function excessThrough({ raft, snapshots, storage }: Options): number {
+  const snapshot = storage.newestSnapshot
+  if (snapshot === null) return 0
+  const keptBytes = Math.max(raft.maxLogEntries * (snapshots.entryBytes ?? defaultEntryBytes), snapshot.sizeBytes)
+  return storage.lastBeyond(snapshot.lastIncluded.index, keptBytes)
+}
+
+/** The log should be compacted through this entry, by the count of its entries or by their bytes. */
+export function compactionTarget(options: Options): number {
+  const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
+  return Math.max(snapshotIndex - options.raft.maxLogEntries, excessThrough(options))
+}
