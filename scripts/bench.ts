@@ -33,6 +33,7 @@ import {
   measureFullLoad,
   measureInARow,
   measureLowRate,
+  measureMemory,
   measureWarmStart,
 } from './bench/service-cases.ts'
 import { measureExpiry, measureLocks, measureWatches } from './bench/store.ts'
@@ -101,6 +102,7 @@ const quickJobCases = [
 ]
 const jobCases = [
   ...quickJobCases,
+  'memory',
   'backlog',
   'children',
   'turns',
@@ -301,6 +303,7 @@ function measureJobs(systems: readonly System[], name: (typeof jobCases)[number]
   const services = (hasAdapter = false) => contenders(sidecars, hasAdapter && !without.includes(adapter.name))
   const onlyNodes = sidecars.map((system) => onSidecars(system, 'raft-sidecar', options['with-options']))
   if (name === 'in-a-row') return measureInARow(onlyNodes, 5 * turns.forMs)
+  if (name === 'memory') return measureMemory(services(), 5 * turns.forMs, 1000 * (size ?? 120))
   if (name === 'idle') return measureWarmStart(services(), turns)
   if (name === 'cold') return measureColdStart(services(), Math.ceil(rounds / 2))
   if (name === 'low-rate') return measureLowRate(services(), size ?? 10, turns)

@@ -1,7 +1,7 @@
 // The servers of one system with three instances of an application, and what a load costs them.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { memoryMiB } from '../harness/process-usage.ts'
+import { anonymousMiB, memoryMiB } from '../harness/process-usage.ts'
 import { Cluster } from './cluster.ts'
 import type { Pace } from './load.ts'
 import { startMeter } from './meter.ts'
@@ -34,6 +34,10 @@ export class Deployment<Offered extends Functions> {
 
   largestMiB(when: 'now' | 'peak'): number {
     return Math.max(...this.#servers.map((pid) => memoryMiB(pid)[when]))
+  }
+
+  largestAnonymousMiB(): number {
+    return Math.max(...this.#servers.map(anonymousMiB))
   }
 
   /** What one second costs while the instances are connected, but make no call. */

@@ -41,6 +41,7 @@ Cases of --part jobs:
   2048:20, 32768:4 *  sidecars; beside BullMQ on sidecars (bullmq-adapter), on one Redis, and on a Redis whose adds
                       wait for one of two replicas; and beside a quorum queue on three nodes of RabbitMQ
   in-a-row *          those four cases on the same nodes, 5 seconds each: memory of the largest node
+  memory              120 seconds after those loads, and before them: anonymous memory of every system's largest server
   idle *              30 jobs per second, after the warm-up: time from adding to the start
   cold *              the same for the first 90 jobs of new servers and instances, in half as many rounds
   low-rate *          10 jobs per second, after the warm-up: CPU time and wake-ups; then the same for a second at rest

@@ -71,6 +71,35 @@ export function measureInARow(contenders: readonly Contender<Service>[], forMs: 
   )
 }
 
+/**
+ * The anonymous memory of the largest server: new, after the full loads, and after a rest. A system rests while the next
+ * one gets its loads.
+ */
+export function measureMemory(contenders: readonly Contender<Service>[], forMs: number, restMs: number) {
+  return inScope(async (own): Promise<Measurement[]> => {
+    const rested: Promise<Measurement>[] = []
+    for (const { start } of contenders) {
+      const service = await start(own)
+      await pause(calmDownMs)
+      const figures = { new: service.largestAnonymousMiB(), 'after load': 0 }
+      for (const { bytes, callers } of Object.values(fullLoads)) {
+        await service.resize(bytes)
+        await service.addQuickly(callers, forMs)
+      }
+      figures['after load'] = service.largestAnonymousMiB()
+      rested.push(
+        pause(restMs).then(() => ({
+          case: 'anonymous MiB',
+          system: service.name,
+          round: 1,
+          figures: { ...figures, [`${restMs / 1000} s later`]: service.largestAnonymousMiB() },
+        })),
+      )
+    }
+    return await Promise.all(rested)
+  })
+}
+
 interface WarmLoad {
   readonly title: string
   readonly bytes: number

@@ -2,6 +2,7 @@
 // HTTP.
 
 import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { compiledPath } from '../build/compile.ts'
 import { accepts, ask, http } from './connection.ts'
@@ -51,6 +52,9 @@ export function perRequest(kind: Kind): number {
 
 /** raft-sidecar, as `npm run build` left it in `directory`. */
 export function sidecar(name: string, directory: string): System {
+  // The nodes start without the launcher of the packages, but get its setting for the memory.
+  const launcher = join(directory, 'scripts/package/launcher.sh')
+  const hasOneArena = existsSync(launcher) && readFileSync(launcher, 'utf8').includes('MALLOC_ARENA_MAX')
   return {
     name,
     checkout: directory,
@@ -64,6 +68,7 @@ export function sidecar(name: string, directory: string): System {
         API_LISTEN: `127.0.0.1:${node.apiPort}`,
         PEER_LISTEN: `${node.peerHost}:${node.peerPort}`,
         LOG_LEVEL: 'warn',
+        ...(hasOneArena && { MALLOC_ARENA_MAX: '1' }),
       },
     }),
     isLeader: ({ apiPort }) => accepts(apiPort, http('GET', '/health/leader')),

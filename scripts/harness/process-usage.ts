@@ -13,6 +13,11 @@ export function memoryMiB(pid: number | undefined): { readonly now: number; read
   return { now: parseMiB(status, 'VmRSS'), peak: parseMiB(status, 'VmHWM') }
 }
 
+/** Resident memory without mapped files, which processes share and the kernel can take back. */
+export function anonymousMiB(pid: number): number {
+  return parseMiB(readFileSync(`/proc/${pid}/status`, 'utf8'), 'RssAnon')
+}
+
 export function parseCpuMs(stat: string): number {
   // The second field is the name of the program and may contain spaces and brackets.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
@@ -21,7 +26,7 @@ export function parseCpuMs(stat: string): number {
   return (userTicks + systemTicks) * 10
 }
 
-export function parseMiB(status: string, field: 'VmRSS' | 'VmHWM'): number {
+export function parseMiB(status: string, field: 'VmRSS' | 'VmHWM' | 'RssAnon'): number {
   const [, kibibytes] = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status) ?? []
   return Number(kibibytes) / 1024
 }

@@ -11,6 +11,8 @@ export class LogSize {
   readonly #member: Member
   /** Number of looks in a row at which one process has kept too much before the same snapshot. */
   #excess: { readonly snapshot: object; looks: number } | null = null
+  /** Until this time of the world, the node may keep entries for a member that has fetched the log from it. */
+  #relaysUntilMs = 0
 
   constructor(around: Surroundings, member: Member) {
     this.#around = around
@@ -28,7 +30,11 @@ export class LogSize {
 
   /** Call it regularly, also during faults. */
   look(settings: NodeSettings): void {
-    const { id, storage } = this.#member
+    const { id, node, storage } = this.#member
+    const { world } = this.#around
+    // The node forgets such a member after three election timeouts on its own clock.
+    if (node?.status().members.some(({ role }) => role !== 'voter'))
+      this.#relaysUntilMs = world.nowMs + 4 * settings.raft.electionTimeoutMaxMs
     const snapshot = storage?.newestSnapshot
     if (!snapshot || !this.#keepsTooMuch(settings) || this.#mayKeepMore(snapshot.lastIncluded.index)) {
       this.#excess = null
@@ -37,7 +43,7 @@ export class LogSize {
     if (this.#excess?.snapshot !== snapshot) this.#excess = { snapshot, looks: 0 }
     if (++this.#excess.looks < maxLooks) return
     const message = `${id} keeps too many bytes before its snapshot through ${snapshot.lastIncluded.index}`
-    this.#around.world.violated('logs are compacted', message)
+    world.violated('logs are compacted', message)
   }
 
   #keepsTooMuch({ raft, snapshots }: NodeSettings): boolean {
@@ -51,10 +57,9 @@ export class LogSize {
   /** Whether the node may believe that an application, a listener or a member that it serves lacks those entries. */
   #mayKeepMore(snapshotIndex: number): boolean {
     const { id, node, storage, app, listener } = this.#member
-    const { invariants, aftermath } = this.#around
+    const { world, invariants, aftermath } = this.#around
     if (!node || aftermath.hasBegun || listener !== null || (app !== null && !storage?.hasApplicationState)) return true
-    const { role, members } = node.status()
-    const serves = role === 'leader' || members.some((member) => member.role !== 'voter')
+    const serves = node.status().role === 'leader' || world.nowMs < this.#relaysUntilMs
     return serves || invariants.record(id).durable.length <= snapshotIndex
   }
 

@@ -8,7 +8,7 @@ test('the index finds every position before and after a truncation at any chunk 
   const count = 3 * chunkEntries + 10
   const index = new EntryIndex(5)
   const fill = (through: number, shift: number) => {
-    for (let entry = index.lastIndex + 1; entry <= through; entry++) index.append(entry + shift, entry * 8)
+    for (let entry = index.lastIndex + 1; entry <= through; entry++) index.append(entry + shift, entry * 8, 8)
   }
   fill(count, 0)
   for (const from of [count + 1, count, 2 * chunkEntries + 6, 2 * chunkEntries + 5, chunkEntries + 5, 100, 6]) {
@@ -36,18 +36,18 @@ test('the index finds exactly the remaining positions after a compaction at any 
     20_000,
   ]) {
     const index = new EntryIndex(5)
-    for (let entry = 6; entry <= 20_000; entry++) index.append(entry, entry * 8)
+    for (let entry = 6; entry <= 20_000; entry++) index.append(entry, entry * 8, 8)
     index.compact(through)
     assert.equal(index.baseIndex, through)
     assert.equal(index.lastIndex, 20_000)
     assert.equal(index.position(through), null)
-    for (let entry = 20_001; entry <= 40_000; entry++) index.append(entry, entry * 8)
+    for (let entry = 20_001; entry <= 40_000; entry++) index.append(entry, entry * 8, 8)
     for (let entry = through + 1; entry <= 40_000; entry += 97) {
       assert.deepEqual(index.position(entry), { segment: entry, offset: entry * 8 })
     }
     index.truncate(through + 1)
     assert.equal(index.lastIndex, through)
-    index.append(1, 2)
+    index.append(1, 2, 8)
     assert.deepEqual(index.position(through + 1), { segment: 1, offset: 2 })
     assert.throws(() => index.compact(through + 2))
     assert.throws(() => index.truncate(through))
@@ -57,7 +57,7 @@ test('the index finds exactly the remaining positions after a compaction at any 
 test('the index stays correct when a growing log is compacted repeatedly', () => {
   const index = new EntryIndex(0)
   for (let entry = 1; entry <= 50_000; entry++) {
-    index.append(entry, entry)
+    index.append(entry, entry, 8)
     if (entry % 777 === 0) index.compact(entry - 300)
   }
   assert.deepEqual(index.position(49_999), { segment: 49_999, offset: 49_999 })
@@ -66,12 +66,32 @@ test('the index stays correct when a growing log is compacted repeatedly', () =>
 
 test('the index can begin after any entry after a reset', () => {
   const index = new EntryIndex(0)
-  for (let entry = 1; entry <= 10_000; entry++) index.append(entry, entry)
+  for (let entry = 1; entry <= 10_000; entry++) index.append(entry, entry, 8)
   for (const base of [500, 20_000]) {
     index.reset(base)
     assert.equal(index.lastIndex, base)
-    index.append(3, 4)
+    index.append(3, 4, 8)
     assert.deepEqual(index.position(base + 1), { segment: 3, offset: 4 })
     assert.equal(index.position(base), null)
   }
+})
+
+test('the index counts bytes across segments, and leaves out replaced and compacted entries', () => {
+  const index = new EntryIndex(10)
+  assert.equal(index.lastBeyond(10, 0), 0)
+  index.append(1, 32, 100)
+  index.append(1, 132, 200)
+  index.append(1, 332, 5000)
+  index.truncate(13)
+  index.append(1, 5332, 300)
+  index.append(2, 32, 400)
+  const beyond = (from: number, sizes: number[]) => sizes.map((bytes) => index.lastBeyond(from, bytes))
+  assert.deepEqual(beyond(14, [1000, 999, 900, 899, 700, 699, 400, 399]), [0, 11, 11, 12, 12, 13, 13, 14])
+  assert.deepEqual(beyond(12, [300, 299, 199]), [0, 11, 12])
+  assert.deepEqual(beyond(99, [1000, 999]), [0, 11])
+  index.compact(12)
+  assert.deepEqual(beyond(14, [700, 699]), [0, 13])
+  index.reset(20)
+  index.append(2, 432, 50)
+  assert.deepEqual(beyond(21, [50, 49]), [0, 21])
 })

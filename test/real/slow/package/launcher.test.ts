@@ -1,9 +1,9 @@
-// The launcher of the deb, the archive and the image fits the heap to MAX_STORE_BYTES.
+// The launcher of the deb, the archive and the image fits the heap to MAX_STORE_BYTES, and saves memory.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmod, cp, mkdir, readFile, symlink, writeFile } from 'node:fs/promises'
+import { chmod, cp, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -74,4 +74,21 @@ test('a wrong limit gets the usual message, once', async (t) => {
   const { cwd, launcher, settings } = await unpack(t)
   const run = promisify(execFile)(launcher, ['run'], { cwd, env: { ...settings, MAX_STORE_BYTES: 'much' } })
   await assert.rejects(run, { code: 78, stderr: /^raft-sidecar: .*MAX_STORE_BYTES.*\n$/ })
+})
+
+test('only a node gets a single arena, unless the user has chosen a number', async (t) => {
+  const { cwd, launcher } = await unpack(t)
+  const runtime = join(launcher, '../../runtime/node')
+  await rm(runtime)
+  await writeFile(runtime, '#!/bin/sh\nprintf %s "$MALLOC_ARENA_MAX"\n', { mode: 0o755 })
+  const arenas = async (command: string, env = {}) => (await promisify(execFile)(launcher, [command], { cwd, env })).stdout
+  assert.equal(await arenas('run'), '1')
+  assert.equal(await arenas('run', { MALLOC_ARENA_MAX: '4' }), '4')
+  assert.equal(await arenas('status'), '')
+})
+
+test('the program does not import node:http, which would load the HTTP client of Node.js', async () => {
+  const dist = join(project, 'dist')
+  for (const name of (await readdir(dist)).filter((file) => file.endsWith('.js')))
+    assert.equal(/^import .*"(node:)?http";$/m.exec(await readFile(join(dist, name), 'utf8'))?.[0], undefined, name)
 })

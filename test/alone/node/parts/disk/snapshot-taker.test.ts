@@ -523,3 +523,57 @@ test('a backup waits only for its own entry, although the store stays ahead of t
   await settle()
   assert.equal(backup.value?.lastIncluded.index, 5)
 })
+
+const thresholdBytes = threshold * 16 * 1024
+
+/** Applies one command, whose record has exactly this size. */
+async function grow(b: Bench, bytes: number): Promise<void> {
+  b.apply('bytes', Buffer.alloc(bytes - entry({ term: 1, index: 1, kind: 'bytes', payload: Buffer.alloc(0) }).record.length))
+  await b.tick()
+}
+
+test('a snapshot is due after 16 KiB for each entry of the threshold, or after twice the last snapshot', async () => {
+  for (const stateBytes of [10, thresholdBytes]) {
+    const b = new Bench()
+    b.storage.shelf.put(metadataAt(0), Buffer.alloc(stateBytes))
+    await grow(b, Math.max(thresholdBytes, 2 * (b.storage.newestSnapshot?.sizeBytes ?? 0)) - 1000)
+    await grow(b, 504)
+    assert.deepEqual(b.taken, [])
+    await grow(b, 496)
+    assert.deepEqual(b.taken, [3])
+  }
+})
+
+test('a large log ends the pause between snapshots, but an application keeps four fifths of the time', async () => {
+  for (const hasApplication of [false, true]) {
+    const b = new Bench()
+    if (!hasApplication) Object.assign(b.core.options, { delivery: null })
+    await b.takeFor(5, threshold)
+    await grow(b, thresholdBytes)
+    if (hasApplication) {
+      b.clock.nowMs += 19
+      await b.tick()
+      assert.deepEqual(b.taken, [threshold])
+      b.clock.nowMs += 1
+      await b.tick()
+    }
+    assert.deepEqual(b.taken, [threshold, threshold + 1])
+  }
+})
+
+test('a snapshot that fails for a large log is a problem, and is repeated after a pause and a tenth of the bytes', async () => {
+  const b = new Bench()
+  b.delivery.state = () => Promise.reject(new Error('it is down'))
+  await grow(b, thresholdBytes)
+  assert.match(b.taker.problem ?? '', /it is down/)
+  await grow(b, thresholdBytes / 10)
+  assert.equal(b.asked, 1)
+  b.clock.nowMs += 1000
+  await b.tick()
+  assert.equal(b.asked, 2)
+  b.clock.nowMs += 1000
+  await grow(b, thresholdBytes / 20)
+  assert.equal(b.asked, 2)
+  await grow(b, thresholdBytes / 20)
+  assert.equal(b.asked, 3)
+})
