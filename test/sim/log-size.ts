@@ -57,9 +57,11 @@ export class LogSize {
   /** Whether the node may believe that an application, a listener or a member that it serves lacks those entries. */
   #mayKeepMore(snapshotIndex: number): boolean {
     const { id, node, storage, app, listener } = this.#member
-    const { world, invariants, aftermath } = this.#around
+    const { world, profile, invariants, aftermath } = this.#around
     if (!node || aftermath.hasBegun || listener !== null || (app !== null && !storage?.hasApplicationState)) return true
-    const serves = node.status().role === 'leader' || world.nowMs < this.#relaysUntilMs
+    // A removed node is not among the members, but may still fetch the log.
+    const relays = world.nowMs < this.#relaysUntilMs || profile.faults.has('membership')
+    const serves = relays || node.status().role === 'leader'
     return serves || invariants.record(id).durable.length <= snapshotIndex
   }
 
