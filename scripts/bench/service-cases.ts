@@ -72,8 +72,8 @@ export function measureInARow(contenders: readonly Contender<Service>[], forMs: 
 }
 
 /**
- * The anonymous memory of the largest server: new, after the full loads, and after a rest. A system rests while the next
- * one gets its loads.
+ * The anonymous memory of the largest server: new, after the full loads, and after a rest. A system rests while the
+ * next one gets its loads.
  */
 export function measureMemory(contenders: readonly Contender<Service>[], forMs: number, restMs: number) {
   return inScope(async (own): Promise<Measurement[]> => {

@@ -77,8 +77,8 @@ function asAscii(source: string): string {
 }
 
 /**
- * An `import` of node:http reads all of its exports. Since Node.js 22, that loads Node's own copy of undici, which takes
- * 2 MiB. `require` reads only the names that are used.
+ * An `import` of node:http reads all of its exports. Since Node.js 22, that loads Node's own copy of undici, which
+ * takes 2 MiB. `require` reads only the names that are used.
  */
 function withoutOwnUndici(source: string): string {
   return source.replace(

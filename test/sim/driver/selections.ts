@@ -51,7 +51,8 @@ export const selections = {
   },
   'large-values': {
     what: 'whose logs reach their limits in bytes',
-    test: (seed, without) => ['small', 'full'].includes(kindOfSeed(seed, without)) && drawProfile(seed).hasLargeValues === true,
+    test: (seed, without) =>
+      ['small', 'full'].includes(kindOfSeed(seed, without)) && drawProfile(seed).hasLargeValues === true,
   },
   status: {
     what: 'that also check the status under lasting faults',

@@ -12,7 +12,13 @@ const threshold = 40
 const maxLogEntries = 60
 /** One more value arrives while a snapshot is written. */
 const maxValues = Math.ceil((threshold * 16_384 + maxLogEntries * 8192) / valueBytes) + 1
-const app: AppProfile = { memory: 'durable', hidesPosition: false, offersSnapshots: true, rejectedShare: 0, rejecting: 'all' }
+const app: AppProfile = {
+  memory: 'durable',
+  hidesPosition: false,
+  offersSnapshots: true,
+  rejectedShare: 0,
+  rejecting: 'all',
+}
 
 function play(profile: Partial<Profile>, script: (scene: Scene, leader: Member, follower: Member) => void) {
   const calm = calmProfile(3)

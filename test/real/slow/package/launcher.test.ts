@@ -81,7 +81,8 @@ test('only a node gets a single arena, unless the user has chosen a number', asy
   const runtime = join(launcher, '../../runtime/node')
   await rm(runtime)
   await writeFile(runtime, '#!/bin/sh\nprintf %s "$MALLOC_ARENA_MAX"\n', { mode: 0o755 })
-  const arenas = async (command: string, env = {}) => (await promisify(execFile)(launcher, [command], { cwd, env })).stdout
+  const arenas = async (command: string, env = {}) =>
+    (await promisify(execFile)(launcher, [command], { cwd, env })).stdout
   assert.equal(await arenas('run'), '1')
   assert.equal(await arenas('run', { MALLOC_ARENA_MAX: '4' }), '4')
   assert.equal(await arenas('status'), '')

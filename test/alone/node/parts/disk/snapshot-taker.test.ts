@@ -528,7 +528,10 @@ const thresholdBytes = threshold * 16 * 1024
 
 /** Applies one command, whose record has exactly this size. */
 async function grow(b: Bench, bytes: number): Promise<void> {
-  b.apply('bytes', Buffer.alloc(bytes - entry({ term: 1, index: 1, kind: 'bytes', payload: Buffer.alloc(0) }).record.length))
+  b.apply(
+    'bytes',
+    Buffer.alloc(bytes - entry({ term: 1, index: 1, kind: 'bytes', payload: Buffer.alloc(0) }).record.length),
+  )
   await b.tick()
 }
 
