@@ -426,7 +426,8 @@ export const problemNames = [
   'comparison-failed',
   /**
    * A listener fails or does not answer, so it gets no further commands. Writes still succeed, and the log keeps the
-   * commands until the disk is nearly full.
+   * commands until the disk is nearly full. The problem is critical if the listener is
+   * [stuck](../webhooks/listeners.md#a-stuck-listener), because calls with `wait=delivered` then fail.
    *
    * First check that the listener's process runs and does not hang. Then run `raft-sidecar deliveries` on that machine
    * to see the requests and the answers, and fix the listener. If requests time out under load, give the listener's
@@ -437,7 +438,8 @@ export const problemNames = [
    * it, so the databases can differ.
    *
    * Delivery also stops if the log no longer has the commands after the listener's saved position. Move its database
-   * away, and copy the database of a working instance. Delivery then continues from the position in that copy.
+   * away, and copy the database of a working instance while this node runs. An earlier copy may be too old. Then start
+   * the listener, and delivery continues from the position in that copy.
    *
    * After a restore or a recovery, follow
    * [the steps for listeners](../webhooks/listeners.md#after-a-restore-or-a-recovery).
@@ -460,7 +462,7 @@ export const problemNames = [
   'listener-departed',
   /**
    * A listener is at least ten seconds behind, or has not caught up since its node started. Meanwhile the log grows on
-   * every node.
+   * every node. The problem is critical if the listener is [stuck](../webhooks/listeners.md#a-stuck-listener).
    *
    * After a restart, wait. Otherwise the listener is slower than your proposals. Let it handle each batch in one
    * transaction.

@@ -1,7 +1,7 @@
 // The commands that call the sidecar: the request that each one sends, and the text that it prints.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Client, KeyEvent, Leader, Transaction, WriteOptions } from '../../js/client/client.ts'
+import type { Client, KeyEvent, Leader, Status, Transaction, WriteOptions } from '../../js/client/client.ts'
 import { failedWith } from '../../js/client/error.ts'
 import { messageOf } from '../../server/base/errors.ts'
 import { cliExitCodes } from '../exit-codes.ts'
@@ -65,6 +65,15 @@ const quietMs = 3_000
 /** The node gives this advice while it catches up. A user of `status --wait` has already followed it. */
 const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
 
+/** A node learns only from a delivery that a release fails commands, or that a database has gone back. */
+const untried = `The listener got no command during this check, so its code and its database are
+untested. To test them, run \`raft-sidecar propose COMMAND --wait delivered\`.`
+
+/** True for a node without a listener. */
+function hasAnswered({ listener }: Status, withinMs: number): boolean {
+  return listener === undefined || (listener.lastAnswer?.agoMs ?? Number.POSITIVE_INFINITY) <= withinMs
+}
+
 /** Yields once, or repeatedly with `watch`. */
 export async function* showStatus(
   client: Client,
@@ -86,7 +95,8 @@ export async function* showStatus(
     const exitCode = isWell ? cliExitCodes.ok : cliExitCodes.refused
     const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
     const text = statusScreen(wait === undefined ? status : { ...status, problems }, Date.now())
-    yield { json: status, text, exitCode, replaces: watch }
+    const isUntried = delivered && isWell && !hasAnswered(status, performance.now() - startMs)
+    yield { json: status, text: isUntried ? `${text}\n${untried}\n` : text, exitCode, replaces: watch }
     // The screen may lack the cause, because a listener becomes a problem only after it has failed for a while.
     if (delivered && reason !== null) throw new CliFailure(exitCode, 'not-delivered', `Gave up waiting: ${reason}`)
     if (!watch) return

@@ -11,9 +11,11 @@ import {
   applicationState,
   isLost,
   isNoticeable,
+  listenerPosition,
   listenerState,
   membersWithProblem,
 } from '../../server/status/member-state.ts'
+import { outageOf } from '../../server/status/outage.ts'
 import { columns, printable } from '../terminal.ts'
 import { comparisonOf, oldRulesOf, versionsDiffer } from './instances.ts'
 import { byZone, fewMembers, inOrder, lagNote } from './member-table.ts'
@@ -116,8 +118,12 @@ export function isCritical({ acceptsWrites, problems }: Status): boolean {
   return !acceptsWrites || isIncomplete || problems.some(({ severity }) => severity === 'critical')
 }
 
-function headline({ cluster, id, acceptsWrites, problems, store }: Status): string {
-  if (!acceptsWrites) return `Writes to cluster ${cluster} through ${id} fail.`
+function headline(status: Status): string {
+  const { cluster, id, problems, store } = status
+  const outage = outageOf(status)
+  if (outage === 'writes') return `Writes to cluster ${cluster} through ${id} fail.`
+  if (outage === 'commands') return `Commands to cluster ${cluster} through ${id} get no result.`
+  if (outage === 'delivered') return `Calls to cluster ${cluster} with wait=delivered fail on ${id}.`
   if (store?.isBeyondReserve) return `Cluster ${cluster} accepts no new keys or jobs, and no outcomes that need room.`
   const isFull = problems.some(({ name }) => name === 'store-full')
   return isFull ? `Cluster ${cluster} accepts no new keys or jobs.` : `Cluster ${cluster} accepts writes.`
@@ -374,8 +380,11 @@ function counted(count: number, thing: string): string {
 
 function applicationOf(status: Status): string {
   const { id, application, listener, commitIndex } = status
-  if (listener !== undefined)
-    return `a listener, ${stateText(listenerState(id, listener, status), listener.lagMs)}, at position ${listener.position}`
+  if (listener !== undefined) {
+    const position = listenerPosition(listener)
+    const place = position === null ? 'position unknown' : `at position ${position}`
+    return `a listener, ${stateText(listenerState(id, listener, status), listener.lagMs)}, ${place}`
+  }
   if (application === null) return 'none'
   const { appliedIndex, lagMs } = application
   return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : lagNote(lagMs)}`

@@ -147,6 +147,7 @@ function progressWords(lagMs: number | null) {
 export function listenerOf({ id, report }: ShownMember, status: ShownStatus) {
   if (!report?.listener) return 'none'
   return {
+    stuck: <Badge tone="critical">is stuck</Badge>,
     fails: <Badge tone="warning">gets no commands</Badge>,
     'not called yet': 'not called yet',
     missed: <Badge tone="warning">has missed commands</Badge>,

@@ -1,5 +1,6 @@
 // What is wrong, in the node's words, with a button for each remedy that the node names.
 
+import { outageOf } from '../../server/status/outage.ts'
 import { jobsLink, linkTo, queueLink } from '../address.ts'
 import { useAccess } from '../node/access.ts'
 import type { QueueProblem, ShownStatus } from '../node/answers.ts'
@@ -23,6 +24,17 @@ interface ProblemsProps {
 
 export function isAboutApplication({ name }: Pick<Problem, 'name'>): boolean {
   return /^(application|command|instances?|listener|machine|outbox|repair|replay|results)-/.test(name)
+}
+
+/** Which calls through this node fail, in lower case. Null when none do. */
+export function outageWords(status: ShownStatus): string | null {
+  const outage = outageOf(status)
+  const words = {
+    writes: 'writes through this node fail',
+    commands: 'commands through this node get no result',
+    delivered: 'calls with wait=delivered fail on this node',
+  }
+  return outage && words[outage]
 }
 
 /** The node puts the worst one first. */

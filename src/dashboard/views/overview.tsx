@@ -10,7 +10,7 @@ import { Card, Empty, Facts } from '../parts/card.tsx'
 import { SmallChart, unknownSteps } from '../parts/chart.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { Members } from '../parts/members.tsx'
-import { Problems } from '../parts/problems.tsx'
+import { outageWords, Problems } from '../parts/problems.tsx'
 import { QueueState } from '../parts/queue-state.tsx'
 import { SearchBox } from '../parts/search-box.tsx'
 import { type Column, Count, Table } from '../parts/table.tsx'
@@ -26,15 +26,16 @@ export function statusQueryOf({ queues }: Query): Query {
 
 export function Overview({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const { problems, store } = status
+  const outage = outageWords(status)
   const selected = store?.selected
   const { seesJobs } = useAccess()
   const isWithoutJobs = selected?.queues === 0 && !query.queues
   return (
     <>
       <h1 class="unseen">Overview</h1>
-      {!status.acceptsWrites && (
+      {outage !== null && (
         <p class="card verdict critical">
-          <Icon name="critical" /> Writes through this node fail.
+          <Icon name="critical" /> {capital(outage)}.
         </p>
       )}
       {problems.length === 0 && (

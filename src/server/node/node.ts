@@ -50,7 +50,10 @@ export function createNode(options: NodeOptions): RaftNode {
 
   /** Only a listener has a wait for `delivered`. Hooks acknowledge a command by applying it. */
   function waitFor(wait: ProposalWait): ProposalWait {
-    return wait === 'delivered' && !listener ? 'applied' : wait
+    if (wait !== 'delivered') return wait
+    if (!listener) return 'applied'
+    core.listenerDelays.awaited(clock.monotonicMs())
+    return wait
   }
 
   function propose(command: NewCommand, wait: ProposalWait, timeoutMs: number) {

@@ -30,6 +30,19 @@ export const ListenerStatus = Type.Object(
         'Null until the listener has answered this run of its node. Missing before release 0.8',
       ),
     ),
+    ownPosition: Type.Optional(
+      nullable(
+        Type.Integer(),
+        'The position that the listener has named; null while it has neither named one nor acknowledged a gap. Missing if it equals `position`',
+      ),
+    ),
+    isAwaited: Type.Optional(
+      Type.Literal(true, { description: 'This member has had a call with `wait=delivered` in the last minute' }),
+    ),
+    isStuck: Type.Optional(
+      Type.Literal(true, { description: 'Callers use `wait=delivered`, and this listener cannot serve them' }),
+    ),
+    isDown: Type.Optional(Type.Literal(true, { description: 'The last request got no connection' })),
     isStarving: Type.Optional(
       Type.Literal(true, {
         description: 'Requests with `wait=delivered` have lately timed out while the listener did not answer',

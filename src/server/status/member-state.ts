@@ -42,10 +42,16 @@ export function applicationState(member: Member, status: Status) {
 }
 
 export function listenerState(id: string, listener: NonNullable<Status['listener']>, status: Status) {
+  if (listener.isStuck) return 'stuck'
   if (listener.blocked !== null || hasProblem(id, 'listener-failing', status)) return 'fails'
   if (listener.missedAgoMs !== null) return 'missed'
   if (listener.lastAnswer === null) return 'not called yet'
   return progressOf(listener.lagMs, listener.deliveredIndex, status)
+}
+
+/** The position that the listener itself is known to have. Null when it is unknown. */
+export function listenerPosition({ position, ownPosition = position }: NonNullable<Status['listener']>): number | null {
+  return ownPosition
 }
 
 /** Without a member, these problems are about the node that reports them, and not about the whole cluster. */

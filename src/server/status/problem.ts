@@ -16,7 +16,7 @@ export const ShownProblem = Type.Object({
   ...problemFields,
   severity: Type.Enum(['critical', 'warning'], {
     description:
-      '`critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or stores or deterministic instances differ. `warning`: they succeed, within the limits of the store, or will in a moment',
+      '`critical`: writes through this node fail or get no answer, its listener is stuck, the store refuses the outcomes of jobs, or stores or deterministic instances differ. `warning`: they succeed, within the limits of the store, or will in a moment',
   }),
   member: nullable(Type.String(), 'The other member that the problem is about, if it is about one'),
   others: Type.Optional(

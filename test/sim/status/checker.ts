@@ -12,6 +12,7 @@ const failingSlices = 4
 const confirmMs = 7000
 
 export const reportedWithinMs = { command: 20_000, difference: 20_000, job: 75_000 } as const
+const stuckWithinMs = 20_000
 export const cleanWithinMs = 60_000
 
 interface Call {
@@ -25,19 +26,32 @@ interface Grievance {
   readonly isOver: () => boolean
 }
 
+/** A command that this run of a node knows to be committed, and that its listener lacks. */
+interface Lack {
+  readonly node: Member['node']
+  readonly index: number
+  readonly sinceMs: number
+}
+
 export class StatusChecker {
   /** The last time at which a call has failed, or work was late. */
   sufferedMs = 0
   /** Number of looks at which users had suffered for so long that a problem was required. */
   demands = 0
+  /** Number of looks at which callers had waited for a listener for so long that a critical problem was required. */
+  criticalDemands = 0
+  /** Whether the users call with `wait=delivered`. Otherwise the listeners are caches. */
+  readonly callersWait: boolean
   readonly #site: Site
+  readonly #lacks = new Map<Member, Lack>()
   /** By kind of call and member. */
   readonly #calls = new Map<string, Call[]>()
   #grievances: Grievance[] = []
   /** The first node that has said that all is well during the current symptom. */
   #denial: { readonly symptom: string; readonly id: string; readonly atMs: number } | null = null
 
-  constructor(site: Site) {
+  constructor(site: Site, callersWait = false) {
+    this.callersWait = callersWait
     this.#site = site
   }
 
@@ -56,6 +70,7 @@ export class StatusChecker {
 
   look(): void {
     const { world } = this.#site
+    for (const member of this.#site.members) this.#lookAtListener(member)
     this.#grievances = this.#grievances.filter(({ isOver }) => !isOver())
     const symptom = this.#failingCalls() ?? this.#grievances.find(({ dueMs }) => world.trueMs >= dueMs)?.what ?? null
     if (this.#denial?.symptom !== symptom) this.#denial = null
@@ -69,6 +84,29 @@ export class StatusChecker {
         'the status shows a problem',
         `${symptom}, but ${this.#denial.id} said that all is well at ${this.#denial.atMs} ms`,
       )
+  }
+
+  #lookAtListener(member: Member): void {
+    const { world, invariants } = this.#site
+    const { id, node, owner, listener } = member
+    if (listener === null || node === null || owner?.isPaused) return void this.#lacks.delete(member)
+    const critical = problemsOf(node).filter(({ severity }) => severity === 'critical')
+    if (!this.callersWait) {
+      const alarm = critical.find(({ name }) => name.startsWith('listener-'))
+      if (alarm !== undefined) world.violated('a cache causes no critical problem', `${id} reports: ${alarm.what}`)
+      return
+    }
+    const lack = this.#lacks.get(member)
+    if (lack?.node !== node || listener.position >= lack.index)
+      return void this.#lacks.set(member, {
+        node,
+        index: invariants.lastTaken(node.commitIndex),
+        sinceMs: world.trueMs,
+      })
+    if (world.trueMs - lack.sinceMs < stuckWithinMs) return
+    this.criticalDemands++
+    if (critical.length === 0)
+      world.violated('a stuck listener is critical', `Callers wait for command ${lack.index} at ${id} in vain`)
   }
 
   /** One of the problems that the nodes show. Null when all say that all is well. */

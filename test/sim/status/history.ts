@@ -18,6 +18,8 @@ export interface Plot {
   readonly members: number
   readonly learners: number
   readonly receiver: AppProfile['memory'] | 'listener'
+  /** Whether the users call with `wait=delivered`. It counts only with listeners. */
+  readonly callersWait?: boolean
   readonly faults: readonly (readonly [fault: LastingFault, where: 'leader' | 'other' | 'all'])[]
   readonly calmMs: number
 }
@@ -38,13 +40,15 @@ export function drawPlot(seed: number): Plot {
     members,
     learners: members > 3 ? random.below(2) : 0,
     receiver: random.pick(['durable', 'none', 'none', 'listener'] as const),
+    callersWait: random.chance(0.5),
     faults,
     calmMs: 3000,
   }
 }
 
-export function describePlot({ members, learners, receiver, faults }: Plot): string {
-  const receivers = receiver === 'listener' ? 'listeners' : `an application (${receiver})`
+export function describePlot({ members, learners, receiver, callersWait, faults }: Plot): string {
+  const listeners = callersWait ? 'listeners for which callers wait' : 'listeners'
+  const receivers = receiver === 'listener' ? listeners : `an application (${receiver})`
   const named = faults.map(([fault, where]) => `${fault} (${where})`).join(', ')
   return `the status of ${members} nodes${learners > 0 ? ' (1 a learner)' : ''} with ${receivers}; faults: ${named || 'none'}`
 }
@@ -59,6 +63,7 @@ export function runPlot(plot: Plot, listener: ((line: string) => void) | null = 
     hash: world.trace.hash,
     events: world.events,
     demands: history.checker.demands,
+    criticalDemands: history.checker.criticalDemands,
     excuses: [...world.excuses],
   }
 }
@@ -81,7 +86,7 @@ class History {
   constructor(site: Site, plot: Plot) {
     this.#site = site
     this.#plot = plot
-    this.checker = new StatusChecker(site)
+    this.checker = new StatusChecker(site, plot.receiver === 'listener' && plot.callersWait)
     this.#workers = new Workers(site)
   }
 

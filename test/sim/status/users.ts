@@ -36,6 +36,7 @@ export class Users {
       this.#repeat(member, 'commands', (node) => this.#command(member, node))
       this.#repeat(member, 'new jobs', (node) => this.#addJob(node))
       this.#repeat(member, 'reads', (node) => this.#reads.watch(member, node.readBarrier('store', timeoutMs)))
+      if (this.#checker.callersWait) this.#repeat(member, 'barriers', (node) => node.deliveredBarrier(timeoutMs))
       if (member.app !== null) this.#repeat(member, 'barriers', (node) => node.readBarrier('application', timeoutMs))
     }
   }
@@ -81,6 +82,7 @@ export class Users {
 
   #propose(node: RaftNode, command: NewCommand): Promise<AppliedCommand> {
     this.#site.invariants.proposed(command)
-    return node.propose(command, timeoutMs)
+    const waits = this.#checker.callersWait && command.kind !== 'store'
+    return waits ? node.proposeDelivered(command, timeoutMs) : node.propose(command, timeoutMs)
   }
 }

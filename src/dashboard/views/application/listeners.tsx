@@ -1,5 +1,6 @@
 // The listener of each member: how far it is, and what it has last answered.
 
+import { listenerPosition } from '../../../server/status/member-state.ts'
 import type { ShownMember, ShownStatus } from '../../node/answers.ts'
 import { Badge, Card } from '../../parts/card.tsx'
 import { listenerOf } from '../../parts/members.tsx'
@@ -40,7 +41,11 @@ export function ListenerList({
                 <Badge tone="warning">does not report</Badge>
               ),
           },
-          { name: 'Position', kind: 'number', cell: ({ report }) => report?.listener?.position ?? unknown },
+          {
+            name: 'Position',
+            kind: 'number',
+            cell: ({ report }) => (report?.listener && listenerPosition(report.listener)) ?? unknown,
+          },
           { name: 'Last answer', kind: 'number', cell: (member) => lastAnswerOf(member) ?? unknown },
         ]}
       />

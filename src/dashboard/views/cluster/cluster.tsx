@@ -7,7 +7,7 @@ import type { ShownStatus, ShownStore } from '../../node/answers.ts'
 import { base } from '../../node/call.ts'
 import { Badge, Card, type Fact, Facts, Title } from '../../parts/card.tsx'
 import { Members } from '../../parts/members.tsx'
-import { Problems } from '../../parts/problems.tsx'
+import { outageWords, Problems } from '../../parts/problems.tsx'
 import { byteSize, count, dateTime, duration } from '../../words.ts'
 import { ActivityPage } from './activity.tsx'
 import { AuditPage } from './audit.tsx'
@@ -19,10 +19,11 @@ export const largestQueues: Query = { queueOrder: 'size', queueLimit: String(max
 
 export function Cluster({ status, query }: { readonly status: ShownStatus; readonly query: Query }) {
   const { seesJobs } = useAccess()
-  const { store, acceptsWrites } = status
+  const { store } = status
+  const outage = outageWords(status)
   return (
     <>
-      <Title name="Cluster" badge={!acceptsWrites && <Badge tone="critical">writes through this node fail</Badge>}>
+      <Title name="Cluster" badge={outage !== null && <Badge tone="critical">{outage}</Badge>}>
         <a href={`${base}readyz?verbose`}>readyz</a>
         {seesJobs && <a href={`${base}openapi.json`}>openapi.json</a>}
       </Title>

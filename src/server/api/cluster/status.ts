@@ -3,8 +3,9 @@
 
 import { type Static, Type } from 'typebox'
 import type { NodeStatus } from '../../node/contract.ts'
-import { type KnownProblem, type ProblemName, summarize } from '../../node/status/diagnosis.ts'
+import { type KnownProblem, summarize } from '../../node/status/diagnosis.ts'
 import { StatusSchema } from '../../status/node.ts'
+import { allowWrites } from '../../status/outage.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, plainText } from '../http/route.ts'
 import { closed, NoQuery, nullable, WaitQuery } from '../http/schemas.ts'
@@ -36,12 +37,6 @@ export type ActivityResponse = Static<typeof ActivityResponse>
 
 export const StatusResponse = StatusSchema
 export type StatusResponse = Static<typeof StatusResponse>
-
-/**
- * A full store still takes deletes and commands, and a side of a fork works if it has a leader. These problems may need
- * restarts, which wait for `acceptsWrites`.
- */
-const allowWrites: readonly ProblemName[] = ['history-forked', 'store-full', 'stores-differ', 'instances-differ']
 
 export function describeStatus(
   status: NodeStatus,

@@ -78,6 +78,9 @@ export class ListenerDelivery implements Listener {
   /** Whether the place is in doubt, as after a position from which delivery cannot continue. */
   #isAstray = false
   #lastAnswer: ListenerProgress['lastAnswer'] = null
+  /** The position in the listener's last 409, until it acknowledges a command. */
+  #named: number | null = null
+  #isDown = false
 
   constructor(options: ListenerOptions) {
     const { clock } = options
@@ -90,7 +93,8 @@ export class ListenerDelivery implements Listener {
   }
 
   get progress(): ListenerProgress {
-    const { index, position, missedAtMs } = this.#place.now
+    const { index, position, missed, missedAtMs, foreign } = this.#place.now
+    const ownPosition = this.#named ?? (foreign || (missed === 1 ? null : position))
     return {
       deliveredIndex: index,
       safeIndex: Math.min(this.#place.safeIndex, this.#source?.savedCommitIndex ?? 0),
@@ -102,6 +106,8 @@ export class ListenerDelivery implements Listener {
       stopsAt: this.stopsAt,
       lastAnswer: this.#lastAnswer,
       missedAtMs: missedAtMs || null,
+      ...(ownPosition !== position && { ownPosition }),
+      ...(this.#isDown && { isDown: true }),
     }
   }
 
@@ -290,6 +296,8 @@ export class ListenerDelivery implements Listener {
         attemptOf(batch, answer, { after, missed: missed === 1, outcome, durationMs: atMs - sentMs, error }),
       )
     if (answer.http) this.#lastAnswer = { status: answer.http.status, atMs }
+    this.#isDown = answer.type === 'failed' && answer.cause === 'refused'
+    if (answer.type === 'elsewhere') this.#named = answer.position
     this.#batches.answered(batch, answer.load ?? 0)
     const outcome = answer.type === 'elsewhere' && answer.position === after ? refusedInPlace(after) : answer
     if (outcome.type === 'acknowledged') {
@@ -315,6 +323,7 @@ export class ListenerDelivery implements Listener {
     this.#batches.advance(index)
     if (last !== undefined) {
       this.#moves = 0
+      this.#named = null
       this.#isAstray = false
     }
     if (!this.#isAstray) this.#obstacle.overcome()

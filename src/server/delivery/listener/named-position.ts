@@ -71,10 +71,11 @@ function whyGone(position: number, next: number, source: ListenerSource): string
   const { commandBeforeLog, firstIndex } = source
   const isCertain = commandBeforeLog !== null && !source.isSkipped(commandBeforeLog)
   const gone = `the log ${isCertain ? 'no longer has the' : 'may no longer have all'} commands after that`
+  const order = 'Make that copy while this node runs, and then start the listener. An earlier copy may be too old'
   const giveUp = `If no instance works, set its position to ${next} to accept the gap, and its timestamp to null`
   const byHand = `. Before that, apply command ${next} yourself, which \`raft-sidecar commands --no-follow\` prints`
   const isLeftOut = next >= firstIndex && !source.isSkipped(next)
-  return `The listener is at ${position}, and ${gone}. ${copy}. ${giveUp}${isLeftOut ? byHand : ''}`
+  return `The listener is at ${position}, and ${gone}. ${copy}. ${order}. ${giveUp}${isLeftOut ? byHand : ''}`
 }
 
 function unconfirmed(position: number): FailedAttempt {

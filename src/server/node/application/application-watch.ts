@@ -4,6 +4,7 @@ import type { ApplicationStatus, MemberReport } from '../contract.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
 import type { Symptoms } from '../shared/symptoms.ts'
+import type { Listeners } from './listeners.ts'
 
 type Uses = CoreWith<'gate' | 'raft', 'delivery' | 'listener'>
 
@@ -28,19 +29,27 @@ interface Onset {
   readonly commitIndex: number
 }
 
+interface Neighbours {
+  readonly lags: Lags
+  readonly symptoms: Symptoms
+  readonly listeners: Pick<Listeners, 'isStuck'>
+}
+
 /** Watches the application of this node while the node leads. */
 export class ApplicationWatch {
   readonly #core: Uses
   readonly #lags: Lags
   readonly #symptoms: Symptoms
+  readonly #listeners: Neighbours['listeners']
   #failing: Onset | null = null
   /** This includes failures, so that a crash and the replay after it count together. */
   #behind: Onset | null = null
 
-  constructor(core: Uses, lags: Lags, symptoms: Symptoms) {
+  constructor(core: Uses, { lags, symptoms, listeners }: Neighbours) {
     this.#core = core
     this.#lags = lags
     this.#symptoms = symptoms
+    this.#listeners = listeners
   }
 
   get isFailing(): boolean {
@@ -73,13 +82,15 @@ export class ApplicationWatch {
   }
 
   #trouble(failsTo: Trouble['failsTo'], { commitIndex }: Onset): Trouble {
+    // If no caller waits for the listeners, a successor needs only to be healthy.
+    if (this.#core.options.delivery === null && !this.#listeners.isStuck) return { failsTo, neededIndex: 0 }
     // A failure that began as silence may have gone on to a command that was committed later.
     return { failsTo, neededIndex: Math.max(commitIndex, this.#core.options.delivery?.rejected?.index ?? 0) }
   }
 
   #isBlocked(nowMs: number): boolean {
     const { delivery, listener } = this.#core.options
-    if (delivery === null) return listener?.progress.isHealthy === false
+    if (delivery === null) return listener?.progress.isHealthy === false || this.#listeners.isStuck
     return delivery.blocked !== null || delivery.rejected !== null || this.#symptoms.isFailing('deliveries', nowMs)
   }
 
@@ -93,12 +104,18 @@ export class ApplicationWatch {
   }
 }
 
-/** Whether the application of another member works. For a listener, only APP_HEALTH counts. */
+/** Whether the application of another member works. A listener works if it is healthy and not stuck. */
 export function isWorking({ application, listener, failing }: MemberReport): boolean {
-  if (application === null) return listener?.isHealthy !== false
+  if (application === null) return listener?.isHealthy !== false && !listener?.isStuck
   const { blocked, rejected, unanswered } = application
   if (blocked !== null || rejected !== null || failing?.deliveries !== undefined) return false
   return unanswered === null || unanswered.forMs <= maxAnswerMs
+}
+
+/** The index through which another member's application has every command. 0 for a listener that cannot serve. */
+export function reachedIndex({ application, listener }: MemberReport): number {
+  if (application !== null) return application.appliedIndex
+  return listener?.blocked === null && listener.ownPosition !== null ? listener.deliveredIndex : 0
 }
 
 export function isCurrent({ appliedIndex, lagMs }: ApplicationStatus, commitIndex: number): boolean {

@@ -20,6 +20,8 @@ import type { MemberReports } from '../members/member-reports.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Lags } from '../shared/lag.ts'
 import { some } from '../shared/problem.ts'
+import type { Symptoms } from '../shared/symptoms.ts'
+import { StuckListener } from './stuck-listener.ts'
 
 type Uses = CoreWith<
   'beginning' | 'firstIndex' | 'kept' | 'listenerDelays' | 'members' | 'peer' | 'raft' | 'startedMs' | 'store',
@@ -36,11 +38,13 @@ interface Neighbours {
   readonly reports: MemberReports
   readonly diskWatch: DiskWatch
   readonly lags: Lags
+  readonly symptoms: Symptoms
 }
 
 export class Listeners {
   readonly #core: Uses
   readonly #neighbours: Neighbours
+  readonly #stuck: StuckListener
   /** The snapshot from which the store was loaded last. */
   #loaded = { index: 0, lastCommand: 0 }
   /** Index of the snapshot that is held for the listeners in the lull. */
@@ -49,6 +53,12 @@ export class Listeners {
   constructor(core: Uses, neighbours: Neighbours) {
     this.#core = core
     this.#neighbours = neighbours
+    this.#stuck = new StuckListener(neighbours.symptoms)
+  }
+
+  /** Whether the listener of this node was stuck at its last report. */
+  get isStuck(): boolean {
+    return this.#stuck.isStuck
   }
 
   /** Call it when the store has been loaded from a snapshot, before it applies another entry. */
@@ -156,12 +166,20 @@ export class Listeners {
     if (!listener) return null
     const { unanswered } = listener
     const { lastAnswer, healthAskedMs, missedAtMs, ...progress } = listener.progress
-    const { deliveredIndex } = progress
+    const { deliveredIndex, isHealthy } = progress
     const { lags } = this.#neighbours
     const missedAgoMs = missedAtMs === null ? warnOfGapMs : Math.abs(clock.unixMs() - missedAtMs)
+    const blocked = progress.blocked ?? this.#core.listenerDelays.whyStuck(listener)
+    const isAwaitedHere = this.#core.listenerDelays.isAwaited(nowMs)
+    const behindMs = deliveredIndex < this.#core.raft.commitIndex ? lags.ofMember(deliveredIndex, nowMs) : 0
+    const isRefused = listener.acknowledgedIndex === 0 && blocked !== null
+    const isAwaited = () => isAwaitedHere || this.#isAwaitedElsewhere(nowMs)
+    this.#stuck.observe({ behindMs, isHealthy, isRefused, isAwaited }, nowMs)
     return {
       ...progress,
-      blocked: progress.blocked ?? this.#core.listenerDelays.whyStuck(listener),
+      ...(isAwaitedHere && { isAwaited: true }),
+      ...(this.isStuck && { isStuck: true }),
+      blocked,
       safeIndex: this.#safeIndexOf(id),
       // After a restart, the commands that wait may be hours old, and the first attempt may still fail.
       lagMs: deliveredIndex === 0 ? lags.ofMember(0, nowMs) : lags.ofApplication(deliveredIndex, nowMs),
@@ -171,6 +189,13 @@ export class Listeners {
       ...(healthAskedMs !== null && { healthAgeMs: Math.max(nowMs - healthAskedMs, 0) }),
       ...(this.#core.listenerDelays.isStarving(nowMs) && { isStarving: true }),
     }
+  }
+
+  #isAwaitedElsewhere(nowMs: number): boolean {
+    const { reports } = this.#neighbours
+    return this.#core.members.some(
+      ({ id }) => reports.of(id)?.listener?.isAwaited && nowMs - reports.reportedMs(id) < maxReportAgeMs,
+    )
   }
 
   get #keepsLog(): boolean {

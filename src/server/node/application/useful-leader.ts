@@ -10,7 +10,7 @@ import type { MemberReports } from '../members/member-reports.ts'
 import { sortedBy } from '../members/voter-plan.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
-import { type ApplicationWatch, isCurrent, isWorking } from './application-watch.ts'
+import { type ApplicationWatch, isCurrent, isWorking, reachedIndex } from './application-watch.ts'
 
 type Uses = CoreWith<'enqueue' | 'gate' | 'members' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'transport'>
 
@@ -89,7 +89,7 @@ export class UsefulLeader implements Duty {
       if (progress === undefined || progress.lost || !progress.hasCaughtUp || report === null) continue
       const { disk, application } = report
       if (disk.isFull || disk.isStalled || (application === null) !== (options.delivery === null)) continue
-      if (!isWorking(report) || (application !== null && application.appliedIndex < appliedIndex)) continue
+      if (!isWorking(report) || reachedIndex(report) < appliedIndex) continue
       if (instanceOf(this.#core.store.application, id).finding?.isSetAside) continue
       const rank = [Number(report.isLeaving === true), Number(this.#isFailing(report.zone)), -progress.matchIndex]
       suitable.push({ id, rank })

@@ -92,7 +92,9 @@ export class Reads implements Duty {
   /** See Node.deliveredBarrier. */
   async deliveredBarrier(timeoutMs: number, mode: ReadMode): Promise<DeliveredBarrier> {
     const { listener, delivery } = this.#core.options
-    const deadlineMs = this.#nowMs + timeoutMs
+    const nowMs = this.#nowMs
+    const deadlineMs = nowMs + timeoutMs
+    this.#core.listenerDelays.awaited(nowMs)
     const index = await this.barrier('application', timeoutMs, mode)
     if (!listener) return { index, position: delivery?.position ?? 0 }
     // The listener may be set back between the end of a wait and this check. Its position would then be too low.

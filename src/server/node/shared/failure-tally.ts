@@ -51,6 +51,11 @@ export class FailureTally {
     if (isMost && nowMs - first.atMs >= windowMs) this.#verdict = now
   }
 
+  forget(): void {
+    this.#marks = []
+    this.#verdict = null
+  }
+
   forgetError(): void {
     this.#lastError = erasedError
   }

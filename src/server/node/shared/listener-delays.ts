@@ -6,17 +6,28 @@ import type { Listener } from '../ports.ts'
 export const minStarvedMs = 2500
 /** For this long after such a timeout, the status reports it. */
 const starvingForMs = 30_000
+const awaitedForMs = 60_000
 
 export const fullListenerPool =
   "If requests with `wait=delivered` occupy all workers of the application, none is left for the listener's route. " +
   'Then give that route a pool of its own. Never use `wait=delivered` inside that route.'
 
-const openGap =
+export const openGap =
   'The listener may lack earlier commands, so `wait=delivered` fails until it acknowledges a new one. Propose a command'
 
 export class ListenerDelays {
   #starvedMs = Number.NEGATIVE_INFINITY
   #hasWaitedInGap = false
+  #awaitedMs = Number.NEGATIVE_INFINITY
+
+  /** A call with `wait=delivered` begins. */
+  awaited(nowMs: number): void {
+    this.#awaitedMs = nowMs
+  }
+
+  isAwaited(nowMs: number): boolean {
+    return nowMs - this.#awaitedMs < awaitedForMs
+  }
 
   /** An open gap in a quiet cluster is a problem only for the users of `wait=delivered`. */
   whyStuck({ acknowledgedIndex }: Listener): string | null {

@@ -45,8 +45,8 @@ export type WaitReason = (typeof waitReasons)[number]
 export interface Problem {
   readonly name: ProblemName
   /**
-   * `critical`: writes through this node fail or get no answer, the store refuses the outcomes of jobs, or histories,
-   * stores or deterministic instances differ. `warning`: the node works, but something needs attention.
+   * `critical`: writes through this node fail or get no answer, its listener is stuck, the store refuses the outcomes
+   * of jobs, or histories, stores or deterministic instances differ. `warning`: the node works, but needs attention.
    */
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */

@@ -108,6 +108,11 @@ export class Symptoms {
     else this.#tallies.deliveries.failed(error, this.#clock.monotonicMs())
   }
 
+  /** The cause of these failures is known to have ended. */
+  forget(kinds: readonly CallKind[]): void {
+    for (const kind of kinds) this.#tallies[kind].forget()
+  }
+
   /** Any error may quote an answer of the application. */
   forgetErrors(): void {
     for (const tally of Object.values(this.#tallies)) tally.forgetError()

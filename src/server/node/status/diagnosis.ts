@@ -5,6 +5,7 @@ import { problemNames } from '../../../common/problem-names.ts'
 import { forService } from '../../base/service-advice.ts'
 import type { NodeStatus } from '../contract.ts'
 import { type BrokenParts, unguarded, type WatchingPart } from '../shared/broken-parts.ts'
+import { openGap } from '../shared/listener-delays.ts'
 import { type FoundProblem, type Problem, sentence, warning } from '../shared/problem.ts'
 import { applicationProblems } from './problems/application.ts'
 import { versionProblems } from './problems/application-version.ts'
@@ -114,7 +115,7 @@ function problemsOfParts(
   const view = { commitIndex, url: settings.appUrl, waitingProposals: status.pendingProposals }
   const problems = [
     ...of('status.cluster', () => clusterProblems(status)),
-    ...of('status.disk', () => diskProblems(id, disk, leader === null || leader.self)),
+    ...of('status.disk', () => diskProblems({ id, disk, isNeeded: leader === null || leader.self }, status)),
     ...of('status.log', () => logProblems(status)),
     ...of('status.application', () => [
       ...(application === null ? [] : applicationProblems('The application', application, view)),
@@ -154,9 +155,10 @@ function rankOf({ name, severity }: Problem): number {
 }
 
 /** Describes the worst problem in one or two sentences, or says that there is none. */
-export function summarize({ leader, members }: NodeStatus, problems: readonly Problem[]): string {
+export function summarize({ leader, members, listener }: NodeStatus, problems: readonly Problem[]): string {
   const worst = problems[0]
   if (worst !== undefined) return sentencesOf(worst)
+  if (listener?.ownPosition === null) return `The cluster works. ${sentence(openGap)}`
   if (members.length === 1) return 'All is well: the only member leads.'
   const { voters } = countVoters(members)
   const votes = voters === members.length ? '' : ` ${voters} of them ${voters === 1 ? 'votes' : 'vote'}.`

@@ -81,7 +81,7 @@ export function createParts(core: Core) {
   const diskWatch = new DiskWatch(core, snapshotTaker)
   const installation = new Installation(core, events)
   const saves = new Saves(core, diskWatch, installation)
-  const listeners = new Listeners(core, { reports, diskWatch, lags })
+  const listeners = new Listeners(core, { reports, diskWatch, lags, symptoms })
   const readers = new Readers(core, {
     proposals,
     routing,
@@ -106,10 +106,10 @@ export function createParts(core: Core) {
   const repairs = new Repairs(core, { instances, routing, reads, snapshots, snapshotTaker, contacts, readers })
   const inquiries = new Inquiries(core, { instances, ownResults, repairs, contacts })
   const storeApplier = new StoreApplier(core, { readers, services, digests: storeDigests, ownResults })
-  const skipping = new Skipping(core, { routing, reads, snapshotTaker, contacts })
+  const skipping = new Skipping(core, { routing, reads, snapshotTaker, contacts, reports })
   const application = new ApplicationChanges(core, instances)
   const leaderChanges = new LeaderChanges(core, { routing, digests: storeDigests, application, listeners, roster })
-  const usefulLeader = new UsefulLeader(core, reports, new ApplicationWatch(core, lags, symptoms))
+  const usefulLeader = new UsefulLeader(core, reports, new ApplicationWatch(core, { lags, symptoms, listeners }))
   const knownPeers = new KnownPeers({
     id,
     store: core.options.knownPeers,

@@ -10,9 +10,11 @@ import type { StoreResult } from '../../store/store.ts'
 import type { AppliedCommand, CommandState, SkipMode, SkippedCommand } from '../contract.ts'
 import type { SnapshotTaker } from '../disk/snapshot-taker.ts'
 import type { Contacts } from '../members/contacts.ts'
+import type { MemberReports } from '../members/member-reports.ts'
 import type { CommandStateRequest, CommandStateResponse } from '../peer-messages.ts'
 import type { Reads } from '../reads/reads.ts'
 import type { CoreWith } from '../shared/core.ts'
+import { some } from '../shared/problem.ts'
 import { Questions } from '../shared/questions.ts'
 import type { Routing } from './routing.ts'
 import { unskippedBefore } from './unskipped.ts'
@@ -30,6 +32,7 @@ interface Neighbours {
   readonly reads: Reads
   readonly snapshotTaker: SnapshotTaker
   readonly contacts: Contacts
+  readonly reports: MemberReports
 }
 
 export class Skipping {
@@ -45,7 +48,7 @@ export class Skipping {
   /** See Node.skip. */
   async skip(index: number, mode: SkipMode, timeoutMs: number): Promise<SkippedCommand> {
     const { store, options } = this.#core
-    const { clock, delivery } = options
+    const { clock } = options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
     // Another node may know of the commit before this one, even if this one leads.
@@ -68,8 +71,7 @@ export class Skipping {
       })
       throw problem
     }
-    const { rejected } = delivery ?? { rejected: null }
-    const reason = rejected?.index === index ? rejected.reason : 'no reason is known'
+    const reason = this.#reasonToSkip(index)
     const decision = await this.#propose({ op: 'skip', index, heldAt: hold.index, reason, ...after }, leftMs())
     if (!isDone(decision)) {
       throw new SkipError('member-unreachable', `Cannot skip command ${index}: the decision took too long. Try again`)
@@ -95,6 +97,20 @@ export class Skipping {
     // Release 0.7 gives this answer for a listener, whatever that listener has taken.
     const isSilent = state === 'no-application' && this.#core.store.listeners.members.includes(from)
     this.#questions.answered(heldAt, { from, state: isSilent ? 'unknown' : state })
+  }
+
+  /** The reason stays in the store. So it quotes no failed answer, which may hold data that is erased later. */
+  #reasonToSkip(index: number): string {
+    const { members, receiver, options } = this.#core
+    const { rejected } = options.delivery ?? { rejected: null }
+    if (rejected?.index === index) return rejected.reason
+    const stopped = members.filter(({ id }) => {
+      if (id === options.id) return receiver?.stopsAt === index
+      const { application, listener } = this.#neighbours.reports.of(id) ?? {}
+      return (application?.rejected?.index ?? (application ?? listener)?.stopsAt) === index
+    })
+    if (stopped.length === 0) return 'no reason is known'
+    return `its delivery failed on ${some(stopped.map(({ id }) => nodeName(id)))}`
   }
 
   async #mustBeSkippable(index: number): Promise<void> {

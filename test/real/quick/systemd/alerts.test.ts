@@ -47,7 +47,7 @@ describe('Prometheus', { skip }, () => {
       'application-upgrade-pending',
     ]
     const severities = [
-      ['critical', 'RaftSidecarWritesFail', (name: string) => `Writes through n1 fail: ${name}.`],
+      ['critical', 'RaftSidecarWritesFail', (name: string) => `Commands or all writes through n1 fail: ${name}.`],
       ['warning', 'RaftSidecarProblem', (name: string) => `n1 reports ${name}.`],
     ] as const
     const tests = severities.map(([severity, alertname, summary]) => ({
@@ -63,7 +63,7 @@ describe('Prometheus', { skip }, () => {
           exp_alerts: problemNames
             .filter((name) =>
               severity === 'critical'
-                ? !/^(history-forked|store-full|stores-differ|instances-differ)$/.test(name)
+                ? !/^(history-forked|store-full|stores-differ|instances-differ|listener-.*)$/.test(name)
                 : !withOwnRule.includes(name),
             )
             .map((name) => ({

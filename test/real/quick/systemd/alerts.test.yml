@@ -18,7 +18,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: raft-sidecar, instance: n1, name: no-leader, severity: critical }
             exp_annotations:
-              summary: "Writes through n1 fail: no-leader. Run `raft-sidecar why` there."
+              summary: "Commands or all writes through n1 fail: no-leader. Run `raft-sidecar why` there."
               runbook: "docs/reference/problems.md#no-leader"
       - { eval_time: 4m, alertname: RaftSidecarMemberProblem, exp_alerts: [] }
       - eval_time: 5m
@@ -28,6 +28,24 @@ tests:
             exp_annotations:
               summary: "Nodes report member-unreachable for n2. Run `raft-sidecar why`."
               runbook: "docs/reference/problems.md#member-unreachable"
+  - name: a stuck listener pages although its problem changes its name, and a failing cache does not
+    interval: 15s
+    input_series:
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="listener-behind",severity="critical",member=""}
+        values: 1 stale
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n1",name="listener-failing",severity="critical",member=""}
+        values: _ 1x10
+      - series: raft_sidecar_problem{job="raft-sidecar",instance="n2",name="listener-failing",severity="warning",member=""}
+        values: 1x10
+    alert_rule_test:
+      - { eval_time: 1m, alertname: RaftSidecarWritesFail, exp_alerts: [] }
+      - eval_time: 30s
+        alertname: RaftSidecarListenerStuck
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, instance: n1, severity: critical }
+            exp_annotations:
+              summary: "The listener of n1 is stuck, so calls with `wait=delivered` fail there. Run `raft-sidecar why` there."
+              runbook: "docs/reference/problems.md#listener-failing"
   - name: a node that cannot be scraped alerts after five minutes
     interval: 15s
     input_series:

@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import { type Plot, runPlot } from '../history.ts'
 
 /** Returns how often the checker has demanded a problem. */
-async function play(plot: Partial<Plot>): Promise<number> {
+async function play(plot: Partial<Plot>, count: 'demands' | 'criticalDemands' = 'demands'): Promise<number> {
   const usual = { seed: 1, members: 3, learners: 0, receiver: 'durable', faults: [], calmMs: 1000 } as const
-  const { violation, demands } = await new Promise<ReturnType<typeof runPlot>>((resolve) =>
+  const { violation, [count]: demands } = await new Promise<ReturnType<typeof runPlot>>((resolve) =>
     setImmediate(() => resolve(runPlot({ ...usual, ...plot }))),
   )
   assert.equal(violation, null, `${violation?.invariant}: ${violation?.message}`)
@@ -34,6 +34,15 @@ const plots: Readonly<Record<string, Partial<Plot>>> = {
 for (const [name, plot] of Object.entries(plots))
   test(`the status shows ${name}, and is clean after healing`, async () => {
     assert.ok((await play(plot)) > 0, 'the users have not noticed the fault')
+  })
+
+for (const fault of [
+  ['dead-application', 'all'],
+  ['sluggish-application', 'leader'],
+] as const)
+  test(`callers that wait for a listener make its problem critical: ${fault}`, async () => {
+    const plot = { seed: 2, receiver: 'listener', callersWait: true, faults: [fault] } as const
+    assert.ok((await play(plot, fault[1] === 'all' ? 'criticalDemands' : 'demands')) > 0)
   })
 
 test('a node that keeps crashing holds no job for so long that the users notice', async () => {

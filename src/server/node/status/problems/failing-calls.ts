@@ -1,5 +1,6 @@
 // Calls that keep failing, although no other problem explains it.
 
+import { ofApplication } from '../../../status/outage.ts'
 import type { CallKind, MemberStatus, NodeStatus } from '../../contract.ts'
 import { type FoundProblem, list, type ProblemName, sentence, warning } from '../../shared/problem.ts'
 import { oneOfEachKind } from './members.ts'
@@ -12,14 +13,6 @@ const ofNode: readonly ProblemName[] = [
   'catching-up',
   'member-behind',
   'member-unreachable',
-]
-const ofApplication: readonly ProblemName[] = [
-  'instance-set-aside',
-  'replay-differs',
-  'application-outdated',
-  'command-rejected',
-  'application-blocked',
-  'application-hung',
 ]
 const ofWaiting: readonly ProblemName[] = [...ofNode, ...ofApplication, 'application-behind']
 
@@ -50,12 +43,17 @@ function unexplainedAt({ id, self, report }: MemberStatus, known: readonly Found
   )
   const failing = Object.entries(kinds).flatMap(([kind, { words, causes }]) => {
     const lastError = report.failing?.[kind as CallKind]
+    // These errors name the commands that wait, which would distract from the one that fails.
+    if (report.listener?.isStuck && kind !== 'writes' && kind !== 'reads') return []
     return lastError === undefined || own.some(({ name }) => causes.includes(name)) ? [] : [{ words, lastError }]
   })
   const [first] = failing
   if (first === undefined) return null
   const calls = list(failing.map(({ words }) => words))
   const what = `On ${id}, most ${calls} have failed for at least 10 seconds. The last error: ${sentence(first.lastError)}`
-  const next = `On its machine, read the log of the application, and run \`journalctl -u 'raft-sidecar@*' -p warning\`.`
+  const hasResumed = first.words === kinds.deliveries.words && report.listener?.blocked === null
+  const next = hasResumed
+    ? 'The listener has recovered since that error. If it keeps working, this warning ends within a minute.'
+    : `On its machine, read the log of the application, and run \`journalctl -u 'raft-sidecar@*' -p warning\`.`
   return { ...warning('calls-failing', what, next), member: self ? null : id }
 }

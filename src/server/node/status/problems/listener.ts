@@ -1,4 +1,4 @@
-// Whether the listener of a member gets its commands. The cluster works without it, so these are only warnings.
+// Whether the listener of a member gets its commands. That is only a warning, unless callers wait for it.
 
 import { since } from '../../../../common/cluster-version.ts'
 import type { ListenerStatus, NodeStatus } from '../../contract.ts'
@@ -15,13 +15,35 @@ const kept = 'The log keeps its commands until the disk is nearly full.'
 export function listenerProblems(whose: string, listener: ListenerStatus, status: NodeStatus): readonly FoundProblem[] {
   const { missedAgoMs } = listener
   const problem = deliveryProblem(whose, listener, status)
-  const problems = problem === null ? [] : [withCause(problem, listener, status)]
+  const problems = problem === null ? [] : [asOutage(withCause(problem, listener, status), listener, status)]
   if (missedAgoMs !== null) {
     const what = `${whose} has missed commands, which left the log before they were delivered.`
     const next = 'Rebuild what it derives from the commands, such as its cache. This warning ends after a day.'
     problems.push({ ...warning('listener-missed', what, next), ageMs: missedAgoMs })
   }
   return problems
+}
+
+/**
+ * The node stays ready unless another listener works and is further, or all machines would be unready together. It also
+ * stays ready while its application is down, because that application may wait for the node before it listens.
+ */
+function asOutage(problem: FoundProblem, listener: ListenerStatus, { members }: NodeStatus): FoundProblem {
+  if (!listener.isStuck) return problem
+  const hasBetter = members.some(({ self, reachable, report }) => {
+    const other = self || !reachable ? undefined : report?.listener
+    return other?.blocked === null && !other.isStuck && takenBy(other) > takenBy(listener)
+  })
+  return {
+    ...problem,
+    severity: 'critical',
+    what: `${problem.what} Calls with \`wait=delivered\` fail on its node.`,
+    fails: hasBetter && !listener.isDown ? ['application'] : problem.fails,
+  }
+}
+
+function takenBy({ takenIndex, position }: ListenerStatus): number {
+  return takenIndex ?? position
 }
 
 /** A skipped command is lost, so `skip` is offered only while no listener is known to have the command. */
@@ -65,7 +87,8 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   // In a full pool, each timeout frees a worker for a moment. So no single request waits long enough to hang.
   if (listener.isStarving)
     return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
-  if ((lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null) return null
+  const keepsUp = (lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null
+  if (keepsUp && !listener.isStuck) return null
   const state = lagMs === null ? 'has not caught up since its node started' : 'is behind'
   const what = `${whose} ${state}. It has every command through index ${deliveredIndex}. ${kept}`
   return { ...warning('listener-behind', what, null), ageMs: lagMs ?? 0 }

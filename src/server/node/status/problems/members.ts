@@ -126,8 +126,8 @@ function ofAll([member, ...others]: readonly string[], problem: FoundProblem): r
 }
 
 function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundProblem[] {
-  const { id: own, commitIndex } = status
-  const { id, role, self, leader, refusal, reachable, reachesBack, lag, lagMs, report } = member
+  const { id: own } = status
+  const { id, role, self, refusal, reachable, reachesBack, lag, lagMs, report } = member
   const problems: FoundProblem[] = []
   if (refusal !== null) {
     const what = `${id} and ${own} refuse each other's connections: ${sentence(refusal)}`
@@ -162,12 +162,12 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
   if (!self && report !== null) {
     // The application of a member that joins or leaves is not expected to work.
     const application = role === 'joining' || report.isLeaving ? null : report.application
-    pushAll(problems, reported(id, leader, { ...report, application }, commitIndex))
+    pushAll(problems, reported(member, { ...report, application }, status))
     if (report.listener !== undefined && role !== 'joining' && !report.isLeaving) {
       const ofListener = listenerProblems(`The listener of ${id}`, report.listener, status)
       pushAll(
         problems,
-        ofListener.map((problem) => ({ ...problem, fails: [] })),
+        ofListener.map((problem) => ({ ...problem, severity: 'warning' as const, fails: [] })),
       )
     }
   }
@@ -193,11 +193,11 @@ function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: 
  * leader is full.
  */
 function reported(
-  id: string,
-  leads: boolean,
+  { id, leader: leads }: MemberStatus,
   { disk, application }: MemberReport,
-  commitIndex: number,
+  status: NodeStatus,
 ): readonly FoundProblem[] {
+  const { commitIndex } = status
   const ofApplication =
     application === null
       ? []
@@ -208,7 +208,7 @@ function reported(
   })
   const next = `On the machine of ${id}, run \`raft-sidecar why\`.`
   return [
-    ...diskProblems(id, disk, leads).map((problem) => ({ ...problem, next, fails: [] })),
+    ...diskProblems({ id, disk, isNeeded: leads }, status).map((problem) => ({ ...problem, next, fails: [] })),
     ...shown.map((problem) => ({ ...problem, severity: 'warning' as const, next, fails: [] })),
   ]
 }

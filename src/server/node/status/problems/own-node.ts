@@ -15,13 +15,15 @@ const whereToFree = 'If backups are on that disk, move the older ones to another
 
 /** The disk of this node, or of another member. `isNeeded`: no other node can lead, or this one does. */
 export function diskProblems(
-  id: string,
-  { isFull, isStalled, syncMs, room }: DiskStatus,
-  isNeeded: boolean,
+  { id, disk, isNeeded }: { readonly id: string; readonly disk: DiskStatus; readonly isNeeded: boolean },
+  status: NodeStatus,
 ): readonly FoundProblem[] {
+  const { isFull, isStalled, syncMs, room } = disk
   const serious = (name: 'disk-full' | 'disk-stalled', what: string, next: string): FoundProblem => {
     if (isNeeded) return critical(name, what, next, ['storage'])
-    return warning(name, `${what} Writes succeed, because another node leads.`, next, ['storage'])
+    return warning(name, othersWrite(status) ? `${what} Writes succeed, because another node leads.` : what, next, [
+      'storage',
+    ])
   }
   if (isFull) {
     const next = `Free some space, and the node continues automatically. ${whereToFree}`
@@ -46,6 +48,16 @@ export function diskProblems(
     problems.push(warning('disk-nearly-full', what, `Free some space. ${whereToFree}`))
   }
   return problems
+}
+
+/** Whether the leader and a majority of the voters can write to their disks, as far as this node knows. */
+function othersWrite({ members, leader, disk: own }: NodeStatus): boolean {
+  const voters = members.filter(({ role }) => role === 'voter')
+  const writing = voters.filter(({ self, reachable, report }) => {
+    const disk = self ? own : report?.disk
+    return reachable && !disk?.isFull && !disk?.isStalled
+  })
+  return writing.length > voters.length / 2 && writing.some(({ id }) => id === leader?.id)
 }
 
 /** Whether the log and the store of this node have what the others have. */

@@ -73,6 +73,32 @@ Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
     assert.match(screen, /a listener, not called yet,/)
   })
 
+  it('a listener is shown at the position that it has named, and an open gap is not called well', () => {
+    const screenAt = (ownPosition) => statusScreen(statusOf({ listener: { ...listener, ownPosition } }), nowMs)
+    assert.match(screenAt(0), /a listener, ok, at position 0$/m)
+    assert.match(screenAt(null), /a listener, ok, position unknown$/m)
+    assert.match(screenAt(null), /\n\nThe cluster works\. The listener may lack earlier commands/)
+  })
+
+  it('the headline says which calls fail', () => {
+    const headlineOf = (change) => statusScreen(statusOf(change), nowMs).split('\n')[0]
+    const blocked = { application: { ...application, blocked: 'it is down' } }
+    assert.equal(headlineOf(blocked), 'Commands to cluster orders through n1 get no result.')
+    assert.equal(headlineOf({ ...blocked, leader: null }), 'Writes to cluster orders through n1 fail.')
+    const failing = { ...listener, blocked: 'it is down' }
+    assert.equal(headlineOf({ listener: failing }), 'Cluster orders accepts writes.')
+    const stuck = { listener: { ...failing, isStuck: true } }
+    assert.equal(headlineOf(stuck), 'Calls to cluster orders with wait=delivered fail on n1.')
+  })
+
+  it('no problem says that writes succeed while the disk of the leader, or of a majority, is full', () => {
+    const full = { disk: { ...disk, isFull: true } }
+    for (const other of ['n2', 'n3']) {
+      const members = ['n1', 'n2', 'n3'].map((id) => member(id, id === other ? { report: report(full) } : {}))
+      assert.doesNotMatch(JSON.stringify(statusOf({ ...full, members }).problems), /Writes succeed/)
+    }
+  })
+
   it('equal problems of several members are shown once, and another cause is shown apart', () => {
     const failing = (n: number) => ({ ...listener, blocked: `http://app:808${n} answered ${n === 3 ? 404 : 500}` })
     const members = [1, 2, 3, 4].map((n) => member(`n${n}`, { report: report({ listener: failing(n) }) }))

@@ -61,7 +61,7 @@ test('a failing listener halts `status --wait --delivered`, and `deliveries` sho
 
 test('`status --wait --delivered` does not trust a health check from before it began', async (t) => {
   const { listener, run } = await startNode(t, { APP_HEALTH: '/healthz' })
-  await run('status --wait --delivered')
+  assert.match((await run('status --wait --delivered')).stdout, /The listener got no command during this check/)
   listener.isHung = true
   assert.match((await run('status --wait 1s --delivered', 1)).stderr, /APP_HEALTH/)
 })

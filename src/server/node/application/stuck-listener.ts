@@ -1,0 +1,51 @@
+// Judges whether this node's listener is stuck: callers wait for it, and it cannot serve them. A cache for which no
+// caller waits is never stuck. A listener stays stuck without further calls, because a load balancer soon sends none.
+
+import type { Symptoms } from '../shared/symptoms.ts'
+
+const stuckAfterMs = 10_000
+/** The default timeout of a call. A listener that is less far behind has recovered. */
+const lateAfterMs = 5000
+/** After a long election or a restart, every listener looks late for a moment. */
+const patienceMs = 3000
+
+interface Observation {
+  /** For how long the listener has lacked a committed entry. */
+  readonly behindMs: number
+  readonly isHealthy: boolean
+  /** Whether delivery cannot continue from the listener's position. */
+  readonly isRefused: boolean
+  /** Whether any member has lately had a call with `wait=delivered`. */
+  isAwaited(): boolean
+}
+
+export class StuckListener {
+  readonly #symptoms: Symptoms
+  #unhealthySinceMs: number | null = null
+  #refusedSinceMs: number | null = null
+  #lateSinceMs: number | null = null
+  #isStuck = false
+
+  constructor(symptoms: Symptoms) {
+    this.#symptoms = symptoms
+  }
+
+  get isStuck(): boolean {
+    return this.#isStuck
+  }
+
+  /** Runs for each report of this node, and never for a command. */
+  observe({ behindMs, isHealthy, isRefused, isAwaited }: Observation, nowMs: number): void {
+    const age = (sinceMs: number | null) => nowMs - (sinceMs ?? nowMs)
+    // The errors of these calls advise how to repair the position. After the repair, that advice would lose commands.
+    if (!isRefused && age(this.#refusedSinceMs) >= patienceMs)
+      this.#symptoms.forget(['deliveries', 'commands', 'barriers'])
+    this.#refusedSinceMs = isRefused ? (this.#refusedSinceMs ?? nowMs) : null
+    this.#unhealthySinceMs = isHealthy ? null : (this.#unhealthySinceMs ?? nowMs)
+    const failingMs = Math.max(behindMs, age(this.#unhealthySinceMs))
+    const isLate = isRefused || failingMs >= lateAfterMs
+    this.#lateSinceMs = isLate ? (this.#lateSinceMs ?? nowMs) : null
+    const isLong = age(this.#lateSinceMs) >= patienceMs && (isRefused || failingMs >= stuckAfterMs)
+    this.#isStuck = isLate && (this.#isStuck || (isLong && isAwaited()))
+  }
+}

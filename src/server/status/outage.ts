@@ -1,0 +1,41 @@
+// Which calls through a node fail. The command line and the dashboard only put this into words.
+
+import type { Static } from 'typebox'
+import type { ProblemName } from '../node/shared/problem.ts'
+import type { StatusSchema } from './node.ts'
+
+/**
+ * Writes succeed although one of these is critical. A full store still takes deletes and commands, a side of a fork
+ * works if it has a leader, and commands commit without a listener. These problems may need restarts, which wait for
+ * `acceptsWrites`.
+ */
+export const allowWrites: readonly ProblemName[] = [
+  'history-forked',
+  'store-full',
+  'stores-differ',
+  'instances-differ',
+  'listener-failing',
+  'listener-behind',
+]
+
+/** Commands get no result because of these, but jobs, keys and locks need no application. */
+export const ofApplication: readonly ProblemName[] = [
+  'instance-set-aside',
+  'replay-differs',
+  'application-outdated',
+  'command-rejected',
+  'application-blocked',
+  'application-hung',
+]
+
+/** `delivered`: only the calls with `wait=delivered` fail. */
+export function outageOf(status: Static<typeof StatusSchema>): 'writes' | 'commands' | 'delivered' | null {
+  const { acceptsWrites, leader, listener, problems } = status
+  if (acceptsWrites) return listener?.isStuck ? 'delivered' : null
+  const causes = problems.filter(
+    ({ name, severity }) =>
+      name === 'no-leader' || name === 'no-quorum' || (severity === 'critical' && !allowWrites.includes(name)),
+  )
+  const isOfApplication = causes.length > 0 && causes.every(({ name }) => ofApplication.includes(name))
+  return isOfApplication && leader !== null ? 'commands' : 'writes'
+}
