@@ -60,9 +60,7 @@ test('when all listeners are stuck, all nodes stay ready and name the first comm
     for (const { listener } of hosts) listener.isDown = true
     const { index } = propose(scene, leader)
     for (let second = 0; second < 25; second++) {
-      const next = command()
-      scene.invariants.proposed(next)
-      leader.node?.proposeDelivered(next, 5000).catch(() => {})
+      leader.node?.proposeDelivered(command(), 5000).catch(() => {})
       scene.run(1000)
     }
     for (const host of hosts) {

@@ -100,6 +100,7 @@ class Bench {
         reads: some({ barrier: async () => store.appliedIndex }),
         snapshotTaker: some({ finished: async () => {} }),
         contacts: some({ reach: () => {} }),
+        reports: some({ of: () => null }),
       },
     )
     return { store, delivery, storage, skipping, isReachable: true, lags: false }

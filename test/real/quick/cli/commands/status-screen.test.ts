@@ -39,8 +39,8 @@ describe('the status screen', () => {
       statusScreen(status, nowMs),
       `Cluster orders accepts writes.
 
-WARNING   The disk of n2 is full. Writes succeed, because another node leads. On
-          the machine of n2, run \`raft-sidecar why\`. (For 4m 12s.)
+WARNING   The disk of n2 is full. On the machine of n2, run \`raft-sidecar why\`.
+          (For 4m 12s.)
 WARNING   n1 does not reach n3. The cluster continues, but one more failure
           stops all writes. On its machine, run
           \`systemctl status 'raft-sidecar@*'\`. (For 4m 12s.)
