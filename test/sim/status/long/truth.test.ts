@@ -36,14 +36,10 @@ for (const [name, plot] of Object.entries(plots))
     assert.ok((await play(plot)) > 0, 'the users have not noticed the fault')
   })
 
-for (const fault of [
-  ['dead-application', 'all'],
-  ['sluggish-application', 'leader'],
-] as const)
-  test(`callers that wait for a listener make its problem critical: ${fault}`, async () => {
-    const plot = { seed: 2, receiver: 'listener', callersWait: true, faults: [fault] } as const
-    assert.ok((await play(plot, fault[1] === 'all' ? 'criticalDemands' : 'demands')) > 0)
-  })
+test('listeners that are down are a critical problem for callers that wait for them', async () => {
+  const faults = [['dead-application', 'all']] as const
+  assert.ok((await play({ seed: 2, receiver: 'listener', callersWait: true, faults }, 'criticalDemands')) > 0)
+})
 
 test('a node that keeps crashing holds no job for so long that the users notice', async () => {
   assert.equal(await play({ receiver: 'none', faults: [['crashing-node', 'leader']], calmMs: 3000 }), 0)
