@@ -50,6 +50,7 @@ const advice: Advice = {
   'job-ended': ['no change', 'Add a new job, or update a done job with `retry: true`.'],
   'job-finished': ['no change', 'Do nothing. The first finish counts.'],
   'job-not-failed': ['no change', 'To run a done job again, update it with `retry: true` and its data.'],
+  'schedule-not-found': ['no change', 'Check the name with `raft-sidecar schedules`.'],
   'job-not-found': [
     'no change',
     'Check the queue and the id. Raise `keepResults` if jobs are deleted too early. After an add that waits for its result, the job was added and then deleted.',

@@ -92,6 +92,7 @@ const finalErrors: Readonly<Record<string, CliExitCode>> = {
   'lock-held': cliExitCodes.lockHeld,
   'meta-too-large': cliExitCodes.refused,
   'queue-full': cliExitCodes.refused,
+  'schedule-not-found': cliExitCodes.notFound,
   'session-ended': cliExitCodes.refused,
   'store-full': cliExitCodes.refused,
   'too-many-locks': cliExitCodes.refused,

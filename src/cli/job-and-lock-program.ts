@@ -10,7 +10,7 @@ import { type EditOptions, editJob, showJob } from './commands/job-record.ts'
 import { listLocks, listSessions, runLocked, unlock } from './commands/locks.ts'
 import { withSettings } from './commands/queue-settings.ts'
 import { deleteQueue, listQueues, showQueue } from './commands/queues.ts'
-import { listSchedules, setSchedule, unschedule } from './commands/schedules.ts'
+import { changeSchedule, listSchedules, unschedule } from './commands/schedules.ts'
 import { sendToJob } from './commands/send.ts'
 import { type WorkFlags, work } from './commands/work.ts'
 import type { CliEnvironment } from './environment.ts'
@@ -182,8 +182,10 @@ ${examples(`send orders order-7 paid '{"cents":990}'`, 'send orders order-7 paid
 }
 
 export function addScheduleCommands({ timed, call }: Builders): void {
+  const jobFlags = scheduleRows.map(({ publicName }) => publicName)
+  const definition = ['cron', 'timezone', 'every', 'at', 'missed', 'queue', 'data', 'propose', ...jobFlags]
   withJobFlags(timed('schedule', 'add a job, or propose a command, once for each due time'), scheduleRows)
-    .argument('<name>', 'replaces any schedule of this name', parseName)
+    .argument('<name>', 'name of the schedule; a new definition replaces the old one', parseName)
     .option('--cron <fields>', 'minute, hour, day, month and weekday, in quotes; seconds may come first')
     .addOption(new Option('--timezone <zone>', 'time zone of --cron (default: UTC)').conflicts(['every', 'at']))
     .addOption(new Option('--every <duration>', 'an interval, such as 5m').conflicts('cron'))
@@ -199,7 +201,14 @@ export function addScheduleCommands({ timed, call }: Builders): void {
       new Option('--propose <json>', 'propose this command to the application').conflicts([
         'queue',
         'data',
-        ...scheduleRows.map(({ publicName }) => publicName),
+        ...jobFlags,
+      ]),
+    )
+    .addOption(new Option('--pause', 'run no due time until --resume, even if it is set again').conflicts(definition))
+    .addOption(
+      new Option('--resume', 'end a pause; missed runs follow the rule of the schedule').conflicts([
+        ...definition,
+        'pause',
       ]),
     )
     .addHelpText(
@@ -207,9 +216,10 @@ export function addScheduleCommands({ timed, call }: Builders): void {
       examples(
         `schedule clean-up --cron '0 3 * * *' --timezone Europe/Berlin --queue chores --data clean-up`,
         `schedule tick --every 10s --propose '{"type":"tick"}'`,
+        'schedule clean-up --pause',
       ),
     )
-    .action(call(setSchedule))
+    .action(call(changeSchedule))
 
   timed('schedules', 'show all schedules, with their next and last due times').action(call(listSchedules))
 

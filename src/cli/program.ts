@@ -451,13 +451,10 @@ After --accept, the results so far are no longer compared, and stopped instances
 
   timed('resume', 'list what `restore --paused` has paused and the waits that would time out, or let it run again')
     .addOption(
-      new Option('--all', 'resume all; queues that were paused in the backup stay paused').conflicts([
-        'queue',
-        'schedule',
-      ]),
+      new Option('--all', 'resume all that the restore has paused, and nothing else').conflicts(['queue', 'schedule']),
     )
     .addOption(new Option('--queue <name>', 'only this queue').argParser(parseName).conflicts('schedule'))
-    .option('--schedule <name>', 'only this schedule', parseName)
+    .option('--schedule <name>', 'only this schedule, even if an operator has paused it', parseName)
     .addHelpText('after', operatingHelp.resume)
     .action(call(resume))
 

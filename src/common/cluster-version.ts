@@ -187,6 +187,8 @@ export const since = {
   backupCopies: 13,
   /** An erasure removes the texts of filters from the audit record. */
   erasedFilters: 13,
+  /** An operator can pause one schedule. */
+  pausedSchedules: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -19,20 +19,21 @@ func (c Code) Error() string { return string(c) }
 
 // Codes of the sidecar.
 const (
-	ErrCommandSkipped  Code = "command-skipped"
-	ErrCompacted       Code = "compacted"
-	ErrConditionFailed Code = "condition-failed"
-	ErrJobFinished     Code = "job-finished"
-	ErrJobNotFound     Code = "job-not-found"
-	ErrJobPassedOn     Code = "job-passed-on"
-	ErrKeyNotFound     Code = "key-not-found"
-	ErrLockHeld        Code = "lock-held"
-	ErrNoLeader        Code = "no-leader"
-	ErrQueueFull       Code = "queue-full"
-	ErrSessionEnded    Code = "session-ended"
-	ErrSetAside        Code = "set-aside"
-	ErrStoreFull       Code = "store-full"
-	ErrUpgradePending  Code = "upgrade-pending"
+	ErrCommandSkipped   Code = "command-skipped"
+	ErrCompacted        Code = "compacted"
+	ErrConditionFailed  Code = "condition-failed"
+	ErrJobFinished      Code = "job-finished"
+	ErrJobNotFound      Code = "job-not-found"
+	ErrScheduleNotFound Code = "schedule-not-found"
+	ErrJobPassedOn      Code = "job-passed-on"
+	ErrKeyNotFound      Code = "key-not-found"
+	ErrLockHeld         Code = "lock-held"
+	ErrNoLeader         Code = "no-leader"
+	ErrQueueFull        Code = "queue-full"
+	ErrSessionEnded     Code = "session-ended"
+	ErrSetAside         Code = "set-aside"
+	ErrStoreFull        Code = "store-full"
+	ErrUpgradePending   Code = "upgrade-pending"
 )
 
 // Codes of the client.

@@ -25,9 +25,10 @@ type Schedule struct {
 
 // Scheduled is the answer to setting a schedule.
 type Scheduled struct {
-	Name    string     `json:"name"`
-	Existed bool       `json:"existed"`
-	Next    *time.Time `json:"next"` // nil when no due time is left
+	Name     string     `json:"name"`
+	Existed  bool       `json:"existed"`
+	Next     *time.Time `json:"next"` // nil when no due time is left
+	IsPaused bool       `json:"isPaused,omitempty"`
 }
 
 // ScheduleInfo is a stored schedule.
@@ -42,6 +43,7 @@ type ScheduleInfo struct {
 	Command           json.RawMessage `json:"command,omitempty"`
 	Last              *time.Time      `json:"last"`
 	Next              *time.Time      `json:"next"`
+	IsPaused          bool            `json:"isPaused,omitempty"` // by PauseSchedule or by a restore
 	IsPausedByRestore bool            `json:"isPausedByRestore,omitempty"`
 }
 
@@ -107,6 +109,23 @@ func (c *Client) SetSchedules(ctx context.Context, prefix string, schedules map[
 func (c *Client) Unschedule(ctx context.Context, name string) (bool, error) {
 	existed, err := c.caller.delete(ctx, "/v1/schedules/*", name)
 	return existed, err.orNil()
+}
+
+// PauseSchedule lets no due time run until ResumeSchedule, even if the schedule is set again. It returns false if an
+// operator had paused it already, and fails with ErrScheduleNotFound if it does not exist.
+func (c *Client) PauseSchedule(ctx context.Context, name string) (bool, error) {
+	return c.changePause(ctx, "/v1/schedules/*/pause", name)
+}
+
+// ResumeSchedule returns whether such a schedule was paused. The schedule then follows its rule for missed runs.
+func (c *Client) ResumeSchedule(ctx context.Context, name string) (bool, error) {
+	return c.changePause(ctx, "/v1/schedules/*/resume", name)
+}
+
+func (c *Client) changePause(ctx context.Context, path, name string) (bool, error) {
+	var answer struct{ Count int }
+	err := c.caller.write(ctx, newRequest("POST", path, name), &answer)
+	return answer.Count > 0, err.orNil()
 }
 
 // Schedules yields all schedules by name.

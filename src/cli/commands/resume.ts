@@ -113,6 +113,6 @@ async function resumeSchedule(client: Client, name: string, call: Call): Promise
 }
 
 function notPaused(kind: string, name: string): CliFailure {
-  const message = `No ${kind} ${name} is paused. To list what is paused, run \`raft-sidecar resume\``
+  const message = `No ${kind} ${name} is paused. To see what is paused, run \`raft-sidecar ${kind}s\``
   return new CliFailure(cliExitCodes.notFound, 'not-paused', message)
 }

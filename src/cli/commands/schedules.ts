@@ -1,7 +1,7 @@
-// The commands that set, list and delete schedules.
+// The commands that set, pause, list and delete schedules.
 
 import type { NameFor } from '../../common/job-options.ts'
-import type { Client } from '../../js/client/client.ts'
+import { type Client, SidecarError } from '../../js/client/client.ts'
 import type { ScheduleRequest, ScheduleResponse } from '../../server/api/jobs/schedules.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
@@ -20,20 +20,49 @@ interface ScheduleOptions
   readonly propose?: string
   readonly queue?: string
   readonly data?: string
+  readonly pause?: true
+  readonly resume?: true
 }
 
-export async function setSchedule(client: Client, name: string, options: ScheduleOptions): Promise<Printed> {
+export function changeSchedule(client: Client, name: string, options: ScheduleOptions): Promise<Printed> {
+  if (options.pause) return pauseSchedule(client, name, options)
+  if (options.resume) return resumeSchedule(client, name, options)
+  return setSchedule(client, name, options)
+}
+
+async function setSchedule(client: Client, name: string, options: ScheduleOptions): Promise<Printed> {
   const schedule = { ...timingOf(options), ...targetOf(options), ...given({ missed: options.missed }) }
   const answer = await client.schedule(name, schedule, { timeoutMs: options.timeout })
   const next = answer.next === null ? 'it has no further due time' : `it is next due at ${answer.next}`
-  return { json: answer, text: `${answer.existed ? 'Replaced' : 'Added'} the schedule ${name}: ${next}` }
+  const state = answer.isPaused ? 'it stays paused' : next
+  return { json: answer, text: `${answer.existed ? 'Replaced' : 'Added'} the schedule ${name}: ${state}` }
+}
+
+async function pauseSchedule(client: Client, name: string, { timeout }: TimeoutOption): Promise<Printed> {
+  const answer = await client.pauseSchedule(name, { timeoutMs: timeout }).catch((error) => {
+    // An earlier release lacks the route. Its exit code must not say that the schedule is missing.
+    if (!(error instanceof SidecarError) || error.code !== 'not-found') throw error
+    const message = `Cannot pause the schedule ${name}: this node runs a release before 0.9. Upgrade every member first`
+    throw new CliFailure(cliExitCodes.refused, 'upgrade-pending', message)
+  })
+  const text = answer.count === 0 ? `The schedule ${name} is already paused` : `Paused the schedule ${name}`
+  return { json: answer, text }
+}
+
+/** As with a queue, it is not an error if the schedule already runs. */
+async function resumeSchedule(client: Client, name: string, { timeout }: TimeoutOption): Promise<Printed> {
+  const answer = await client.resumeSchedule(name, { timeoutMs: timeout })
+  if (answer.count > 0) return { json: answer, text: `Resumed the schedule ${name}` }
+  for await (const schedule of client.schedules({ timeoutMs: timeout }))
+    if (schedule.name === name) return { json: answer, text: `The schedule ${name} was not paused` }
+  throw notFound(name)
 }
 
 export function listSchedules(client: Client, { timeout }: TimeoutOption) {
   return table(client.schedules({ timeoutMs: timeout }), 'No schedule is set', {
     SCHEDULE: (schedule) => schedule.name,
     WHEN: timingText,
-    NEXT: (schedule) => (schedule.isPausedByRestore ? 'paused' : schedule.next),
+    NEXT: (schedule) => (schedule.isPaused || schedule.isPausedByRestore ? 'paused' : schedule.next),
     LAST: (schedule) => schedule.last,
     ACTION: ({ job, command }) =>
       `${job ? `enqueue ${job.queue}${job.name === undefined ? '' : ` --name ${job.name}`}` : 'propose'} ${oneLine(toJson(job ? job.data : command), 60)}`,
@@ -43,7 +72,11 @@ export function listSchedules(client: Client, { timeout }: TimeoutOption) {
 export async function unschedule(client: Client, name: string, { timeout }: TimeoutOption): Promise<Printed> {
   const answer = await client.unschedule(name, { timeoutMs: timeout })
   if (answer.existed) return { json: answer, text: `Deleted the schedule ${name}` }
-  throw new CliFailure(cliExitCodes.notFound, 'schedule-not-found', `The schedule ${name} does not exist`)
+  throw notFound(name)
+}
+
+function notFound(name: string): CliFailure {
+  return new CliFailure(cliExitCodes.notFound, 'schedule-not-found', `The schedule ${name} does not exist`)
 }
 
 /** Commander has refused the options that exclude each other. */

@@ -47,13 +47,22 @@ export function SchedulesPage({ query }: { readonly query: Query }) {
                     { name: 'Last run', cell: ({ last }) => timeOr(last, 'never') },
                     {
                       name: 'Next run',
-                      cell: ({ next, isPausedByRestore }) =>
-                        isPausedByRestore ? <Badge tone="warning">paused by a restore</Badge> : timeOr(next, 'none'),
+                      cell: ({ next, isPaused, isPausedByRestore }) => {
+                        if (isPausedByRestore) return <Badge tone="warning">paused by a restore</Badge>
+                        return isPaused ? <Badge tone="quiet">paused</Badge> : timeOr(next, 'none')
+                      },
                     },
                     {
                       name: 'Actions',
                       kind: 'actions',
-                      cell: (schedule) => <Button act={() => runNow(schedule)}>Run now…</Button>,
+                      cell: (schedule) => (
+                        <>
+                          <Button act={() => runNow(schedule)}>Run now…</Button>{' '}
+                          <Button act={() => (schedule.isPaused ? resume(schedule) : pause(schedule))}>
+                            {schedule.isPaused ? 'Resume…' : 'Pause'}
+                          </Button>
+                        </>
+                      ),
                     },
                   ]}
                 />
@@ -77,6 +86,31 @@ function Summary({ schedule: { name, inWords, cron, at } }: { readonly schedule:
       </p>
     </>
   )
+}
+
+async function pause({ name }: ScheduleResponse): Promise<string> {
+  await call('POST', pathOf(['schedules', name, 'pause']))
+  return `The schedule ${name} is paused. Its earlier jobs and commands still run.`
+}
+
+function resume({ name, missed, isPausedByRestore }: ScheduleResponse): Question {
+  return {
+    title: `Resume ${name}?`,
+    agree: 'Resume',
+    body: (
+      <>
+        <p>
+          Runs that were due in the last minute happen now. Older ones are{' '}
+          {missed === 'skip' ? 'skipped' : 'merged into one run'}.
+        </p>
+        {isPausedByRestore && <p>Runs that happened after the backup was made count as missed, so they may repeat.</p>}
+      </>
+    ),
+    async run() {
+      const { count } = await call<{ readonly count: number }>('POST', pathOf(['schedules', name, 'resume']))
+      return count === 0 ? `No schedule ${name} is paused.` : `The schedule ${name} is resumed.`
+    },
+  }
 }
 
 function runNow({ name, job, command }: ScheduleResponse): Question {

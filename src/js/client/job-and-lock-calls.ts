@@ -60,7 +60,12 @@ export interface JobAndLockCalls {
     name: string,
     schedule: Schedule,
     options?: CallOptions,
-  ): Promise<{ readonly name: string; readonly existed: boolean; readonly next: string | null }>
+  ): Promise<{
+    readonly name: string
+    readonly existed: boolean
+    readonly next: string | null
+    readonly isPaused?: boolean
+  }>
   /**
    * Sets each schedule under the prefix plus its name. Then it deletes all others whose names begin with the prefix,
    * and resolves with their names. It deletes none if a schedule is refused.
@@ -72,6 +77,16 @@ export interface JobAndLockCalls {
   ): Promise<{ readonly removed: readonly string[] }>
   /** Deletes a schedule. */
   unschedule(name: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
+  /**
+   * No due time runs until `resumeSchedule`, even if the schedule is set again. `count` is 0 if an operator had paused
+   * it already. Rejects with `schedule-not-found` if it does not exist.
+   */
+  pauseSchedule(name: string, options?: CallOptions): Promise<{ readonly count: number }>
+  /**
+   * Ends the pause of `pauseSchedule` or of `restore --paused`. The schedule then follows its rule for missed runs.
+   * `count` is 0 if no such schedule was paused.
+   */
+  resumeSchedule(name: string, options?: CallOptions): Promise<{ readonly count: number }>
   /** Lists the schedules, by name. */
   schedules(options?: PageOptions): AsyncIterable<ScheduleInfo>
   /**
@@ -156,6 +171,10 @@ export function createJobAndLockCalls(
       return { removed }
     },
     unschedule: (name, options) => caller.write('unschedule', `DELETE ${schedulePath(name)}`, options, retried),
+    pauseSchedule: (name, options) =>
+      caller.write('pauseSchedule', `POST ${schedulePath(name)}/pause`, options, retried),
+    resumeSchedule: (name, options) =>
+      caller.write('resumeSchedule', `POST ${schedulePath(name)}/resume`, options, retried),
     schedules: (options) => itemsOf(caller, 'schedules', 'schedules', 'GET /v1/schedules', options, paged),
     session: async (options) => await session.current(refuseUnknown('session', options, once)),
     sessions: (options) => list('sessions', options),

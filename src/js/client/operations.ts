@@ -36,8 +36,6 @@ export interface Operations {
   erasure(index: number, options?: CallOptions): Promise<Erasure>
   /** Resumes the queues and schedules that `restore --paused` has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
-  /** Resumes one schedule that `restore --paused` has paused. `count` is 0 if no such schedule was paused. */
-  resumeSchedule(name: string, options?: CallOptions): Promise<{ readonly count: number }>
   /**
    * Gives the application of this member the state of another instance, after it has saved its own to a file. Check
    * `state`: the repair may have failed. After `timeoutMs`, at most a minute, it is still `running`, and
@@ -99,8 +97,6 @@ export function createOperations(caller: Caller): Operations {
       }),
     erasure: (index, options) => caller.call('erasure', `GET /v1/erasures/${index}`, options, retried),
     resumeAll: (options) => caller.write('resumeAll', 'POST /v1/resume', options, retried),
-    resumeSchedule: (name, options) =>
-      caller.write('resumeSchedule', `POST /v1/schedules/${encodeURIComponent(name)}/resume`, options, retried),
     repair: (id, options) =>
       postOnce('repair', `/v1/members/${encodeURIComponent(id)}/repair`, options, { ...retried, from: '?from' }),
     acceptAnswers: (options) =>

@@ -71,6 +71,7 @@ import { addManyJobs } from './jobs/many-jobs.ts'
 import { addMessages } from './jobs/messages.ts'
 import { addOneJob } from './jobs/one-job.ts'
 import { addQueues } from './jobs/queues.ts'
+import { addSchedulePauses } from './jobs/schedule-pauses.ts'
 import { addScheduleRuns } from './jobs/schedule-runs.ts'
 import { addSchedules } from './jobs/schedules.ts'
 import { addKv } from './keys/kv.ts'
@@ -222,6 +223,7 @@ export const routes = [
   addSessions,
   addLocks,
   addSchedules,
+  addSchedulePauses,
   addScheduleRuns,
   addJobs,
   addJobLists,

@@ -14,7 +14,7 @@ import { hasEnded, isAwaitedResult, isPausing, type Job } from './jobs/job.ts'
 import type { JobPlace, JobTable } from './jobs/job-table.ts'
 import type { Queue } from './jobs/queue.ts'
 import { unreadLoopOf } from './jobs/unread.ts'
-import { pauseAll, resumeAfterRestore } from './restore-pause.ts'
+import { pauseAll, resumeAll } from './restore-pause.ts'
 import { queuesOf } from './schedules.ts'
 import type { Tables } from './tables.ts'
 import { type TransactionResult, transact } from './transactions.ts'
@@ -179,6 +179,10 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     }
     case 'unschedule':
       return { ok: true, existed: schedules.delete(command.name) }
+    case 'pause-schedule': {
+      const schedule = schedules.get(command.name)
+      return schedule === undefined ? 'schedule-not-found' : { ok: true, count: Number(schedules.pause(schedule)) }
+    }
     case 'due': {
       const schedule = schedules.advance(command)
       if (schedule?.job && command.dueMs !== null) {
@@ -198,7 +202,8 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
     case 'pause-all':
       return { ok: true, count: pauseAll(tables) }
     case 'resume':
-      return { ok: true, count: resumeAfterRestore(tables, command.schedule) }
+      if (command.schedule === null) return { ok: true, count: resumeAll(tables) }
+      return { ok: true, count: Number(schedules.resume(command.schedule, now)) }
     case 'note':
       return done
     default:

@@ -184,11 +184,14 @@ export function addsData(payload: Uint8Array): boolean {
 }
 
 /**
- * The name of the schedule that the command sets or deletes. Null for all other commands, most of which are not parsed.
+ * The name of the schedule that the command sets, deletes or pauses. Null for all other commands, most of which are not
+ * parsed.
  */
 export function changedSchedule(payload: Uint8Array): string | null {
   const command = asBuffer(payload).includes('schedule"') ? parseStoreCommand(payload) : null
-  return command?.op === 'schedule' || command?.op === 'unschedule' ? command.name : null
+  return command?.op === 'schedule' || command?.op === 'unschedule' || command?.op === 'pause-schedule'
+    ? command.name
+    : null
 }
 
 /**

@@ -1,6 +1,7 @@
-// `restore --paused` pauses everything that the backup holds, until a person resumes it. A queue that was paused
-// before the backup is not marked, so resuming all leaves it paused.
+// `restore --paused` pauses everything that the backup holds, until a person resumes it. A queue or schedule that
+// was paused before the backup is not marked, so resuming all leaves it paused.
 
+import { isPausedByRestore } from './schedules.ts'
 import type { Tables } from './tables.ts'
 
 /** Returns the number of queues and schedules that it has paused. */
@@ -16,11 +17,11 @@ export function pauseAll({ queues, schedules }: Tables): number {
   return activeQueues.length + activeSchedules.length
 }
 
-/** Resumes one schedule, or with null all that a restore has paused. Returns how many were paused. */
-export function resumeAfterRestore({ queues, schedules }: Tables, only: string | null): number {
-  const pausedQueues = queues.all().filter(({ isPausedByRestore }) => isPausedByRestore && only === null)
-  const pausedSchedules = schedules.all().filter(({ name, isPaused }) => isPaused && name === (only ?? name))
+/** Resumes all that a restore has paused. Returns the number of queues and schedules. */
+export function resumeAll({ queues, schedules, now }: Tables): number {
+  const pausedQueues = queues.all().filter((queue) => queue.isPausedByRestore)
+  const pausedSchedules = schedules.all().filter(isPausedByRestore)
   for (const { name } of pausedQueues) queues.change(name).configure({ paused: false })
-  for (const { isPaused: _, ...schedule } of pausedSchedules) schedules.put(schedule)
+  for (const { name } of pausedSchedules) schedules.resume(name, now)
   return pausedQueues.length + pausedSchedules.length
 }

@@ -19,8 +19,12 @@ export const ScheduleHead = object({
   throughMs: unixMs,
   /** The due time that ran last. */
   lastMs: orNull(unixMs),
-  /** See restore-pause.ts. Setting the schedule again does not resume it. */
+  /** The leader leaves its due times alone. Setting the schedule again does not resume it. */
   isPaused: optional(oneOf(true)),
+  /** Only with `isPaused`. Any other pause is that of a restore (restore-pause.ts). */
+  isPausedByOperator: optional(oneOf(true)),
+  /** When an operator's pause last ended. The status does not report earlier due times as late or skipped. */
+  resumedMs: optional(unixMs),
 })
 export type Schedule = ValueOf<typeof ScheduleHead> & { readonly json: string }
 
@@ -39,7 +43,7 @@ export class Schedules {
   readonly #byName = new Map<string, Schedule>()
   readonly memory = new Size()
   #changeCount = 0
-  readonly #paused = new Set<string>()
+  readonly #pausedByRestore = new Set<string>()
   readonly #queueNames: QueueNames
 
   constructor(queueNames: QueueNames) {
@@ -50,8 +54,8 @@ export class Schedules {
     return this.#byName.size
   }
 
-  get pausedCount(): number {
-    return this.#paused.size
+  get pausedByRestoreCount(): number {
+    return this.#pausedByRestore.size
   }
 
   /** How much the memory would grow if this schedule was set. */
@@ -89,8 +93,28 @@ export class Schedules {
     const ranMs = version >= since.pastScheduleTimes ? (old?.lastMs ?? 0) : 0
     const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, ranMs) : now.timestampMs
     const { startMs, throughMs } = isSame ? old : { startMs: now.timestampMs, throughMs: fromMs }
-    const pause = old?.isPaused && { isPaused: old.isPaused }
+    const pause = {
+      ...(old?.isPaused && { isPaused: old.isPaused }),
+      ...(old?.isPausedByOperator && { isPausedByOperator: old.isPausedByOperator }),
+      ...(old?.resumedMs !== undefined && { resumedMs: old.resumedMs }),
+    }
     this.put({ name, timing, missed, job, startMs, throughMs, lastMs: old?.lastMs ?? null, json, ...pause })
+  }
+
+  /** An operator's pause takes the place of a restore's. Returns false if an operator has paused it already. */
+  pause(schedule: Schedule): boolean {
+    if (schedule.isPausedByOperator) return false
+    this.put({ ...schedule, isPaused: true, isPausedByOperator: true })
+    return true
+  }
+
+  /** Ends a pause of either kind. Returns whether the schedule was paused. */
+  resume(name: string, now: Now): boolean {
+    const paused = this.get(name)
+    if (!paused?.isPaused) return false
+    const { isPaused: _, isPausedByOperator, ...schedule } = paused
+    this.put(isPausedByOperator ? { ...schedule, resumedMs: now.timestampMs } : schedule)
+    return true
   }
 
   /** Returns the schedule. Undefined when it does not exist, or when the due time is dealt with already. */
@@ -105,15 +129,15 @@ export class Schedules {
     this.#count(this.get(schedule.name), -1)
     this.#count(schedule, 1)
     this.#byName.set(schedule.name, schedule)
-    if (schedule.isPaused) this.#paused.add(schedule.name)
-    else this.#paused.delete(schedule.name)
+    if (isPausedByRestore(schedule)) this.#pausedByRestore.add(schedule.name)
+    else this.#pausedByRestore.delete(schedule.name)
     this.#changeCount++
   }
 
   delete(name: string): boolean {
     this.#count(this.get(name), -1)
     this.#changeCount++
-    this.#paused.delete(name)
+    this.#pausedByRestore.delete(name)
     return this.#byName.delete(name)
   }
 
@@ -121,6 +145,10 @@ export class Schedules {
     count(this.memory, schedule, sign)
     for (const name of queuesOf(schedule?.job)) this.#queueNames.count(name, sign)
   }
+}
+
+export function isPausedByRestore({ isPaused, isPausedByOperator }: Schedule): boolean {
+  return isPaused === true && isPausedByOperator !== true
 }
 
 /** The queues to which the job of a schedule may lead. */

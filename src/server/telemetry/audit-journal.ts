@@ -17,6 +17,7 @@ export const actions = {
   'set-schedule': 'Set the schedule',
   'delete-schedule': 'Delete the schedule',
   'run-schedule': 'Run the schedule',
+  'pause-schedule': 'Pause the schedule',
   'resume-schedule': 'Resume the schedule',
   'resume-all': 'Resume all that a restore has paused',
   'delete-prefix': 'Delete the keys that begin with',

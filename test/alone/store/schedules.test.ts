@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../src/common/cluster-version.ts'
 import { dueKey } from '../../../src/server/store/schedules.ts'
 import { DrivenStore, hourMs, newest } from '../../tools/store/driven-store.ts'
 
@@ -76,4 +77,36 @@ test('a time that has run does not run again after the schedule was moved and se
   setTo(due.dueMs)
   kit.run(due)
   assert.deepEqual(kit.ids('waiting'), [])
+})
+
+const pause = { op: 'pause-schedule', name: 'n' } as const
+
+for (const [order, commands] of [
+  ['before', [pause, { op: 'pause-all' }]],
+  ['after', [{ op: 'pause-all' }, pause]],
+] as const) {
+  test(`an operator's pause ${order} that of a restore outlasts resuming all, and a new timing`, () => {
+    const kit = newest()
+    const { schedules } = kit.store
+    for (const command of [schedule, { ...schedule, name: 'other' }, ...commands]) kit.run(command)
+    kit.run({ ...schedule, timing: { kind: 'every', everyMs: 2000 } })
+    assert.equal(schedules.pausedByRestoreCount, 1)
+    assert.deepEqual(kit.run({ op: 'resume', schedule: null }), { ok: true, count: 1 })
+    assert.deepEqual([schedules.get('n')?.isPaused, schedules.get('other')?.isPaused], [true, undefined])
+    assert.deepEqual(kit.run({ op: 'resume', schedule: 'n' }), { ok: true, count: 1 })
+    assert.equal(schedules.get('n')?.isPaused, undefined)
+  })
+}
+
+test('a pause ends with the deletion of its schedule', () => {
+  const kit = newest()
+  for (const command of [schedule, pause, { op: 'unschedule', name: 'n' } as const, schedule]) kit.run(command)
+  assert.equal(kit.store.schedules.get('n')?.isPaused, undefined)
+})
+
+test('a pause changes nothing while a member may not know it', () => {
+  const kit = new DrivenStore()
+  for (const command of [{ op: 'version', version: since.pausedSchedules - 1 } as const, schedule, pause])
+    kit.run(command)
+  assert.equal(kit.store.schedules.get('n')?.isPaused, undefined)
 })

@@ -6,7 +6,7 @@ import type { TableCommand } from '../../../src/server/store/commands/table-comm
 import type { Member } from '../member.ts'
 import { exceededLimit } from '../model/jobs/adding.ts'
 import { reports } from '../problems.ts'
-import { type Profile, sessionFaultKinds, workflowSeedStep } from '../profile.ts'
+import { type Profile, pausesSchedules, sessionFaultKinds, workflowSeedStep } from '../profile.ts'
 import { epochMs } from '../world/clock.ts'
 import type { Network } from '../world/network.ts'
 import { Applications } from './applications.ts'
@@ -15,6 +15,7 @@ import { SessionFaults } from './faults.ts'
 import { JobProducer } from './job-producer.ts'
 import { produceLines } from './line-producer.ts'
 import { Producer } from './producer.ts'
+import { pauseSchedules } from './schedule-pauses.ts'
 import { lastSignalsOf, Signaller } from './signaller.ts'
 import { lockNames, queueNames, type Stage, storeCommand } from './stage.ts'
 import { deletionOfUnreadJobs, WorkflowProducer } from './workflow-producer.ts'
@@ -50,6 +51,7 @@ export class Coordination {
     if (this.#stage.hasTakers) void produceLines(this.#stage)
     void new Signaller(this.#stage).run()
     if (seed % workflowSeedStep === 0) void new WorkflowProducer(this.#stage).run()
+    if (pausesSchedules(seed)) void pauseSchedules(this.#stage)
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
     const { world } = this.#stage
     if (faults.has('mixed-versions'))
@@ -88,8 +90,9 @@ export class Coordination {
     this.#await('every due time runs', boundMs, () => {
       const hasRoom = (queue: string) =>
         model.hasRoom(1) && exceededLimit(model.queue(queue), { jobs: 1, bytes: 1 }) === null
-      for (const { name, nextMs, job } of model.schedules.all.values())
+      for (const { name, nextMs, job, isPaused } of model.schedules.all.values())
         if (nextMs > timestampMs || (job !== null && !hasRoom(job.queue))) send({ op: 'unschedule', name })
+        else if (isPaused) send({ op: 'resume', schedule: name })
       return [...model.schedules.all.values()]
     })
     const openJobs = () => queueNames.flatMap((queue) => model.queue(queue).open)

@@ -28,6 +28,7 @@ export const sessionSituations = [
   'due job',
   'due times missed',
   'schedule deleted',
+  'due time waited for a resume',
   'job done',
   'job failed',
   'job released',

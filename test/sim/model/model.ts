@@ -243,6 +243,12 @@ export class Model {
       case 'unschedule':
         if (this.schedules.all.has(command.name)) this.findings.reached('schedule deleted')
         return existed(this.schedules.all.delete(command.name))
+      case 'pause-schedule':
+        if (!this.schedules.all.has(command.name)) return refused('schedule-not-found')
+        return { ok: true, count: this.schedules.setPaused(command.name, true) }
+      // No history with this model has a paused restore, so resuming all changes nothing.
+      case 'resume':
+        return { ok: true, count: command.schedule === null ? 0 : this.schedules.setPaused(command.schedule, false) }
       case 'due': {
         const { job, json = '' } = this.schedules.due(command, null) ?? {}
         const id = `${command.name}@${command.dueMs}`

@@ -12,6 +12,7 @@ interface Schedule extends Definition {
   nextMs: number
   /** The due time that ran last, under any timing. 0 if none did. */
   ranMs: number
+  isPaused: boolean
 }
 
 const maxLateMs = 60_000
@@ -49,8 +50,17 @@ export class ModelSchedules {
     const isPast = this.#rules.isFair && timing.kind === 'at' && firstMs <= ranMs
     if (isPast && !isSame) this.#findings.reached('one-time schedule set to a time that has run')
     const nextMs = isPast ? Number.POSITIVE_INFINITY : firstMs
-    this.all.set(name, { ...definition, nextMs: isSame ? old.nextMs : nextMs, ranMs })
+    this.all.set(name, { ...definition, nextMs: isSame ? old.nextMs : nextMs, ranMs, isPaused: old?.isPaused ?? false })
     return old !== undefined
+  }
+
+  /** Returns how many schedules it has changed. */
+  setPaused(name: string, isPaused: boolean): number {
+    const schedule = this.all.get(name)
+    if (schedule === undefined || schedule.isPaused === isPaused) return 0
+    if (!isPaused && schedule.nextMs < this.#now.timestampMs) this.#findings.reached('due time waited for a resume')
+    schedule.isPaused = isPaused
+    return 1
   }
 
   /** `command` is the text of a due command, and otherwise null. */
@@ -61,6 +71,7 @@ export class ModelSchedules {
       this.#findings.violated('a deleted schedule never runs', `${name} runs for ${dueMs}`)
       return undefined
     }
+    if (schedule.isPaused) this.#findings.violated('a paused schedule never runs', `${name} runs for ${dueMs}`)
     const problem = this.#problemOf(schedule, due, command)
     if (problem !== null) this.#findings.violated('each due time runs once', `${JSON.stringify(due)} ${problem}`)
     if (throughMs !== dueMs) this.#findings.reached('due times missed')

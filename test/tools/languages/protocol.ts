@@ -41,6 +41,8 @@
 //   revokeLock    name
 //   schedule      name [cron timezone every at job command]  → {existed next}; job: {queue data}
 //   unschedule    name
+//   pauseSchedule name                           → whether that changed anything
+//   resumeSchedule name                          → the same
 //   schedules                                    → [{name}]
 //   setKey        key value [ttl session ifMatch ifNoneMatch]  → {modifiedIndex}; the flags are true or missing
 //   getKey        key                            → {value modifiedIndex} or null

@@ -50,6 +50,12 @@ const laterSettings: readonly SomeQueueSettings[] = [
   { onUnread: { queue: 'q' } },
 ]
 
+/** Release 0.8 does not know these. */
+const newestOps: Readonly<Record<string, number>> = {
+  'backup-copied': since.backupCopies,
+  'pause-schedule': since.pausedSchedules,
+}
+
 export function randomCommand(random: Random, store: StoreView): TableCommand {
   const session = sessionOf(random, store)
   const [queue, name, id] = [random.pick(queues), random.pick(queues), random.pick(names)]
@@ -108,6 +114,7 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
       json: random.pick(texts),
     },
     unschedule: { name },
+    'pause-schedule': { name },
     due: { name, dueMs: random.pick([dueMs, dueMs, null]), throughMs: dueMs },
     backup: {
       member,
@@ -123,7 +130,7 @@ export function randomCommand(random: Random, store: StoreView): TableCommand {
     note: { isAction: random.chance(0.5) },
   }
   if (random.chance(0.4)) return transactions()
-  const ops = Object.keys(fields).filter((op) => op !== 'backup-copied' || store.version >= since.backupCopies)
+  const ops = Object.keys(fields).filter((op) => store.version >= (newestOps[op] ?? 0))
   const op = random.pick(random.chance(0.4) ? ['open-session', 'work', 'lock', 'sweep'] : ops)
   return { op, ...fields[op as keyof typeof fields] } as TableCommand
 }

@@ -225,6 +225,19 @@ class AsyncSidecar:
         """Returns whether the schedule existed."""
         return await self._cores().caller.delete(f"/v1/schedules/{segment(name)}", timeout)
 
+    async def pause_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
+        """No due time runs until `resume_schedule`, even if the schedule is set again.
+
+        Returns False if an operator had paused it already. Raises `schedule-not-found` if it does not exist.
+        """
+        request = Request("POST", f"/v1/schedules/{segment(name)}/pause")
+        return bool((await self._cores().caller.write(request, timeout))["count"])
+
+    async def resume_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
+        """Returns whether such a schedule was paused. The schedule then follows its rule for missed runs."""
+        request = Request("POST", f"/v1/schedules/{segment(name)}/resume")
+        return bool((await self._cores().caller.write(request, timeout))["count"])
+
     async def schedules(
         self, *, page_size: int | None = None, timeout: Duration = TIMEOUT
     ) -> AsyncGenerator[Answer, None]:

@@ -164,6 +164,8 @@ class Sidecar:
     schedule = blocking(AsyncSidecar.schedule)
     set_schedules = blocking(AsyncSidecar.set_schedules)
     unschedule = blocking(AsyncSidecar.unschedule)
+    pause_schedule = blocking(AsyncSidecar.pause_schedule)
+    resume_schedule = blocking(AsyncSidecar.resume_schedule)
     schedules = iterating(AsyncSidecar.schedules)
     propose = blocking(AsyncSidecar.propose)
     propose_batch = blocking(AsyncSidecar.propose_batch)

@@ -5,7 +5,7 @@ import { type Static, Type } from 'typebox'
 import type { BackupReport } from '../../store/commands/backup-commands.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { readParameters, refuseBody } from '../bodies/body.ts'
-import { Duration, durationOf, plainNameOf } from '../http/fields.ts'
+import { Duration, durationOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
@@ -60,7 +60,7 @@ export const DataDiskResponse = Type.Object(
 )
 export type DataDiskResponse = Static<typeof DataDiskResponse>
 
-const Resumed = Type.Object(
+export const Resumed = Type.Object(
   { count: Type.Integer({ description: 'Queues and schedules that were paused' }) },
   { $id: 'Resumed' },
 )
@@ -109,47 +109,24 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
     () => context.dataDisk(),
   )
 
-  const resuming = {
-    role: 'application',
-    query: WaitQuery,
-    headers: proposalHeaders,
-    problems: changeProblems,
-  } as const
-
   route(
     'POST /v1/resume',
     {
-      ...resuming,
       id: 'resumeAll',
+      role: 'application',
       tag: 'jobs',
       summary: 'Resume all queues and schedules that `restore --paused` has paused',
-      description: 'Queues that were paused in the backup stay paused.',
+      description:
+        'Queues that were paused in the backup stay paused, and so do schedules that an operator has paused.',
+      query: WaitQuery,
+      headers: proposalHeaders,
       answers: { 200: json('They run again', Resumed) },
+      problems: changeProblems,
     },
     (request) => {
       refuseBody(request.headers)
       return recordChange(context, request, ['resume-all'], () =>
         changeStore(context, request, { op: 'resume', schedule: null }),
-      )
-    },
-  )
-
-  route(
-    'POST /v1/schedules/:name/resume',
-    {
-      ...resuming,
-      id: 'resumeSchedule',
-      tag: 'schedules',
-      summary: 'Resume a schedule that `restore --paused` has paused',
-      description: 'Its rule for missed due times applies to those of the pause.',
-      params: { name: 'Name of the schedule' },
-      answers: { 200: json('The count is 0 if no such schedule was paused', Resumed) },
-    },
-    (request) => {
-      refuseBody(request.headers)
-      const schedule = plainNameOf('name', request.params.name)
-      return recordChange(context, request, ['resume-schedule', schedule], () =>
-        changeStore(context, request, { op: 'resume', schedule }),
       )
     },
   )

@@ -48,6 +48,7 @@ export const codes = {
   'job-ended': [409, 'The job is done or cancelled, so only its meta can change'],
   'job-finished': [409, 'This attempt of the job is finished already, so the transaction changed nothing'],
   'job-not-failed': [409, 'Only a failed job can be retried'],
+  'schedule-not-found': [404, 'No schedule has this name'],
   'job-not-found': [404, 'The queue has no job with this id'],
   'job-not-waiting': [409, 'Only a waiting or delayed job can get another due time'],
   'job-passed-on': [409, 'This attempt of the job is no longer running'],

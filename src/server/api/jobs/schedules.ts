@@ -9,7 +9,7 @@ import { nextDueMs, timingProblem } from '../../node/services/schedules/calendar
 import { ambiguityOf, hasShortStep } from '../../node/services/schedules/cron-dialects.ts'
 import { copyTarget, versionOfAdd } from '../../store/commands/add-fields.ts'
 import type { Timing } from '../../store/commands/schedule-commands.ts'
-import type { Schedule } from '../../store/schedules.ts'
+import { isPausedByRestore, type Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
 import { answerJson } from '../http/answer.ts'
@@ -76,7 +76,8 @@ export const ScheduleResponse = Type.Object(
     name: Type.String(),
     ...ScheduleRequest.properties,
     last: nullable(Type.String(), 'The due time that ran last'),
-    next: nullable(Type.String(), 'The next due time; null when there is none'),
+    next: nullable(Type.String(), 'The next due time; null when there is none. During a pause, it may have passed'),
+    isPaused: Type.Optional(Type.Boolean({ description: 'Present while an operator or a restore has paused it' })),
     isPausedByRestore: Type.Optional(Type.Boolean({ description: 'Present until it is resumed' })),
     inWords: Type.Optional(Type.String({ description: 'In a list with `words=true`: the timing in English' })),
   },
@@ -99,7 +100,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       tag: 'schedules',
       summary: 'Set a schedule',
       description:
-        'Give one of `cron`, `every` and `at`, and one of `command` and `job`. With the same timing as before, the due times stay, so every instance can set its schedules at each start.',
+        'Give one of `cron`, `every` and `at`, and one of `command` and `job`. With the same timing as before, the due times stay, so every instance can set its schedules at each start. A paused schedule stays paused.',
       query: WaitQuery,
       params,
       headers: proposalHeaders,
@@ -107,7 +108,12 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       answers: {
         200: json(
           'The schedule is set',
-          Type.Object({ name: Type.String(), ...Existed.properties, next: ScheduleResponse.properties.next }),
+          Type.Object({
+            name: Type.String(),
+            ...Existed.properties,
+            next: ScheduleResponse.properties.next,
+            isPaused: ScheduleResponse.properties.isPaused,
+          }),
         ),
       },
       problems: [...changeProblems, 'store-full', 'too-many-schedules', 'too-many-queues'],
@@ -127,7 +133,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
         changeStore(context, request, { op: 'schedule', name, timing, missed, ...target }),
       )
       const schedule = context.node.store.schedules.get(name)
-      return { name, existed, next: schedule === undefined ? null : nextOf(schedule) }
+      return { name, existed, next: schedule === undefined ? null : nextOf(schedule), isPaused: schedule?.isPaused }
     },
   )
 
@@ -267,7 +273,8 @@ function scheduleJson(schedule: Schedule, inWords?: string): string {
     missed,
     last: lastMs === null ? null : timeText(lastMs),
     next: nextOf(schedule),
-    isPausedByRestore: schedule.isPaused,
+    isPaused: schedule.isPaused,
+    isPausedByRestore: isPausedByRestore(schedule) || undefined,
     inWords,
   })
   const shown = job && { ...job, settings: undefined, ...(job.settings && showOwnSettings(job.settings)) }

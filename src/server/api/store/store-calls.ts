@@ -336,6 +336,7 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
   'too-many-schedules': `the cluster has ${limits.schedules} schedules: delete some, or add jobs with \`at\``,
   'lock-held': 'the lock is held',
   'key-not-found': 'the key to extend does not exist: it may have expired, so set it again',
+  'schedule-not-found': 'no schedule has this name',
   'job-not-found': 'the queue has no job with this id',
   'job-not-failed':
     'the job has not failed, and only failed jobs can be tried again. An update also retries a done job whose data is kept or given',

@@ -242,7 +242,7 @@ export class Status implements Duty {
       backups: brokenParts.run('status.backups', () => describeBackups(this.#core, unixMs)) ?? unknownBackups,
       pausedByRestore: {
         queues: queues.all().filter(({ isPausedByRestore }) => isPausedByRestore).length,
-        schedules: schedules.pausedCount,
+        schedules: schedules.pausedByRestoreCount,
       },
       queues: brokenParts.run('status.queues', () => describeQueues(queues.all(), sessions, circumstances)) ?? [],
     }

@@ -25,5 +25,6 @@ export const BackupCommand = either(
   object({ op: oneOf('backup-copied'), member: name }),
   /** See restore-pause.ts. */
   object({ op: oneOf('pause-all') }),
+  /** Ends any pause of one schedule, or with null all pauses of a restore. */
   object({ op: oneOf('resume'), schedule: orNull(isPlainName) }),
 )

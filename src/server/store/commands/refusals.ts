@@ -10,6 +10,7 @@ export type RefusalCode =
   | 'too-many-schedules'
   | 'lock-held'
   | 'key-not-found'
+  | 'schedule-not-found'
   | 'job-not-found'
   | 'job-not-failed'
   | 'job-not-waiting'

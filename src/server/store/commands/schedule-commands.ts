@@ -24,6 +24,8 @@ export const ScheduleCommand = either(
   /** `json` is the command, or the data of the job. */
   object({ op: oneOf('schedule'), ...scheduleFields, json: jsonText }),
   object({ op: oneOf('unschedule'), name: isPlainName }),
+  /** The pause lasts until a `resume` names the schedule. */
+  object({ op: oneOf('pause-schedule'), name: isPlainName }),
   /** Adds the job of a schedule, unless `dueMs` is null. All due times through `throughMs` are dealt with. */
   object({ op: oneOf('due'), name: isPlainName, dueMs: orNull(unixMs), throughMs: unixMs }),
 )

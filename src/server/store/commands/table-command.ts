@@ -42,6 +42,7 @@ const laterOps: Partial<Record<TableCommand['op'], number>> = {
   'backup-copied': since.backupCopies,
   'pause-all': since.pausedRestores,
   resume: since.pausedRestores,
+  'pause-schedule': since.pausedSchedules,
   note: since.audit,
 }
 

@@ -102,3 +102,30 @@ test('a step that begins at a number is accepted only when every leader can read
   }
   await old.ok('PUT /v1/schedules/s', { cron: '*/15 8-18/2 * * MON-FRI/2', command: 1 })
 })
+
+test('a paused schedule runs only by hand, raises no problem, and the record shows each change once', async (t) => {
+  const { ok, refuses, pass, kit } = await startStoreApi(t)
+  const problems = () => findProblems(kit.node.status(), settings).filter(({ name }) => /schedule|paused/.test(name))
+  await refuses(/^404 schedule-not-found/, 'POST /v1/schedules/a/pause')
+  await ok('PUT /v1/schedules/a', { every: '1s', job: { queue: 'q' } })
+  for (const count of [1, 0]) assert.deepEqual(await ok('POST /v1/schedules/a/pause'), { count })
+  assert.deepEqual(await ok('POST /v1/resume'), { count: 0 })
+  await ok('POST /v1/schedules/a/run')
+  await pass(2500)
+  const { isPaused, isPausedByRestore, last } = await ok('GET /v1/schedules/a')
+  assert.deepEqual([isPaused, isPausedByRestore, last, problems()], [true, undefined, null, []])
+  for (const count of [1, 0]) assert.deepEqual(await ok('POST /v1/schedules/a/resume'), { count })
+  await pass(100)
+  assert.equal((await ok('GET /v1/queues/q')).waiting, 3)
+  assert.deepEqual(
+    (await ok('GET /v1/audit')).actions.map(({ action }: { action: string }) => action),
+    ['set-schedule', 'pause-schedule', 'run-schedule', 'resume-schedule'],
+  )
+})
+
+test('a pause is refused until every member knows it, and a resume is not', async (t) => {
+  const { ok, refuses } = await startStoreApi(t, { version: since.pausedSchedules - 1 })
+  await ok('PUT /v1/schedules/a', { every: '1h', command: 1 })
+  await refuses(/^503 upgrade-pending: .*cluster version 13/, 'POST /v1/schedules/a/pause')
+  assert.deepEqual(await ok('POST /v1/schedules/a/resume'), { count: 0 })
+})

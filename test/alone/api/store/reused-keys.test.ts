@@ -29,6 +29,7 @@ function requestsOf(session: string): readonly ((name: string) => Request)[] {
     (name) => [`PUT /v1/queues/${name}`, { paused: true }],
     (name) => [`DELETE /v1/queues/${name}`],
     (name) => [`PUT /v1/schedules/${name}`, { every: '1h', job: { queue: 'q' } }],
+    (name) => [`POST /v1/schedules/${name}/pause`],
     (name) => [`POST /v1/schedules/${name}/resume`],
     (name) => [`DELETE /v1/schedules/${name}`],
     (name) => [`POST /v1/locks/${name}?session=${session}`],

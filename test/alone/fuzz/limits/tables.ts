@@ -44,6 +44,8 @@ export async function fillSchedules(trial: Trial): Promise<void> {
   const set = (name: string) => ({ to: `PUT /v1/schedules/${name}`, body: { every: '1d', job: { queue: 'q' } } })
   await addLastRow(trial, set)
   await trial.send(set('s0'), 'accepted')
+  for (const action of ['pause', 'resume', 'pause'])
+    await trial.send({ to: `POST /v1/schedules/s0/${action}` }, 'accepted')
 }
 
 export async function fillSessions(trial: Trial): Promise<void> {

@@ -334,6 +334,7 @@ const coverage: Readonly<Record<StoreCommand['op'] | TransactionChange['op'], Co
   unlock: { keepsNothing: (lock) => ({ op: 'unlock', lock, session, claim: lock }) },
   revoke: { keepsNothing: (lock) => ({ op: 'revoke', lock }) },
   unschedule: { keepsNothing: (name) => ({ op: 'unschedule', name }) },
+  'pause-schedule': { keepsNothing: (name) => ({ op: 'pause-schedule', name }) },
   resume: { keepsNothing: (schedule) => ({ op: 'resume', schedule }) },
   'pause-all': { keepsNothing: () => ({ op: 'pause-all' }) },
   sweep: { keepsNothing: () => ({ op: 'sweep' }) },

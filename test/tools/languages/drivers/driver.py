@@ -298,6 +298,12 @@ class Calls:
     def unschedule(self, _, name):
         return raft.unschedule(name)
 
+    def pause_schedule(self, _, name):
+        return raft.pause_schedule(name)
+
+    def resume_schedule(self, _, name):
+        return raft.resume_schedule(name)
+
     def schedules(self, _):
         return listed(raft.schedules())
 

@@ -150,6 +150,8 @@ const calls: Calls = {
   revokeLock: ({ name }) => raft.revokeLock(name),
   schedule: ({ name, ...schedule }) => raft.schedule(name, defined(schedule)),
   unschedule: ({ name }) => raft.unschedule(name),
+  pauseSchedule: async ({ name }) => (await raft.pauseSchedule(name)).count > 0,
+  resumeSchedule: async ({ name }) => (await raft.resumeSchedule(name)).count > 0,
   schedules: () => all(raft.schedules()),
   setKey: ({ key, value, ifNoneMatch, ...options }) =>
     raft.kv.set(key, value, defined({ ...options, ifNoneMatch: ifNoneMatch && '*' })),

@@ -105,6 +105,19 @@ export const store: Scenarios = {
     )
   },
 
+  async 'a schedule stays paused when it is set again, until it is resumed'(s) {
+    const { name } = s
+    const schedule = { name, cron: '0 3 1 1 *', command: 0 }
+    const listed = async () => (await s.call<Fields[]>('schedules')).find((one) => one.name === name)
+    await assert.rejects(s.call('pauseSchedule', { name }), { code: 'schedule-not-found' })
+    await s.call('schedule', schedule)
+    for (const hasChanged of [true, false]) assert.equal(await s.call('pauseSchedule', { name }), hasChanged)
+    assertHas(await s.call('schedule', schedule), { isPaused: true })
+    assert.equal((await listed())?.isPaused, true)
+    for (const hasChanged of [true, false]) assert.equal(await s.call('resumeSchedule', { name }), hasChanged)
+    assert.equal((await listed())?.isPaused, undefined)
+  },
+
   async 'a schedule adds its job again and again'(s) {
     await s.call('schedule', { name: s.name, every: 1000, job: { queue: s.name, data: 'tick' } })
     const worker = s.work({ slots: 2 })

@@ -39,7 +39,9 @@ export class ScheduleWatch {
     if (schedules.size === 0) return
     for (const entry of entries) {
       const due = dueIn(entry)
-      if (due !== null && due.dueMs !== due.throughMs) this.#skippedMs.set(due.name, entry.timestampMs)
+      if (due === null || due.dueMs === due.throughMs) continue
+      // The operator has chosen to miss the due times of a pause.
+      if (due.throughMs > (schedules.get(due.name)?.resumedMs ?? 0)) this.#skippedMs.set(due.name, entry.timestampMs)
     }
   }
 
@@ -56,11 +58,11 @@ export class ScheduleWatch {
     let latest: Omit<NonNullable<Findings['overdue']>, 'count'> = { name: '', lateMs: 0 }
     const looks = { left: maxLooks }
     this.#rounds.pass(all, looks, (schedule, dueMs = unixMs) => {
-      const { name, timing, startMs, job } = schedule
+      const { name, timing, startMs, resumedMs = 0, job } = schedule
       if (!this.#ambiguous.has(timing)) this.#ambiguous.set(timing, ambiguityOf(timing))
       if (dueMs === Number.POSITIVE_INFINITY) this.#explainEnd(schedule, looks)
-      // A schedule for a time in the past is late only from its start.
-      const lateMs = Math.round(unixMs - Math.max(dueMs, startMs))
+      // A schedule for a time in the past is late only from its start, and a resumed one from the end of its pause.
+      const lateMs = Math.round(unixMs - Math.max(dueMs, startMs, resumedMs))
       if (lateMs <= maxLateMs || schedule.isPaused) return
       count++
       if (lateMs > latest.lateMs) latest = { name, lateMs, ...(job && { queue: job.queue }) }
@@ -83,7 +85,9 @@ export class ScheduleWatch {
     let latest: { readonly name: string; readonly agoMs: number } | null = null
     for (const [name, skippedMs] of this.#skippedMs) {
       const agoMs = Math.max(Math.round(unixMs - skippedMs), 0)
-      if (agoMs >= skippedReportMs || schedules.get(name) === undefined) this.#skippedMs.delete(name)
+      const schedule = schedules.get(name)
+      if (agoMs >= skippedReportMs || schedule === undefined || schedule.isPausedByOperator)
+        this.#skippedMs.delete(name)
       else if (latest === null || agoMs < latest.agoMs) latest = { name, agoMs }
     }
     return latest && { count: this.#skippedMs.size, ...latest }

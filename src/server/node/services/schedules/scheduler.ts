@@ -129,8 +129,8 @@ export class Scheduler implements Duty {
   }
 
   /**
-   * Schedules that entries in progress change. They wait, or a command could follow the deletion of its schedule. Null
-   * when this is unknown.
+   * Schedules that entries in progress change. They wait, or a command could follow the deletion or the pause of its
+   * schedule. Null when this is unknown.
    */
   #changingNames(): ReadonlySet<string | null> | null {
     const { store, raft } = this.#core

@@ -47,7 +47,14 @@ async function leaderWith(definitions: readonly Definition[], version = spokenVe
   }
 
   const countRun = () => kit.node.store.schedules.all().filter(({ lastMs }) => lastMs !== null).length
-  return { kit, at, problems, countRun }
+  const run = (command: TableCommand) =>
+    kit.finish(
+      kit.node.propose(
+        { kind: 'store', payload: encodeStoreCommand(command), key: null, traceparent: null },
+        timeoutMs,
+      ),
+    )
+  return { kit, at, run, problems, countRun }
 }
 
 test('10,000 schedules with the same expression run within 30 ticks of their due time', async () => {
@@ -110,4 +117,39 @@ test('a single late due time that has run is not reported as skipped', async () 
   const { at, problems, countRun } = await leaderWith([{ timing: cron('5 0 * * *'), missed: 'run-once', job }])
   await at(10 * minuteMs)
   assert.deepEqual([countRun(), problems()], [1, ''])
+})
+
+for (const missed of ['run-once', 'skip'] as const) {
+  for (const target of [job, null]) {
+    test(`a paused schedule of ${target ? 'jobs' : 'commands'} follows ${missed} after its resume, without a warning`, async () => {
+      const definition = { timing: cron('5,6,20,21 0 * * *'), missed, job: target }
+      const { at, run, problems, countRun } = await leaderWith([definition])
+      await run({ op: 'pause-schedule', name: 's0' })
+      await at(10 * minuteMs)
+      assert.deepEqual([countRun(), problems()], [0, ''])
+      await run({ op: 'resume', schedule: 's0' })
+      await at(10 * minuteMs)
+      assert.deepEqual([countRun(), problems()], [missed === 'skip' ? 0 : 1, ''])
+      await at(30 * minuteMs)
+      assert.match(problems(), /^schedule-skipped/)
+      await run({ op: 'pause-schedule', name: 's0' })
+      await at(30 * minuteMs)
+      assert.equal(problems(), '')
+    })
+  }
+}
+
+test('a resumed schedule that has no room is late from its resume, also if it is set again', async () => {
+  const definition = { timing: cron('5 0 * * *'), missed: 'run-once', job } as const
+  const { at, run, problems } = await leaderWith([definition])
+  await run({ op: 'configure', queue: 'q', settings: { maxWaiting: 1 } })
+  await run({ op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', json: '1' }] }] })
+  await run({ op: 'pause-schedule', name: 's0' })
+  await at(10 * minuteMs)
+  await run({ op: 'resume', schedule: 's0' })
+  await run({ op: 'schedule', name: 's0', ...definition, json: '2' })
+  await at(10.5 * minuteMs)
+  assert.equal(problems(), '')
+  await at(12 * minuteMs)
+  assert.match(problems(), /^schedule-overdue/)
 })

@@ -62,6 +62,16 @@ test('no command follows the deletion of its schedule, while other schedules run
   assert.deepEqual(await runsAt(kit, 20), [7])
 })
 
+test('no command follows a pause that is not committed yet, and it runs after the resume', async () => {
+  const kit = await upgradedLeader()
+  await commit(kit, schedule)
+  propose(kit, { op: 'pause-schedule', name: 'n' })
+  await runsAt(kit, 20, [])
+  assert.deepEqual(await runsAt(kit, 20), [])
+  await commit(kit, { op: 'resume', schedule: 'n' })
+  assert.deepEqual(await runsAt(kit, 21), [20])
+})
+
 test('a new leader continues where the log is, after its first entry is committed', async () => {
   const kit = await upgradedFollower()
   await replicate(kit, schedule, { op: 'due', name: 'n', dueMs: null, throughMs: startMs + 20_000 })

@@ -103,6 +103,19 @@ it('a schedule is listed, adds its jobs, and can be deleted', async () => {
   assert.equal((await run('unschedule', 'often')).exitCode, 4)
 })
 
+it('a schedule is paused and resumed', async () => {
+  const set = () => ok('schedule', 'yearly', '--cron', '0 3 1 1 *', '--propose', '1')
+  for (const flag of ['--pause', '--resume']) assert.equal((await run('schedule', 'yearly', flag)).exitCode, 4)
+  await set()
+  assert.match(await ok('schedule', 'yearly', '--pause'), /^Paused/)
+  assert.match(await set(), /it stays paused/)
+  assert.match(await ok('schedules'), /\nyearly .* paused /)
+  assert.match(await ok('schedule', 'yearly', '--resume'), /^Resumed/)
+  assert.match(await ok('schedule', 'yearly', '--resume'), /was not paused/)
+  await ok('schedule', 'yearly', '--pause')
+  assert.match(await ok('resume', '--schedule', 'yearly'), /^Resumed/)
+})
+
 it('`transaction` exits with 7 when a condition does not hold, and `set --ttl` lets a key expire', async () => {
   const transaction = '{"if":[{"key":"a","modifiedIndex":0}],"then":[{"set":"a","value":1.10}]}'
   assert.equal((await runWith(`\uFEFF${transaction}\r\n`, 'transaction', '-')).exitCode, 0)
@@ -135,6 +148,7 @@ it('each mistake gets its exit code and a message that names the cause', async (
     ['lock a --wait soon -- true', 2, /such as/],
     ['schedule s --queue q', 2, /--cron/],
     ['schedule s --every 1s', 2, /--queue/],
+    ['schedule s --pause --every 1s', 2, /cannot be used with/],
     [`lock a --api unix:${cluster().directory}/missing -- true`, 5, /Cannot reach/],
   ] as const) {
     const outcome = await run(...line.split(' '))

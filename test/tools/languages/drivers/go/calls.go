@@ -89,6 +89,10 @@ func call(ctx context.Context, r request) (any, error) {
 		})
 	case "unschedule":
 		return raft.Unschedule(ctx, a.Name)
+	case "pauseSchedule":
+		return raft.PauseSchedule(ctx, a.Name)
+	case "resumeSchedule":
+		return raft.ResumeSchedule(ctx, a.Name)
 	case "schedules":
 		return raft.Schedules(ctx).All()
 	case "setKey":
