@@ -9,7 +9,7 @@ import { Duration, durationOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { closed, NoQuery, nullable, WaitQuery } from '../http/schemas.ts'
+import { closed, NoQuery, nullable, Resumed, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import { changeProblems, changeStore } from '../store/store-calls.ts'
@@ -59,11 +59,6 @@ export const DataDiskResponse = Type.Object(
   { $id: 'DataDisk' },
 )
 export type DataDiskResponse = Static<typeof DataDiskResponse>
-
-export const Resumed = Type.Object(
-  { count: Type.Integer({ description: 'Queues and schedules that were paused' }) },
-  { $id: 'Resumed' },
-)
 
 export function addBackups(route: AddRoute, context: ApiContext): void {
   route(

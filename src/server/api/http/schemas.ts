@@ -63,3 +63,8 @@ export const Checks = Type.Array(Type.Object({ name: Type.String(), ok: Type.Boo
 
 export const SnapshotResponse = SnapshotView
 export type SnapshotResponse = Static<typeof SnapshotResponse>
+
+export const Resumed = Type.Object(
+  { count: Type.Integer({ description: 'Queues and schedules that were paused' }) },
+  { $id: 'Resumed' },
+)

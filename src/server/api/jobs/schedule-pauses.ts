@@ -2,11 +2,10 @@
 
 import { Type } from 'typebox'
 import { refuseBody } from '../bodies/body.ts'
-import { Resumed } from '../cluster/backups.ts'
 import { plainNameOf } from '../http/fields.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
-import { WaitQuery } from '../http/schemas.ts'
+import { Resumed, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import { changeProblems, changeStore } from '../store/store-calls.ts'

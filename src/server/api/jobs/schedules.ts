@@ -9,7 +9,7 @@ import { nextDueMs, timingProblem } from '../../node/services/schedules/calendar
 import { ambiguityOf, hasShortStep } from '../../node/services/schedules/cron-dialects.ts'
 import { copyTarget, versionOfAdd } from '../../store/commands/add-fields.ts'
 import type { Timing } from '../../store/commands/schedule-commands.ts'
-import { isPausedByRestore, type Schedule } from '../../store/schedules.ts'
+import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
 import { answerJson } from '../http/answer.ts'
@@ -274,7 +274,7 @@ function scheduleJson(schedule: Schedule, inWords?: string): string {
     last: lastMs === null ? null : timeText(lastMs),
     next: nextOf(schedule),
     isPaused: schedule.isPaused,
-    isPausedByRestore: isPausedByRestore(schedule) || undefined,
+    isPausedByRestore: schedule.isPausedByOperator ? undefined : schedule.isPaused,
     inWords,
   })
   const shown = job && { ...job, settings: undefined, ...(job.settings && showOwnSettings(job.settings)) }

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { since } from '../../../../../src/common/cluster-version.ts'
 import { dueOf } from '../../../../../src/server/store/schedules.ts'
 import type { NodeKit } from '../../../../tools/node/node-kit.ts'
 import { set } from '../../../../tools/store/driven-store.ts'
@@ -63,8 +64,8 @@ test('no command follows the deletion of its schedule, while other schedules run
 })
 
 test('no command follows a pause that is not committed yet, and it runs after the resume', async () => {
-  const kit = await upgradedLeader()
-  await commit(kit, schedule)
+  const kit = await upgradedLeader({ version: since.pausedSchedules })
+  await commit(kit, { op: 'version', version: since.pausedSchedules }, schedule)
   propose(kit, { op: 'pause-schedule', name: 'n' })
   await runsAt(kit, 20, [])
   assert.deepEqual(await runsAt(kit, 20), [])
