@@ -38,7 +38,9 @@ export const noBackups: Backups = { newest: null, lastFailure: null, failing: []
 export function withReport(before: Backups, report: BackupReport, now: Now, version: number): Backups {
   const after = withOutcome(before, report, now)
   if (version < since.pastSegments || report.maxAgeMs === undefined) return after
-  return { ...after, kept: keptAfter(before.kept ?? [], report, now) }
+  // The fields keep the order of `loadBackups`, so that a node writes the same snapshot after a restart.
+  const { copies, ...others } = after
+  return { ...others, kept: keptAfter(before.kept ?? [], report, now), ...(copies && { copies }) }
 }
 
 export function withCopy(before: Backups, member: string, { timestampMs: atMs }: Now): Backups {
