@@ -123,7 +123,9 @@ function headline(status: Status): string {
   const outage = outageOf(status)
   if (outage === 'writes') return `Writes to cluster ${cluster} through ${id} fail.`
   if (outage === 'commands') return `Commands to cluster ${cluster} through ${id} get no result.`
-  if (outage === 'delivered') return `Calls to cluster ${cluster} with wait=delivered fail on ${id}.`
+  const areAllStuck = status.members.length > 1 && status.members.every(({ report }) => report?.listener?.isStuck)
+  if (outage === 'delivered')
+    return `Calls to cluster ${cluster} with wait=delivered fail on ${areAllStuck ? 'every node' : id}.`
   if (store?.isBeyondReserve) return `Cluster ${cluster} accepts no new keys or jobs, and no outcomes that need room.`
   const isFull = problems.some(({ name }) => name === 'store-full')
   return isFull ? `Cluster ${cluster} accepts no new keys or jobs.` : `Cluster ${cluster} accepts writes.`

@@ -284,6 +284,9 @@ function checkCombinations(config: Config, problems: SettingProblems): void {
     )
   }
   const hasTokens = config.apiToken !== null || config.apiTokensFile !== null
+  const api = formatAddress(config.apiListen)
+  if (config.peerListen.port > 0 && api === formatAddress(config.peerListen))
+    problems.add('API_LISTEN', api, 'is also the address for peers: use another port in MEMBERS or PEER_LISTEN')
   if (config.apiListen.kind === 'tcp' && !isLoopback(config.apiListen.host) && !hasTokens) {
     problems.add(
       'API_LISTEN',

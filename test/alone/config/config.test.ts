@@ -125,6 +125,10 @@ describe('an invalid variable gives one line with its name, its value and the fi
       'API_LISTEN="unix:relative" is invalid: give an address such as 127.0.0.1:4001, or unix:/path/of/socket',
     ],
     [
+      { PEER_LISTEN: '127.0.0.1:4001' },
+      'API_LISTEN="127.0.0.1:4001" is also the address for peers: use another port in MEMBERS or PEER_LISTEN',
+    ],
+    [
       { API_LISTEN: '0.0.0.0:4001' },
       'API_LISTEN="0.0.0.0:4001" is open to other machines: set API_TOKENS_FILE or API_TOKEN, or listen on 127.0.0.1',
     ],

@@ -96,7 +96,11 @@ function whyForeign(position: number, place: SavedPlace, source: ListenerSource)
     const moved = position - place.renumberedAfter + beginning.index
     return `${state}, and the recovery has given that command another index. Set its position to ${moved}`
   }
-  const history = 'belongs to another cluster, or to this one before it was restored or a disk went back'
+  const isBeforeCompaction =
+    !beginning.isEmpty && position <= beginning.index && source.firstIndex > beginning.index + 1
+  const history = isBeforeCompaction
+    ? 'is from before the restore or the recovery, and this node no longer has the commands of that time'
+    : 'belongs to another cluster, or to this one before it was restored or a disk went back'
   const manual = 'If no instance works, see "After a restore or a recovery" in docs/webhooks/listeners.md'
   const dump = beginning.isEmpty || position > beginning.index ? '' : neededDump(source)
   return `${state}, which ${history}. ${copy}${dump}. ${manual}`
