@@ -9,7 +9,17 @@ import { type Added, asKnown, copySettings, detailsOf, isPlain } from './added.t
 import { withRoot } from './begun.ts'
 import { dueMsOf } from './editing.ts'
 import { expiresFromMs } from './expiry.ts'
-import { addedMsOf, type Details, detailsBytes, type Job, jobOverheadBytes, jobWith, noDetails, noRuns } from './job.ts'
+import {
+  addedMsOf,
+  type Details,
+  detailsBytes,
+  detailsOverheadBytes,
+  type Job,
+  jobOverheadBytes,
+  jobWith,
+  noDetails,
+  noRuns,
+} from './job.ts'
 import { blockedWith } from './life.ts'
 import { hasSignals, isTooLarge, replacedWith } from './meta.ts'
 import type { Queue } from './queue.ts'
@@ -48,8 +58,15 @@ export function growthOfAdd(queues: Queues, given: Added, version: number): Grow
   return isTooLarge(details.meta) ? 'meta-too-large' : { jobs: 1, bytes: bytes + detailsBytes(details) }
 }
 
-export function namesBytes({ id, group }: Added): number {
-  return (id === undefined ? 0 : memoryOf(id)) + (group === undefined ? 0 : memoryOf(group))
+/** An id that the store makes has at most so many characters. */
+const madeIdBytes = 30
+
+/** The most that the id and the group take, with the details that hold the time of adding. See `countJob`. */
+export function namesBytes({ id, group, numbered, delayMs, atMs }: Added): number {
+  const bytes = (id === undefined ? madeIdBytes : memoryOf(id)) + (group === undefined ? 0 : memoryOf(group))
+  if (id === undefined && !numbered) return bytes
+  const mayNeedTime = id === undefined || delayMs !== undefined || atMs !== undefined
+  return bytes + detailsOverheadBytes * (Number(group !== undefined) + Number(mayNeedTime))
 }
 
 /** `isNamed` is false for the id of a schedule's job, which need not stay in use. */
@@ -71,7 +88,7 @@ export function addJob(
   deleteRemains(queue, added)
   const { group = null, priority = 0, json, unique } = added
   const sequence = ++queues.sequence
-  // The time keeps ids apart after a backup was restored. An index could not, because `recover` changes indexes.
+  // The time keeps ids apart after a backup was restored.
   let id = added.id ?? [now.timestampMs, sequence].join('-')
   while (queue.jobs.getStored(id) !== undefined || queue.keptIds.stateOf(id) !== undefined)
     id = [now.timestampMs, ++queues.sequence].join('-')

@@ -271,7 +271,7 @@ export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
 const holdOverheadBytes = 128
 const runningOverheadBytes = 128
-const detailsOverheadBytes = 128
+export const detailsOverheadBytes = 128
 const partOverheadBytes = { settings: 96, onFailure: 96, unique: 64, parent: 256, waits: 256, wait: 224, anyOf: 40 }
 
 /** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */

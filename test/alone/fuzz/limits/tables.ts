@@ -110,6 +110,16 @@ export async function fillStore(trial: Trial): Promise<void> {
   const padLength = room()
   await trial.send(pad(padLength + 1), 'refused')
   await trial.send(pad(padLength), 'accepted')
+  // Each kind of add meets a store that has a little less room than it takes.
+  for (const add of [{}, { id: 'b', group: 'g' }, { id: 'b', delay: '1h' }, { id: 'b', group: 'g', delay: '1h' }]) {
+    for (const left of [260, 300, 400, 500]) {
+      await trial.send(pad(padLength - left), 'accepted')
+      await trial.send(transaction([{ addJob: 'added', data: 0, ...add }]), 'either')
+      const jobs = store.queues.get('added')?.jobs.byState
+      for (const { id } of [...(jobs?.waiting.all() ?? []), ...(jobs?.delayed.all() ?? [])])
+        await trial.send(transaction([{ deleteJob: id, queue: 'added' }]), 'accepted')
+    }
+  }
   await trial.send(pad(padLength - 20_000), 'accepted')
 
   const name = () => textOfLength(random.pick(characters), random.pick([5, limits.nameLength]), `${trial.newName()}.`)

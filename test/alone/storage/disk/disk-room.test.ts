@@ -15,6 +15,11 @@ test('the room of a disk is counted in fragments, also if Node.js does not repor
   const stats: Record<string, number> = { bavail: 10, blocks: 30, bsize: 2 ** 20 }
   t.mock.method(files, 'statfs', (_path: string, answer: (error: null, stats: object) => void) => answer(null, stats))
   syncBuiltinESMExports()
+  // Other test files run in this process.
+  t.after(() => {
+    t.mock.restoreAll()
+    syncBuiltinESMExports()
+  })
   assert.deepEqual(await nodeDisk.room(tmpdir()), { freeBytes: 10 * unitBytes, totalBytes: 30 * unitBytes })
   stats.frsize = 512
   assert.deepEqual(await nodeDisk.room(tmpdir()), { freeBytes: 5120, totalBytes: 15_360 })

@@ -30,7 +30,11 @@ export function growthOfAdd(queue: ModelQueue, families: ModelFamilies, added: A
     const more = queue.around.version >= since.replacingOptions ? ofGroup + ofExtras : 0
     return { jobs: 0, bytes: added.replace ? bytes - jsonBytes(twin.json, queue.around) + more : 0 }
   }
-  return { jobs: 1, bytes: 256 + bytes + ofName(added.id) + ofName(added.group) + extraBytes(extrasOf(added)) }
+  const { id, group, numbered, delayMs, atMs } = added
+  const needs = [group !== undefined, id === undefined || (delayMs ?? atMs) !== undefined]
+  const ofTimes = id === undefined && !numbered ? 0 : 128 * needs.filter(Boolean).length
+  const unseen = queue.around.version >= since.resultLimits ? (id === undefined ? 30 : 0) + ofTimes : 0
+  return { jobs: 1, bytes: 256 + bytes + ofName(id) + ofName(group) + unseen + extraBytes(extrasOf(added)) }
 }
 
 /** Gives the copy of a queue only as much of the job as the growth of a later change depends on. */

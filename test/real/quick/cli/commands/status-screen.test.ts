@@ -89,8 +89,9 @@ Data         4.0 KiB of 1.0 GiB, 12 keys, 0 schedules
     assert.equal(headlineOf({ listener: failing }), 'Cluster orders accepts writes.')
     const stuck = { listener: { ...failing, isStuck: true } }
     assert.equal(headlineOf(stuck), 'Calls to cluster orders with wait=delivered fail on n1.')
-    const members = statusOf(stuck).members.map((member) => ({ ...member, report: { ...member.report, ...stuck } }))
-    assert.equal(headlineOf({ ...stuck, members }), 'Calls to cluster orders with wait=delivered fail on every node.')
+    const status = statusOf(stuck)
+    const members = status.members.map((member) => ({ ...member, report: { ...report(), ...stuck } }))
+    assert.match(statusScreen({ ...status, members }, nowMs), /^Calls .* with wait=delivered fail on every node\.\n/)
   })
 
   it('no problem says that writes succeed while the disk of the leader, or of a majority, is full', () => {
