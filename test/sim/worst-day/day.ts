@@ -130,7 +130,10 @@ export class Day {
     const leader = () => this.hosts.find(({ node }) => node?.leader()?.self)
     this.until('a leader is elected', leader)
     const node = leader()?.node as RaftNode
-    if (node.id !== nodeId) this.result(node.transferLeadership(nodeId, timeoutMs))
+    if (node.id === nodeId) return
+    // A node that has just started stands for no election until it has looked for rivals, so a transfer can fail.
+    if (this.outcome(node.transferLeadership(nodeId, timeoutMs))?.status !== 'fulfilled')
+      this.result(node.transferLeadership(nodeId, timeoutMs))
   }
 
   tell(what: string): void {

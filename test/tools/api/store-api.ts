@@ -18,6 +18,8 @@ export const startTime = '2027-01-01T00:00:00.000Z'
 export async function startStoreApi(t: TestContext, setup: KitSetup = {}, options: Partial<ApiOptions> = {}) {
   const kit = await leader({ voters: ['n1'], version: spokenVersions.newest, hasApplication: false, ...setup }, [])
   kit.clock.wallMs = Date.parse(startTime)
+  // Real clients keep sending requests while a test waits for the node to become idle.
+  kit.maxTurns = 100_000
   const defer = kit.clock.defer.bind(kit.clock)
   kit.clock.defer = (run) => {
     defer(run)

@@ -112,6 +112,9 @@ export class NodeKit {
     })
   }
 
+  /** More turns in a row count as an endless loop. */
+  maxTurns = 100
+
   /** Lets promises resolve, without a turn of the node. */
   async microtasks(): Promise<void> {
     await microtasksDone()
@@ -119,11 +122,11 @@ export class NodeKit {
 
   /** Runs turns and promises until only time, a save or a message can cause more work. */
   async settle(): Promise<void> {
-    for (let turns = 0; turns < 100; turns++) {
+    for (let turns = 0; turns < this.maxTurns; turns++) {
       await this.microtasks()
       if (!this.clock.turn()) return
     }
-    assert.fail('The node did not become idle within 100 turns')
+    assert.fail(`The node did not become idle within ${this.maxTurns} turns`)
   }
 
   /** The result of a promise that needs no time, save or message to settle. */

@@ -80,10 +80,11 @@ export class RecipeCluster extends ApplicationCluster<Subprocess> {
   }
 
   /** Writes until no log has the commands up to now, so that an empty application needs a snapshot. */
-  async compact(): Promise<void> {
+  async compact(afterWrites: () => Promise<unknown> = async () => {}): Promise<void> {
     const { modifiedIndex: index } = await this.raft.kv.set('filler', 0)
     await until(`every log to begin after ${index}`, async () => {
       for (let count = 0; count < snapshotThreshold / 4; count++) await this.raft.kv.set('filler', count)
+      await afterWrites()
       const running = this.processes.sidecars.filter(({ child }) => child !== null)
       const statuses = await Promise.all(running.map(({ id }) => this.processes.status(id)))
       return statuses.every((status) => status !== null && status.firstIndex > index)

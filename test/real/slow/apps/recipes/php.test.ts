@@ -88,7 +88,8 @@ describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
     const { cluster, site } = await startOne(t)
     const text = 'x'.repeat(1024 * 1024 - 20)
     for (let id = 1; id <= 10; id++) assert.deepEqual(await cluster.resultOf({ text }), { id })
-    await cluster.compact()
+    // After a large snapshot, small writes cause no further one.
+    await cluster.compact(() => cluster.raft.snapshot())
     await site.killPhp()
     for (const suffix of ['', '-wal', '-shm']) await rm(`${site.root}/var/lib/notes/notes.db${suffix}`, { force: true })
     await site.startPhp()
