@@ -71,8 +71,11 @@ describe('after an upgrade from release 0.8', { skip: commit === '' && 'needs re
     // The restored log begins after the backup, so the new member needs the snapshot.
     const member = cluster.start('n2')
     await until('equal stores', async () => (await cluster.status('n1'))?.store?.comparison?.agreeing.length === 2)
-    const erasure = await runAt(node.apiUrl, ['snapshot', '--erase'])
-    assert.equal(erasure.exitCode, 0, erasure.stdout + erasure.stderr)
+    // Such long rows can keep a member silent for longer than `snapshot --erase` waits for it.
+    const client = createClient({ url: node.apiUrl })
+    t.after(() => client.close())
+    const { index } = await client.erase({ timeoutMs: 60_000 })
+    await until('the erasure', async () => (await client.erasure(index).catch(() => null))?.holders.length === 0)
     assert.deepEqual(cluster.surprises, [])
 
     await Promise.all([cluster.kill('n1'), cluster.kill('n2')])
