@@ -1,4 +1,4 @@
-// Who waits for a restored cluster. Old members that start beside it elect no leader, because it may have acknowledged
+// Waiting for a restored cluster. Old members that start beside it elect no leader, because it may have acknowledged
 // writes. A cluster that has continued beside it never waits for it.
 
 import { timeOfBeginning } from '../../../src/server/founding/beginning.ts'

@@ -1,4 +1,4 @@
-// Ways back that a random day seldom takes, or whose messages it does not read.
+// Directed tests of restores and recoveries that the random seeds rarely reach, and of their messages.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

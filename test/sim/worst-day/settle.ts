@@ -1,11 +1,11 @@
-// Brings all machines up to date, as an operator does who follows the status. The operator touches an application only
+// Brings all machines up to date, by following the advice of the status. The operator touches an application only
 // when its node says that it has stopped, and fails the history if that application should have continued.
 
 import { SkipError } from '../../../src/server/base/errors.ts'
 import type { RaftNode } from '../../../src/server/node/node.ts'
 import { type Day, type Host, obstacleOf, shortLog, timeoutMs } from './day.ts'
 
-/** An obstacle that lasts this long is no passing one. */
+/** An obstacle that lasts this long needs the operator. */
 const stoppedAfterMs = 3000
 
 /** Starts these nodes, and waits until they vote and their applications have everything. */
