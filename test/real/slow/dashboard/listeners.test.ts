@@ -44,7 +44,8 @@ test('a developer follows one problem of three listeners to the command and its 
   const { apiUrl, propose } = await startListeners(t, 3)
   const page = await openPage(t, apiUrl)
   await rowsOf(page, 'Members').getByText('not called yet').nth(2).waitFor()
-  const position = await propose('A1')
+  // A call with `wait=delivered` would turn the warnings below into an outage after ten seconds.
+  const position = await propose('A1', 'committed')
   await rowsOf(page, 'Members').locator('[data-name=Listener]').getByText('up to date').nth(2).waitFor()
   const index = await propose(markup, 'committed')
   await sees(page, /The listener gets no commands.*n2 and n3 have the same problem\./)
