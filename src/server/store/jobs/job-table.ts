@@ -16,6 +16,7 @@ import { byPriority, placeInLine } from './places.ts'
 import type { QueueSettings } from './settings.ts'
 import { Stopping, type StoppingAttempt, stoppingBytes } from './stopping.ts'
 import { UniqueKeys } from './unique-keys.ts'
+import { isReleasedFailure } from './used-failures.ts'
 import { OpenVersions } from './versions.ts'
 
 /** The position of a job among those of its state. */
@@ -46,6 +47,8 @@ export class JobTable {
   readonly failures = new Ordered<Job, JobPlace>(byTime)
   /** The ids of the unfinished jobs whose meta `isLarge`. Only the status reads it. */
   readonly withLargeMeta = new Set<string>()
+  /** The number of failed children whose parent has ended. Only the status reads it. */
+  releasedFailures = 0
   readonly held = new HeldJobs()
   readonly versions = new OpenVersions()
   readonly keptData: KeptData
@@ -142,6 +145,7 @@ export class JobTable {
       this.bytesByState[old.state] -= countJob(this.#total, old, -1)
       this.#size--
       this.held.count(old, -1)
+      if (isReleasedFailure(old)) this.releasedFailures--
       if (old.details.meta !== null && isLarge(old.details.meta)) this.withLargeMeta.delete(old.id)
       if (next === null && old.state === 'done') this.keptData.delete(old)
     }
@@ -156,6 +160,7 @@ export class JobTable {
       this.bytesByState[next.state] += countJob(this.#total, next, 1)
       this.#size++
       this.held.count(next, 1)
+      if (isReleasedFailure(next)) this.releasedFailures++
       const { meta } = next.details
       if (meta !== null && isLarge(meta) && !hasEnded(next)) this.withLargeMeta.add(next.id)
     }

@@ -1,0 +1,32 @@
+// Whether the parent of a failed child has gone on without it. The parent may have refunded the order that a retry of
+// the child would ship. All of this follows from the jobs, so it also holds for those of earlier releases.
+
+import { isFixed } from './fixed-outcomes.ts'
+import type { Job } from './job.ts'
+
+/**
+ * - `parent-ended`: the parent is done or cancelled, was deleted, or has started over.
+ * - `parent-failed`: the parent has failed too, so its `onFailure` or its own parent may have acted.
+ * - `parent-went-on`: the parent is open, and has read the failure.
+ */
+export type FailureUse = 'parent-ended' | 'parent-failed' | 'parent-went-on'
+
+interface JobsByQueue {
+  get(queue: string): { readonly jobs: { get(id: string): Job | undefined } } | undefined
+}
+
+/** Undefined unless the job is a failed child, and also while its parent would still see the outcome of a retry. */
+export function failureUseOf(queues: JobsByQueue, { state, details }: Job): FailureUse | undefined {
+  if (state !== 'failed' || details.parent === undefined) return undefined
+  const { queue, id, family, step } = details.parent
+  const parent = queues.get(queue)?.jobs.get(id)
+  if (parent?.details.family !== family || parent.state === 'done' || parent.state === 'cancelled')
+    return 'parent-ended'
+  if (parent.state === 'failed') return 'parent-failed'
+  return isFixed(parent, step) ? 'parent-went-on' : undefined
+}
+
+/** A failed child that its parent has released. A large family takes several entries for that. See cascades.ts. */
+export function isReleasedFailure({ state, details }: Job): boolean {
+  return state === 'failed' && details.parent?.isPinned === false
+}
