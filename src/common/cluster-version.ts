@@ -189,6 +189,10 @@ export const since = {
   erasedFilters: 13,
   /** An operator can pause one schedule. */
   pausedSchedules: 13,
+  /** A failed job with a parent or an `onFailure` job cancels its open children, and its retry continues them. */
+  shelvedChildren: 13,
+  /** A message is unread if only held runs have followed its wait. */
+  unseenMessages: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -13,11 +13,12 @@ import { restarts, type TransactionChange } from './commands/transaction.ts'
 import { detailsOf } from './jobs/added.ts'
 import { type Growth, namesBytes, replacedDetails } from './jobs/adding.ts'
 import { metaAfter } from './jobs/editing.ts'
-import { unreceivedOf, withMoved } from './jobs/inbox.ts'
+import { withMoved } from './jobs/inbox.ts'
 import {
   type Details,
   detailsBytes,
   hasEnded,
+  isOpenOrShelved,
   type Job,
   jobOverheadBytes,
   jobWith,
@@ -28,6 +29,8 @@ import { outgrowsLimits } from './jobs/job-limits.ts'
 import { metaWith, statusOf } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
 import { holdsId, numberAfter } from './jobs/queue.ts'
+import { unreadOf } from './jobs/unread.ts'
+import { seenByFinish, seenByPatch } from './jobs/unseen.ts'
 import { suspends, withWaits } from './jobs/waits.ts'
 import { growthOfSuccess, lastingBytesOfSuccess } from './reserve.ts'
 import { memoryOf } from './size.ts'
@@ -138,7 +141,7 @@ export class TransactionDraft {
     if (drafted?.job?.state !== 'running') return 0
     const { job } = drafted
     const meta = patched(job.details.meta, finish.meta)
-    const edited = { ...job.details, meta }
+    const edited = { ...seenByFinish(job.details, finish), meta }
     const details = suspends(finish) ? withWaits(edited, finish, this.#tables.now.timestampMs) : edited
     const ofWaits =
       details === edited ? 0 : detailsBytes({ ...details, meta: job.details.meta }) - detailsBytes(job.details)
@@ -157,8 +160,8 @@ export class TransactionDraft {
     const { job } = drafted
     const meta = metaAfter(job, update, this.#tables.version)
     const details = restarts(update)
-      ? { ...job.details, meta, family: undefined, waits: undefined }
-      : { ...job.details, meta }
+      ? { ...job.details, meta, family: undefined, waits: undefined, unseen: undefined }
+      : { ...seenByPatch(job.details, update.meta), meta }
     const state = update.retry && job.state !== 'cancelled' && hasEnded(job) ? 'waiting' : job.state
     return this.#change(drafted, { state, details, json: state === 'done' ? job.json : (update.json ?? job.json) })
   }
@@ -175,7 +178,7 @@ export class TransactionDraft {
 
   cancel(queue: string, id: string): void {
     const drafted = this.#find(queue, id)
-    if (drafted?.job !== undefined && !hasEnded(drafted.job)) this.#close(drafted, 'cancelled', 'null')
+    if (drafted?.job !== undefined && isOpenOrShelved(drafted.job)) this.#close(drafted, 'cancelled', 'null')
   }
 
   /** It also frees an id that is only kept. */
@@ -215,7 +218,7 @@ export class TransactionDraft {
     const job = drafted.job as Job
     const { meta } = job.details
     const moves = queues.get(drafted.queue)?.settings.onUnread
-    const details = moves ? { ...job.details, meta: withMoved(meta, unreceivedOf(meta)) } : job.details
+    const details = moves ? { ...job.details, meta: withMoved(meta, unreadOf(job.details)) } : job.details
     drafted.job = jobWith(job, { state, json, details, runs: { ...job.runs, clusterTimeMs: now.clusterTimeMs } })
     drafted.isClosed = true
   }

@@ -353,7 +353,7 @@ export class RowReader {
     if (this.#details === null) return noDetails
     const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits } =
       this.#details
-    const { hasFailureJob } = this.#details
+    const { hasFailureJob, unseen } = this.#details
     const meta = patched(null, this.#meta.splice(0))
     this.#details = null
     if (parent !== undefined) Object.assign(parent, { id: this.#shared(parent.id) })
@@ -371,6 +371,7 @@ export class RowReader {
       edits,
       place,
       waits,
+      unseen,
       meta,
     }
   }
@@ -383,11 +384,14 @@ export class RowReader {
 
   /** Whether its state and its details agree with the jobs and attempts so far. */
   #fits(job: Job, { jobs }: Queue): boolean {
-    const { unique, isAway, family, awaiting } = job.details
+    const { unique, isAway, family, awaiting, parent } = job.details
+    const shelved = parent?.shelved
+    if (shelved !== undefined && (job.state !== 'cancelled' || unique !== undefined)) return false
+    const state = shelved === undefined ? job.state : shelved === 'blocked' ? shelved : 'waiting'
     if (job.state === 'running' && (isAway || jobs.stopping.get(job.id) !== undefined)) return false
-    if (awaiting !== undefined && job.state !== 'blocked' && job.state !== 'cancelled') return false
+    if (awaiting !== undefined && state !== 'blocked' && state !== 'cancelled') return false
     const waitsForChildren = awaiting === undefined || awaiting.forChildren
-    if (job.state === 'blocked' && (!isAway || (waitsForChildren && (family === undefined || !hasStarted(job)))))
+    if (state === 'blocked' && (!isAway || (waitsForChildren && (family === undefined || !hasStarted(job)))))
       return false
     if (unique === undefined || hasEnded(job)) return true
     return (hasStarted(job) ? jobs.uniqueKeys.holderOf(unique) : jobs.uniqueKeys.unstartedOf(unique)) === undefined

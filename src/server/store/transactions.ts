@@ -17,7 +17,7 @@ import { draftFor, type TransactionDraft } from './draft.ts'
 import type { Budget, Now } from './entry-context.ts'
 import { addJob, type Growth, growthOfAdd } from './jobs/adding.ts'
 import { growthOfMeta, growthOfUpdate, holds, refusalOfUpdate, update, withKeptData } from './jobs/editing.ts'
-import { hasEnded, type Job, jobOverheadBytes } from './jobs/job.ts'
+import { isOpenOrShelved, type Job, jobOverheadBytes } from './jobs/job.ts'
 import { growthOfSend, type SendResult, send } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
 import type { Queue } from './jobs/queue.ts'
@@ -276,7 +276,7 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
       return { id: queues.change(change.queue).nextNumber() ?? '0' }
     case 'cancel-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)
-      const existed = job !== undefined && !hasEnded(job)
+      const existed = job !== undefined && isOpenOrShelved(job)
       if (existed) queues.change(change.queue).life.cancel(job)
       return { id: change.id, existed }
     }

@@ -23,8 +23,8 @@ export const jobBugs: readonly PlantedBug[] = withSessions([
   bug(
     'children: parent waits for a cancelled one',
     'server/store/jobs/families.ts',
-    '=== true && !hasEnded(job)',
-    "=== true && (!hasEnded(job) || job.state === 'cancelled')",
+    '=== true && isOpenOrShelved(job)',
+    "=== true && (isOpenOrShelved(job) || job.state === 'cancelled')",
   ),
   bug(
     'children: added twice',

@@ -7,6 +7,8 @@ const waits = 'server/store/jobs/waits.ts'
 const messages = 'server/store/jobs/messages.ts'
 const meta = 'server/store/jobs/meta.ts'
 const expiry = 'server/store/jobs/expiry.ts'
+const shelving = 'server/store/jobs/shelving.ts'
+const unseen = 'server/store/jobs/unseen.ts'
 const onFailure = 'server/store/jobs/on-failure.ts'
 
 export const workflowBugs: readonly PlantedBug[] = withWorkflows([
@@ -76,6 +78,35 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ]),
   ...inStoreTest('holds', 'each old worker gives back only one job', [
     bug('holds: job returns to an old worker after a wait', 'server/store/jobs/assignment.ts', 'Number(isTooOld)', '0'),
+  ]),
+
+  ...inStoreTest('unseen', 'reports its last message once', [
+    bug('unseen: message of a held job is lost', unseen, 'wasHeld: true', 'wasHeld: false'),
+    bug('unseen: a deployment loses the message', unseen, " || outcome === 'released'", ''),
+    bug('unseen: starting over marks it as read', 'server/store/jobs/editing.ts', 'unreadFromOf(details)', 'undefined'),
+  ]),
+  ...inStoreTest('unseen', 'reports nothing', [
+    bug('unseen: reported after a saved step', unseen, 'savesStep(patch)', 'false'),
+    bug('unseen: reported without a hold', unseen, 'unseen?.wasHeld ?', 'unseen ?'),
+  ]),
+
+  ...inStoreTest('shelving', 'no child starts after its parent has failed', [
+    bug('shelving: children run beside the failure job', shelving, 'hasFailureJob === true || ', ''),
+    bug('shelving: child starts before the pass', 'server/store/jobs/queue.ts', "if (doom === 'shelve') return", ''),
+  ]),
+  ...inStoreTest('shelving', 'a failed child takes its descendants with it', [
+    bug('shelving: children of a failed child run on', shelving, ' || parent?.isPinned === true', ''),
+    bug('shelving: grandchildren run on', shelving, 'isShelved(job) || ', ''),
+  ]),
+  ...inStoreTest('shelving', 'a retry continues each child where it was', [
+    bug('shelving: retry continues no child', shelving, 'shelvedIn(family.number) > 0', 'shelvedIn(family.number) < 0'),
+    bug('shelving: attempt is spent', 'server/store/jobs/life.ts', 'job.runs.attempts - 1', 'job.runs.attempts'),
+  ]),
+  ...inStoreTest('shelving', 'a retry in the middle of the shelving', [
+    bug('shelving: early retry leaves children behind', shelving, "'shelve-and-continue'", "'continue'"),
+  ]),
+  ...inStoreTest('shelving', 'the message of a shelved child waits for a retry', [
+    bug('shelving: message of a deleted child is lost', 'server/store/jobs/unread.ts', 'isOpenOrShelved(job) ||', "(job.state !== 'done' && job.state !== 'cancelled') ||"),
   ]),
 
   ...inStoreTest('on-failure', 'adds one job in the same entry', [

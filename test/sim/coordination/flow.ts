@@ -4,7 +4,7 @@
 import type { SessionEvent } from '../../../src/server/node/contract.ts'
 import type { AddJob, FinishJob } from '../../../src/server/store/commands/job-changes.ts'
 import type { Transaction } from '../../../src/server/store/commands/transaction.ts'
-import { isOpen, type Run } from '../model/jobs/job.ts'
+import { isUnfinished, type Run } from '../model/jobs/job.ts'
 import type { Session } from './session.ts'
 import { type Answer, groupNames, isApplied, isRefused, queueNames } from './stage.ts'
 
@@ -101,7 +101,7 @@ export class Flow {
     const { queue, id, token } = this.#attempt
     const parents = Array.from({ length: childCount }, (_, position) => ({ queue, id, token, step, position }))
     const children = parents.map((parent) => this.#session.stage.model.families.childAt(parent))
-    if (children.every((child) => child !== undefined && !isOpen(child))) {
+    if (children.every((child) => child !== undefined && !isUnfinished(child))) {
       if (children.every((child) => child?.state === 'done')) return null
       return { outcome: 'failed', error: 'children have failed', failedStep: step }
     }

@@ -8,7 +8,7 @@ import type { Run } from '../model/jobs/job.ts'
 import { kindOf } from './blame.ts'
 import { Flow, type Outcome } from './flow.ts'
 import type { Session } from './session.ts'
-import { type Answer, isRefused, queueNames } from './stage.ts'
+import { type Answer, isRefused, queueNames, smallStoreBytes } from './stage.ts'
 import { Taker } from './taker.ts'
 import { Workflow } from './workflow.ts'
 
@@ -16,7 +16,6 @@ type Event<Type> = Extract<SessionEvent, { readonly type: Type }>
 
 /** A finish with this text still fits into the smallest limit of pending bytes. */
 const longText = 'ü'.repeat(700)
-const smallStoreBytes = 100_000
 
 export class JobWorker {
   readonly #session: Session

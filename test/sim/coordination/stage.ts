@@ -13,6 +13,8 @@ import type { Owner, World } from '../world/world.ts'
 import { Blame } from './blame.ts'
 
 export const lockNames = ['report', 'import']
+/** A limit below this is one that histories reach. */
+export const smallStoreBytes = 100_000
 export const queueNames = ['mails', 'chores']
 export const groupNames = ['a', 'ß', 'c']
 export const requestTimeoutMs = 3000

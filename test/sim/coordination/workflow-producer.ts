@@ -73,7 +73,11 @@ export class WorkflowProducer {
     const readChild = jobs.find((job) => isReadByParent(model, job))
     const receiver = workflows.find(waitsForMessage)
     const any = workflows.find(isOpen) ?? jobs[0]
+    const held = workflows.find(({ hold }) => hold !== undefined)
+    const shelved = jobs.find(({ shelvedAs }) => shelvedAs !== undefined)
     const dice = random.below(100)
+    if (held !== undefined && random.chance(0.4)) return [this.#giveUp(held)]
+    if (shelved !== undefined && random.chance(0.4)) return [this.#changeOfShelved(shelved)]
     if (receiver !== undefined && random.chance(0.3)) return [this.#message(receiver, 'paid')]
     if (dice < 20 && readChild !== undefined) return [this.#changeOfChild(readChild)]
     if (dice < 30 && failed !== undefined)
@@ -108,6 +112,7 @@ export class WorkflowProducer {
       settings: random.pick([
         undefined,
         { expiresMs: random.pick([500, 3000]) },
+        { attempts: 1, onFailure: { queue: random.pick(queueNames) } },
         { attempts: 2, maxRunMs: 2000, onFailure: this.#target() },
       ]),
     }
@@ -135,6 +140,18 @@ export class WorkflowProducer {
     return this.#update(child, { retry: true, json: `"erratic ${this.#stage.unique('r')}"` })
   }
 
+  #giveUp(job: Job): TransactionChange {
+    const op = this.#random.pick(['cancel-job', 'delete-job', null] as const)
+    return op === null ? this.#update(job, this.#newData()) : { op, queue: job.queue, id: job.id }
+  }
+
+  #changeOfShelved(child: Job): TransactionChange {
+    const parent = this.#stage.model.families.parentOf(child) ?? child
+    const dice = this.#random.below(10)
+    if (dice < 6) return this.#update(parent, { retry: true })
+    return dice < 7 ? this.#message(child) : this.#giveUp(dice < 9 ? child : parent)
+  }
+
   #update({ queue, id }: Job, fields: Partial<UpdateJob>): TransactionChange {
     return { op: 'update-job', queue, id, ...fields }
   }
@@ -155,6 +172,6 @@ export function isReadByParent({ families }: Model, child: Job): boolean {
 }
 
 export function workflowJson(stage: Stage, random: Random, padding = ''): string {
-  const parts = workflowParts.filter((part) => random.chance(part === 'race' ? 0.4 : 0.6))
+  const parts = workflowParts.filter((part) => random.chance(part === 'race' || part === 'detach' ? 0.4 : 0.6))
   return `"${['workflow', ...parts, stage.unique('w') + padding].join(' ')}"`
 }

@@ -7,16 +7,16 @@ import type { AddJob, AskedWait } from '../../../src/server/store/commands/job-c
 import type { Transaction } from '../../../src/server/store/commands/transaction.ts'
 import { type Outcome, passedOn } from './flow.ts'
 import type { Session } from './session.ts'
-import { type Answer, groupNames, isApplied, isRefused, queueNames } from './stage.ts'
+import { type Answer, groupNames, isApplied, isRefused, queueNames, smallStoreBytes } from './stage.ts'
 
 type Attempt = Extract<SessionEvent, { readonly type: 'job' }>
 
 /**
  * What a handler does, in this order. The data of its job names them. It waits for `children`, the message `paid` and
  * the sleep `nap` together. With `race`, it goes on after the first of them. From cluster version 11 on, `remind`
- * is one wait for either of two messages.
+ * is one wait for either of two messages. With `detach`, it adds children for which it does not wait.
  */
-export const workflowParts = ['charge', 'children', 'paid', 'nap', 'race', 'remind', 'ship'] as const
+export const workflowParts = ['charge', 'detach', 'children', 'paid', 'nap', 'race', 'remind', 'ship'] as const
 
 const kindOfWait = { children: 'children', paid: 'message', nap: 'sleep', remind: 'sleep' } as const
 type WaitName = keyof typeof kindOfWait
@@ -30,7 +30,13 @@ export class Workflow {
   readonly #send: (transaction: Transaction) => Promise<Answer>
   readonly #records: Map<
     string,
-    { readonly n?: number; readonly attempts?: number; readonly received?: boolean; readonly value?: unknown }
+    {
+      readonly n?: number
+      readonly attempts?: number
+      readonly received?: boolean
+      readonly message?: string
+      readonly value?: unknown
+    }
   >
 
   /** `send` keeps a transaction until the store has room for it. */
@@ -46,7 +52,9 @@ export class Workflow {
   async run(): Promise<Outcome | null> {
     this.#checkRecords()
     return (
+      this.#hold() ??
       (await this.#step('charge')) ??
+      (await this.#detach()) ??
       (await this.#wait(['children', 'paid', 'nap'])) ??
       (await this.#remind()) ??
       this.#failureOfChildren() ??
@@ -75,6 +83,16 @@ export class Workflow {
 
   #suspend(waits: readonly AskedWait[]): Outcome {
     return { outcome: 'snoozed', waits, nextOutcome: this.#nextOutcome }
+  }
+
+  /** A wrong release holds the job before its handler has got to a message. The model has no holds in a full store. */
+  #hold(): Outcome | null {
+    const { stage, process } = this.#session
+    if (stage.isHealed || stage.model.version < since.workflowVersions || stage.model.maxBytes < smallStoreBytes)
+      return null
+    const hasMessage = [...this.#records.values()].some(({ received, message }) => received || message !== undefined)
+    if (!hasMessage || process.random.chance(0.5)) return null
+    return { outcome: 'snoozed', retryInMs: 1500, held: { reason: 'anderer Weg', step: 'größe' } }
   }
 
   // Steps
@@ -120,7 +138,7 @@ export class Workflow {
     const asked = names.filter((name) => this.#has(name))
     const open = asked.filter((name) => !this.#records.has(prefixOfEnd[kindOfWait[name]] + name))
     if (open.length === 0 || (this.#has('race') && open.length < asked.length)) return null
-    if (open.includes('children') && !(await this.#addChildren())) return passedOn
+    if (open.includes('children') && !(await this.#addChildren('children'))) return passedOn
     // A worker of release 0.5 shares the queue.
     if (open.includes('nap') && !stage.isHealed && process.random.chance(0.1))
       return { outcome: 'snoozed', retryInMs: 500, leavesGroup: true, meta: [['step:nap', '{}']] }
@@ -137,30 +155,38 @@ export class Workflow {
     return this.#suspend([{ kind: 'message', name: 'remind', messages: ['paid', 'größe'], durationMs }])
   }
 
+  async #detach(): Promise<Outcome | null> {
+    const { isHealed, model } = this.#session.stage
+    if (!this.#has('detach') || isHealed || model.maxBytes < smallStoreBytes) return null
+    return (await this.#addChildren('detach')) ? null : passedOn
+  }
+
   /** Resolves with false when the store has refused the token. */
-  async #addChildren(): Promise<boolean> {
+  async #addChildren(step: 'children' | 'detach'): Promise<boolean> {
     const { queue, id, token } = this.#attempt
     const parents = Array.from({ length: childCount }, (_, position) => ({
       queue,
       id,
       token,
-      step: 'children',
+      step,
       position,
     }))
-    const answer = await this.#send({ changes: parents.map((parent) => ({ ...this.#child(), parent })) })
+    const answer = await this.#send({ changes: parents.map((parent) => ({ ...this.#child(step), parent })) })
     return !isRefused(answer, 'job-passed-on')
   }
 
-  #child(): AddJob {
+  #child(step: string): AddJob {
     const { stage, process } = this.#session
     const { random } = process
     const mayBeParent = this.#attempt.details.parent === undefined && !stage.isHealed
-    const kind = mayBeParent && random.chance(0.1) ? 'workflow children' : random.pick(['sound', 'sound', 'erratic'])
+    const nested = random.pick(['workflow children', 'workflow detach paid ship'])
+    const kind = mayBeParent && random.chance(0.15) ? nested : random.pick(['sound', 'sound', 'erratic'])
     return {
       op: 'add',
       queue: random.pick(queueNames),
       json: `"${kind} ${stage.unique('c')}"`,
       priority: random.pick([0, 2, 2]),
+      delayMs: step === 'detach' ? random.pick([undefined, undefined, 3000]) : undefined,
       group: random.pick([undefined, undefined, this.#attempt.group ?? undefined, random.pick(groupNames)]),
       settings: stage.isHealed ? undefined : random.pick([undefined, { attempts: 1 }, { attempts: 1, expiresMs: 700 }]),
     }

@@ -4,7 +4,7 @@
 import type { TransactionChange } from '../../../src/server/store/commands/transaction.ts'
 import { draftAdd, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, metaAfter } from './jobs/editing.ts'
-import { isOpen, type Job, patched } from './jobs/job.ts'
+import { isUnfinished, type Job, patched } from './jobs/job.ts'
 import { growthOfSend, metaWith } from './jobs/messages.ts'
 import type { ModelQueue } from './jobs/queue.ts'
 import { restarts } from './jobs/records.ts'
@@ -47,7 +47,8 @@ export class ModelDraft {
     if (job === undefined) return 0
     const put = (fields: Partial<Job>) => queue.jobs.set(job.id, { ...job, ...fields })
     let bytes = 0
-    if (change.op === 'cancel-job' && isOpen(job)) put({ state: 'cancelled', sinceMs: now.clusterTimeMs })
+    if (change.op === 'cancel-job' && isUnfinished(job))
+      put({ state: 'cancelled', shelvedAs: undefined, sinceMs: now.clusterTimeMs })
     else if (change.op === 'finish' && job.state === 'running') {
       bytes = queue.growthOf(change)
       const state = change.outcome === 'done' ? 'done' : 'queued'

@@ -114,6 +114,7 @@ export class Model {
 
   noteFailure(job: Job): void {
     addFailureJob(this, job, (name) => this.#store.queues.get(name))
+    this.families.noteFailure(job)
   }
 
   reportUnread(job: Job): void {

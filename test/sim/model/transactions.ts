@@ -8,7 +8,7 @@ import type { ChangeResult, TransactionResult } from '../../../src/server/store/
 import { ModelDraft } from './draft.ts'
 import { add, exceededLimit, type Growth, growthOfAdd, nextNumber } from './jobs/adding.ts'
 import { growthOfUpdate, refusalOfUpdate, update, withData } from './jobs/editing.ts'
-import { extraBytes, isOpen, type Job } from './jobs/job.ts'
+import { extraBytes, isUnfinished, type Job } from './jobs/job.ts'
 import { growthOfSend, send } from './jobs/messages.ts'
 import type { Write } from './jobs/room.ts'
 import { signalsOf } from './jobs/signals.ts'
@@ -238,7 +238,7 @@ function carryOut(model: Model, change: TransactionChange, found: ChangeResult |
     case 'cancel-job': {
       const queue = model.queue(change.queue)
       const job = queue.jobs.get(change.id)
-      const existed = job !== undefined && isOpen(job)
+      const existed = job !== undefined && isUnfinished(job)
       if (existed) queue.cancel(job)
       return { id: change.id, existed }
     }

@@ -18,6 +18,7 @@ import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { withRequestedPlace } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
+import { asSeen, seenByFinish } from './unseen.ts'
 import { suspends, wakeMsOf, withWaits } from './waits.ts'
 import { doubled, maxPauseMs } from './workers.ts'
 
@@ -65,7 +66,8 @@ export class Attempts {
     const edited = hasPatch
       ? { ...job.details, meta: patched(job.details.meta, meta), edits: (job.details.edits ?? 0) + 1 }
       : job.details
-    const details = this.#store.version >= since.places ? withRequestedPlace(edited, job.group, finish) : edited
+    const placed = this.#store.version >= since.places ? withRequestedPlace(edited, job.group, finish) : edited
+    const details = seenByFinish(placed, finish)
     if (outcome === 'done') this.#succeed(job, finish.json ?? 'null', details)
     else if (outcome === 'failed') this.#reportFailure(job, finish, details)
     else if (suspends(finish)) this.#suspend(job, withWaits(details, finish, this.#store.now.timestampMs))
@@ -79,7 +81,7 @@ export class Attempts {
   }
 
   timeOut(job: Job): void {
-    this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts))
+    this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts), asSeen(job.details))
   }
 
   /** The attempt gives way to the lead. See room.ts. */
@@ -252,7 +254,7 @@ export class Attempts {
   }
 
   /** `pauseMs` is null when no attempt may follow. */
-  #fail(job: Job, runs: Runs, pauseMs: number | null, details = job.details): void {
+  #fail(job: Job, runs: Runs, pauseMs: number | null, details: Details): void {
     const { totals, settings } = this.#queue
     if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
       totals.failed++

@@ -1,12 +1,13 @@
-// What follows from a change of a parent or a child: the parent continues, or its children are released, cancelled or
-// tried again. A family may have 100,000 children, so each call of `advanceFamily` changes one job.
+// What follows from a change of a parent or a child: the parent continues, or its children are released, cancelled,
+// shelved or tried again. A family may have 100,000 children, so each call of `advanceFamily` changes one job.
 
 import type { Budget } from '../entry-context.ts'
-import type { Family, FamilyLink } from './families.ts'
+import type { Family, FamilyLink, Pass } from './families.ts'
 import { forgetFailure } from './fixed-outcomes.ts'
-import { hasEnded, type Parent } from './job.ts'
+import { hasEnded, isShelved, type Parent } from './job.ts'
 import { phaseOf } from './life.ts'
 import type { Queues } from './queues.ts'
+import { newPass } from './shelving.ts'
 
 /** Half of the budget stays for the queues, so that a large family does not stop them. */
 export function advanceFamilies(queues: Queues, budget: Budget): void {
@@ -16,7 +17,12 @@ export function advanceFamilies(queues: Queues, budget: Budget): void {
 
 function advanceFamily(queues: Queues, family: Family): void {
   const { families } = queues
-  const { number, task } = family
+  const { number, task, pass } = family
+  // A retry comes before the pass, which must also reach the children that the retry opens. A cancel needs no pass.
+  if (pass !== undefined && (task.kind === 'none' || task.kind === 'release')) {
+    advancePass(queues, family, pass)
+    return
+  }
   if (task.kind === 'none') {
     const parent = queues.get(family.queue)?.jobs.get(family.id)
     // Without its parent, the queue of the parent is being deleted.
@@ -39,8 +45,24 @@ function advanceFamily(queues: Queues, family: Family): void {
     const child = queues.childOf(link)
     if (child?.state === 'failed') queues.change(link.queue).life.retry(child)
     // Its data is gone. Without the link, the parent adds it again.
-    else if (child === undefined || child.state === 'cancelled') release(queues, open, false)
+    else if (child === undefined || (child.state === 'cancelled' && !isShelved(child))) release(queues, open, false)
   }
+}
+
+function advancePass(queues: Queues, family: Family, { kind, step, position }: Pass): void {
+  const { families } = queues
+  const shelved = families.shelvedIn(family.number)
+  const left = kind === 'continue' ? shelved : families.openIn(family.number) - shelved
+  const [link] = left === 0 ? [] : families.linksFrom({ family: family.number, step, position })
+  if (link === undefined) {
+    families.set({ ...family, pass: kind === 'shelve-and-continue' ? newPass('continue') : undefined })
+    return
+  }
+  families.set({ ...family, pass: { kind, step: link.step, position: link.position + 1 } })
+  const child = queues.childOf(link)
+  if (child === undefined) return
+  if (kind !== 'continue' && !hasEnded(child)) queues.change(link.queue).life.shelve(child)
+  else if (kind === 'continue' && isShelved(child)) queues.change(link.queue).life.continue(child)
 }
 
 /** Only its children would wake the retried parent. One with other open waits runs now, and is suspended for all. */
@@ -58,5 +80,5 @@ function release(queues: Queues, link: FamilyLink, cancels: boolean): void {
   const { life } = queues.change(link.queue)
   const parent = { ...(child.details.parent as Parent), isPinned: false }
   const free = life.edit(child, { details: { ...child.details, parent } })
-  if (cancels && !hasEnded(free)) life.cancel(free)
+  if ((cancels && !hasEnded(free)) || isShelved(free)) life.cancel(free)
 }

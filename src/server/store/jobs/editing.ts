@@ -15,6 +15,7 @@ import { withRequestedPlace } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
 import { addsSignal, awaitingAfter } from './signals.ts'
+import { seenByPatch, unreadFromOf } from './unseen.ts'
 import { wakeMsOf, withEnd, withEndedBackoffs } from './waits.ts'
 
 export function holds(queues: Queues, condition: JobCondition): boolean {
@@ -71,9 +72,11 @@ export function growthOfMeta({ details }: Job, meta: Meta | null): number | Refu
 export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const { json = job.json, priority = job.priority } = change
   // Children and waits belong to the old data, like saved steps.
-  const restarted = restarts(change) ? { family: undefined, failedStep: undefined, waits: undefined } : {}
+  const restarted = restarts(change)
+    ? { family: undefined, failedStep: undefined, waits: undefined, unseen: undefined }
+    : {}
   const meta = metaAfter(job, change, queue.store.version)
-  const edited = { ...job.details, ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }
+  const edited = { ...seenByPatch(job.details, change.meta), ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }
   const { now, version } = queue.store
   const endsBackoffs = change.endsBackoffs && version >= since.endingBackoffs
   const details = withRequestedPlace(
@@ -148,6 +151,6 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
 
 export function metaAfter({ details }: Job, change: UpdateJob, version: number): Meta | null {
   if (!restarts(change)) return patched(details.meta, change.meta)
-  const meta = version >= since.unreadMessages ? withReadMarks(details.meta) : details.meta
+  const meta = version >= since.unreadMessages ? withReadMarks(details.meta, unreadFromOf(details)) : details.meta
   return patched(withoutSteps(meta, version), change.meta)
 }

@@ -7,7 +7,15 @@ import { isIndex } from '../../json/json.ts'
 import { errorText, isPlainName, name } from '../commands/fields.ts'
 import { either, object, oneOf, optional, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
-import { hasEnded, type Job, type Parent } from './job.ts'
+import { isOpenOrShelved, isShelved, type Job, type Parent } from './job.ts'
+
+/** It has reached the children before this step and position. See shelving.ts. */
+const Pass = object({
+  kind: oneOf('shelve', 'shelve-and-continue', 'continue'),
+  step: either(oneOf(''), name),
+  position: isIndex,
+})
+export type Pass = ValueOf<typeof Pass>
 
 export const Family = object({
   /** A sequence number. The parent's id would not do, because a new job may get it. */
@@ -20,6 +28,7 @@ export const Family = object({
     /** The failed children of this step are tried again, from this position on. */
     object({ kind: oneOf('retry'), step: name, position: isIndex }),
   ),
+  pass: optional(Pass),
 })
 export type Family = ValueOf<typeof Family>
 
@@ -41,6 +50,7 @@ interface Entry {
   readonly number: number
   family: Family
   open: number
+  shelved: number
   /** The steps whose children wake the parent, each on its own. `all`: it waits for all its children. */
   awaited: readonly string[] | 'all'
 }
@@ -79,7 +89,7 @@ export class Families {
     return this.#find(number)?.family
   }
 
-  /** Number of children that have not ended. */
+  /** Number of children that have not ended, or are shelved. */
   openIn(number: number | undefined): number {
     return this.#find(number)?.open ?? 0
   }
@@ -87,6 +97,10 @@ export class Families {
   /** The same for one step. */
   openAt(family: number | undefined, step: string): number {
     return family === undefined ? 0 : (this.#findOpen(family, step)?.count ?? 0)
+  }
+
+  shelvedIn(number: number): number {
+    return this.#find(number)?.shelved ?? 0
   }
 
   /** Number of children that the step has added. */
@@ -100,7 +114,7 @@ export class Families {
   set(family: Family): void {
     let entry = this.#find(family.number)
     if (entry === undefined) {
-      entry = { number: family.number, family, open: 0, awaited: noSteps }
+      entry = { number: family.number, family, open: 0, shelved: 0, awaited: noSteps }
       this.#all.add(entry)
     }
     entry.family = family
@@ -149,15 +163,18 @@ export class Families {
     if (old?.details.parent?.isPinned) this.#countLink(old.details.parent.step, 1)
     if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
     const opened = Number(isOpenChild(next)) - Number(isOpenChild(old))
-    const above = opened === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
+    const shelved = Number(isShelvedChild(next)) - Number(isShelvedChild(old))
+    const above = opened === 0 && shelved === 0 ? undefined : this.#find((old ?? next)?.details.parent?.family)
     if (above !== undefined) {
       above.open += opened
-      this.#countOpen(above.number, (old ?? next)?.details.parent?.step as string, opened)
+      above.shelved += shelved
+      if (opened !== 0) this.#countOpen(above.number, (old ?? next)?.details.parent?.step as string, opened)
       this.#refresh(above)
     }
     const own = this.#find(old?.details.family ?? next?.details.family)
     if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
-    const isOver = next === null || next.state === 'cancelled' || next.details.family !== own.number
+    const isOver =
+      next === null || (next.state === 'cancelled' && !isShelved(next)) || next.details.family !== own.number
     if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
     own.awaited = next === null ? noSteps : awaitedBy(next)
     this.#refresh(own)
@@ -187,7 +204,7 @@ export class Families {
     const { number, awaited } = entry
     const mayResume = awaited === 'all' ? entry.open === 0 : awaited.some((step) => this.openAt(number, step) === 0)
     this.#due.remove(entry)
-    if (entry.family.task.kind !== 'none' || mayResume) this.#due.add(entry)
+    if (entry.family.task.kind !== 'none' || entry.family.pass !== undefined || mayResume) this.#due.add(entry)
   }
 
   #findOpen(family: number, step: string): OpenChildren | undefined {
@@ -218,7 +235,11 @@ function byStep(a: Omit<OpenChildren, 'count'>, b: Omit<OpenChildren, 'count'>):
 }
 
 function isOpenChild(job: Job | null): boolean {
-  return job?.details.parent?.isPinned === true && !hasEnded(job)
+  return job?.details.parent?.isPinned === true && isOpenOrShelved(job)
+}
+
+function isShelvedChild(job: Job | null): boolean {
+  return job?.details.parent?.isPinned === true && isShelved(job)
 }
 
 function byNumber(a: Pick<Entry, 'number'>, b: Pick<Entry, 'number'>): number {

@@ -48,14 +48,17 @@ export function logOrderOf(meta: Meta | null): MessageOrder {
   return (a, b) => (sentMsOf(meta, a) ?? 0) - (sentMsOf(meta, b) ?? 0) || placeOf(a) - placeOf(b)
 }
 
-/** The messages that no wait has received so far, without those that have moved. */
-export function unreceivedOf(meta: Meta | null): readonly KeptMessage[] {
-  return unmarkedOf(meta, false)
+/**
+ * The messages that no wait has received so far, without those that have moved. A wait whose outcome has the number
+ * `unreadFrom` or a higher one has received nothing. See unseen.ts.
+ */
+export function unreceivedOf(meta: Meta | null, unreadFrom: number | undefined): readonly KeptMessage[] {
+  return unmarkedOf(meta, false, unreadFrom)
 }
 
 /** Call it before the records of the waits are deleted. */
-export function withReadMarks(meta: Meta | null): Meta | null {
-  return rewritten(meta, unmarkedOf(meta, true), (rest) => `"wasRead":true,${rest}`)
+export function withReadMarks(meta: Meta | null, unreadFrom: number | undefined): Meta | null {
+  return rewritten(meta, unmarkedOf(meta, true, unreadFrom), (rest) => `"wasRead":true,${rest}`)
 }
 
 export function withMoved(meta: Meta | null, messages: readonly KeptMessage[]): Meta | null {
@@ -78,16 +81,22 @@ function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: 
   )
 }
 
-function unmarkedOf(meta: Meta | null, areReceived: boolean): readonly KeptMessage[] {
+function unmarkedOf(meta: Meta | null, areReceived: boolean, unreadFrom: number | undefined): readonly KeptMessage[] {
   if (meta === null || meta.messages === 0) return noMessages
-  const winners = new Set(
-    ofKind(meta, 'anyEnd').map(([, json]) => fieldsOf<Records['anyEnd']>(parseJson(json)).message),
-  )
+  const endOf = (json: string) => fieldsOf<Records['anyEnd']>(parseJson(json))
+  const counts = (json: string | undefined) =>
+    json !== undefined && !(unreadFrom !== undefined && isFrom(endOf(json).n, unreadFrom))
+  const winners = new Set(ofKind(meta, 'anyEnd').map(([, json]) => counts(json) && endOf(json).message))
   return ofKind(meta, 'message').flatMap(([name, json]) => {
     const head = /^\{"sentMs":(\d{1,15}),(?="value":)/.exec(json)
-    const isReceived = winners.has(name) || meta.entries.has(prefixes.waitEnd + name)
+    const isReceived = winners.has(name) || counts(meta.entries.get(prefixes.waitEnd + name))
     return head === null || isReceived !== areReceived
       ? []
       : { name, sentMs: Number(head[1]), rest: json.slice(head[0].length) }
   })
+}
+
+/** Any client can write to the meta, so `n` may be anything. */
+function isFrom(n: unknown, first: number): boolean {
+  return typeof n === 'number' && n >= first
 }

@@ -78,6 +78,8 @@ const Parent = object({
   isPinned: flag,
   /** The family of its highest ancestor, if that is not `family`. From cluster version 10 on. See begun.ts. */
   root: optional(isIndex),
+  /** Set while the job is shelved: how it continues, blocked or due at this Unix time. See shelving.ts. */
+  shelved: optional(either(oneOf('blocked'), isIndex)),
 })
 export type Parent = ValueOf<typeof Parent>
 
@@ -136,6 +138,8 @@ export const SavedDetails = object({
   /** Where it wishes to wait, or the sequence number with which it went to the front. See places.ts. */
   place: optional(either(oneOf('front', 'back'), isIndex)),
   waits: optional(Waits),
+  /** No run is known to have seen the outcomes from this number on, of which one is a message. See unseen.ts. */
+  unseen: optional(object({ from: isIndex, wasHeld: flag })),
 })
 type Saved = ValueOf<typeof SavedDetails>
 
@@ -157,6 +161,7 @@ export const noDetails: Details = {
   edits: undefined,
   place: undefined,
   waits: undefined,
+  unseen: undefined,
   meta: null,
 }
 
@@ -209,6 +214,15 @@ export function hasEnded({ state }: Job): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
+/** It is cancelled, but a retry of its parent continues it. See shelving.ts. */
+export function isShelved({ details }: Job): boolean {
+  return details.parent?.shelved !== undefined
+}
+
+export function isOpenOrShelved(job: Job): boolean {
+  return !hasEnded(job) || isShelved(job)
+}
+
 export function hasStarted({ runs }: Job): boolean {
   return runs !== noRuns
 }
@@ -223,9 +237,12 @@ export function isSuspect({ runs: { history } }: Job): boolean {
   return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2
 }
 
-/** A result that its parent still needs. Deleting it would fail the parent, so a deletion of many jobs leaves it. */
-export function isAwaitedResult({ state, details }: Job): boolean {
-  return state === 'done' && details.parent?.isPinned === true
+/**
+ * A result that its parent still needs, or a shelved child that will give one. Deleting it would fail the parent, so a
+ * deletion of many jobs leaves it.
+ */
+export function isAwaitedResult(job: Job): boolean {
+  return (job.state === 'done' || isShelved(job)) && job.details.parent?.isPinned === true
 }
 
 /** How the last attempt has ended. For a job that runs, it is the last one that the history has. */

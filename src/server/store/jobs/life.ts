@@ -9,13 +9,14 @@ import type { Now } from '../entry-context.ts'
 import { withFailureMark } from './failure-mark.ts'
 import type { Families } from './families.ts'
 import { withoutHold } from './holds.ts'
-import { type KeptMessage, unreceivedOf, withMoved } from './inbox.ts'
-import { type Awaiting, type Details, hasStarted, isPausing, type Job, jobWith, type Runs } from './job.ts'
+import { type KeptMessage, withMoved } from './inbox.ts'
+import { type Awaiting, type Details, hasStarted, isPausing, isShelved, type Job, jobWith, type Runs } from './job.ts'
 import type { JobTable } from './job-table.ts'
-import { withoutFailures } from './meta.ts'
+import { hasSignals, withoutFailures } from './meta.ts'
 import { placed } from './places.ts'
 import type { QueueNames } from './queue-names.ts'
-import { canRead } from './unread.ts'
+import { withShelved } from './shelving.ts'
+import { canRead, unreadOf } from './unread.ts'
 import { withEndedWaits } from './waits.ts'
 
 /** A phase says more than the state that users see. It is derived from the job, and never stored. */
@@ -34,13 +35,14 @@ export const phases = {
   done: { states: ['done'], about: 'Its handler has returned.' },
   failed: { states: ['failed'], about: 'It has no attempt left.' },
   cancelled: { states: ['cancelled'], about: 'It was cancelled before it ended, or has expired.' },
+  shelved: { states: ['cancelled'], about: 'The failure of its parent has cancelled it. It keeps its data and steps.' },
 } as const satisfies Record<string, { readonly states: readonly JobState[]; readonly about: string }>
 export type Phase = keyof typeof phases
 
 export function phaseOf(job: Job): Phase {
   const { state, details } = job
   if (state === 'blocked') return details.awaiting === undefined ? 'awaiting-children' : 'awaiting-signals'
-  if (state !== 'waiting' && state !== 'delayed') return state
+  if (state !== 'waiting' && state !== 'delayed') return isShelved(job) ? 'shelved' : state
   if (details.isAway && details.unique !== undefined && !hasStarted(job)) return 'successor'
   if (state === 'waiting') return 'waiting'
   if (details.isAway && hasStarted(job)) return 'sleeping'
@@ -58,7 +60,7 @@ export interface TransitionRule {
 
 const queued = ['waiting', 'scheduled', 'pausing', 'sleeping', 'successor'] as const
 const blocked = ['awaiting-children', 'awaiting-signals'] as const
-const ended = ['done', 'failed', 'cancelled'] as const
+const ended = ['done', 'failed', 'cancelled', 'shelved'] as const
 
 export const transitions = {
   add: {
@@ -135,8 +137,18 @@ export const transitions = {
     to: 'same',
     about: 'Its data, meta, priority or family changes.',
   },
-  cancel: {
+  shelve: {
     from: [...queued, ...blocked, 'running'],
+    to: ['shelved'],
+    about: 'Its parent is shelved, or fails and has a parent or an `onFailure` job. Its attempt is not spent.',
+  },
+  continue: {
+    from: ['shelved'],
+    to: [...queued, ...blocked],
+    about: 'Its parent is retried or continues.',
+  },
+  cancel: {
+    from: [...queued, ...blocked, 'running', 'shelved'],
     to: ['cancelled'],
     about: 'A client cancels it, or its parent is cancelled or deleted.',
   },
@@ -273,7 +285,9 @@ export class Life {
       runs: { ...job.runs, attempts: 0 },
       details: step === undefined ? given : { ...given, failedStep: undefined, isAway: family && true },
     })
-    if (family !== undefined) families.set({ ...family, task: { kind: 'retry', step: step as string, position: 0 } })
+    // The move may have given the family a pass.
+    const moved = families.get(family?.number)
+    if (moved !== undefined) families.set({ ...moved, task: { kind: 'retry', step: step as string, position: 0 } })
     return next
   }
 
@@ -281,9 +295,33 @@ export class Life {
     return this.#move('edit', job, edit)
   }
 
+  shelve(job: Job): Job {
+    const { state, atMs } = job
+    const runs =
+      state === 'running'
+        ? { ...this.#queue.attempts.stop(job, 'cancelled'), attempts: Math.max(job.runs.attempts - 1, 0) }
+        : withoutHold(job.runs)
+    const details = withShelved(job, state === 'blocked' ? state : atMs)
+    return this.#move('shelve', job, { state: 'cancelled', atMs: this.#nowMs, runs, details })
+  }
+
+  /** It goes to the end of its group, and its `expires` counts again. */
+  continue(job: Job): Job {
+    const { parent, waits, awaiting, meta } = job.details
+    const edit = { sequence: ++this.#queues.sequence, details: withShelved(job, undefined) }
+    if (typeof parent?.shelved === 'number') {
+      // The due time of a suspended job tells when its children have ended, which may decide a race.
+      const dueMs = waits?.nextOutcome === undefined ? Math.max(parent.shelved, this.#nowMs) : parent.shelved
+      return this.#enqueue('continue', job, dueMs, edit)
+    }
+    const next = this.#move('continue', job, { ...edit, state: 'blocked', atMs: this.#nowMs })
+    return awaiting === undefined || hasSignals(meta) ? next : this.unblock(next, awaiting, noEdit)
+  }
+
   cancel(job: Job): Job {
     const runs = job.state === 'running' ? this.#queue.attempts.stop(job, 'cancelled') : this.#endedRuns(job)
-    return this.#close('cancel', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
+    const details = isShelved(job) ? withShelved(job, undefined) : job.details
+    return this.#close('cancel', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null', details })
   }
 
   expire(job: Job): Job {
@@ -306,7 +344,7 @@ export class Life {
     const last = job.state === 'running' ? this.cancel(job) : job
     this.#replace('delete', last, null)
     if (canRead(last) && this.#mayLeaveUnread(last.details))
-      this.#queues.reportUnread(this.#queue.name, last, unreceivedOf(last.details.meta))
+      this.#queues.reportUnread(this.#queue.name, last, unreadOf(last.details))
   }
 
   /** This is not a transition: the job comes from a snapshot, in any phase. */
@@ -338,7 +376,7 @@ export class Life {
   #close(transition: Transition, job: Job, changes: Partial<Job>): Job {
     const { details = job.details } = changes
     if (!this.#mayLeaveUnread(details)) return this.#move(transition, job, changes)
-    const unread = unreceivedOf(details.meta)
+    const unread = unreadOf(details)
     const meta = this.#queue.settings.onUnread === null ? details.meta : withMoved(details.meta, unread)
     const closed = this.#move(transition, job, { ...changes, details: { ...details, meta } })
     this.#queues.reportUnread(this.#queue.name, closed, unread)

@@ -29,6 +29,8 @@ const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefi
 const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
   (prefix) => prefix !== prefixes.anyEnd && prefix !== prefixes.passed,
 )
+/** A handler writes these only when it has come past all saved outcomes. */
+const progressPrefixes = [prefixes.success, prefixes.failure, prefixes.tries, prefixes.childList]
 /** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
 export const signalPrefix = 'awaits:'
 export const metaOverheadBytes = 256
@@ -59,6 +61,10 @@ export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta |
   }
   const entries = withPatch(meta?.entries, patch, staleShare * bytes)
   return entries.size === 0 ? null : { entries, signals, messages, records, pinnedVersion, bytes, surplusBytes }
+}
+
+export function savesStep(patch: MetaPatch = []): boolean {
+  return patch.some(([name, json]) => json !== null && progressPrefixes.some((prefix) => name.startsWith(prefix)))
 }
 
 export function withoutSteps(meta: Meta | null, version: number): Meta | null {

@@ -14,7 +14,7 @@ import { Attempts } from './attempts.ts'
 import { expiryMsOf, nextExpired } from './expiry.ts'
 import type { GroupRecord } from './groups.ts'
 import { isHeld } from './holds.ts'
-import { hasEnded, type Job } from './job.ts'
+import { isOpenOrShelved, type Job } from './job.ts'
 import { JobTable, ownEndMs } from './job-table.ts'
 import type { DataOfJob } from './kept-data.ts'
 import { KeptIds } from './kept-ids.ts'
@@ -336,8 +336,11 @@ export class Queue implements OpenQueue {
         continue
       }
       const { job, session } = next
+      const doom = this.#shared.doomOf(job)
+      // The queue waits for the pass. Shelving the job ahead of its parent could leave it without one that continues it.
+      if (doom === 'shelve') return
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
-      else if (this.#shared.isDoomed(job)) this.life.cancel(job)
+      else if (doom === 'cancel') this.life.cancel(job)
       else if (expiryMsOf(job, this.#settings.expiresMs) <= now.timestampMs) this.#expire(job)
       else {
         this.attempts.start(job, session)
@@ -450,7 +453,7 @@ export class Queue implements OpenQueue {
 
 /** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */
 export function holdsId(job: Job, clusterTimeMs: number): boolean {
-  return !hasEnded(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > clusterTimeMs
+  return isOpenOrShelved(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > clusterTimeMs
 }
 
 /**

@@ -19,6 +19,7 @@ import type { Shared, StoreState } from './open-queue.ts'
 import { Queue } from './queue.ts'
 import { QueueNames } from './queue-names.ts'
 import { Room } from './room.ts'
+import { followParent } from './shelving.ts'
 import { unreadJobOf } from './unread.ts'
 
 type Found = { readonly queue: Queue; readonly job: Job } | RefusalCode
@@ -125,6 +126,7 @@ export class Queues implements Shared {
 
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
+    if (old !== null && next?.details.family !== undefined) followParent(this.families, old, next, this.#store.version)
     this.names.follow(old, next)
     this.room.follow(queue, old, next)
     const parent = old?.details.parent
@@ -158,15 +160,17 @@ export class Queues implements Shared {
     }
   }
 
-  /** Whether a cancel is on its way to the job, from its parent or from further up. Such a job must not start. */
-  isDoomed(job: Job): boolean {
-    if (job.details.parent === undefined || this.families.nextDue === undefined) return false
+  /** What is on its way to the job, from its parent or from further up. Such a job must not start. */
+  doomOf(job: Job): 'cancel' | 'shelve' | undefined {
+    if (job.details.parent === undefined || this.families.nextDue === undefined) return undefined
     // The bound keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node.
     for (let { parent } = job.details as Details, depth = 0; parent?.isPinned && depth < 100; depth++) {
-      if (this.families.get(parent.family)?.task.kind === 'cancel') return true
+      const family = this.families.get(parent.family)
+      if (family?.task.kind === 'cancel') return 'cancel'
+      if (family?.pass !== undefined && family.pass.kind !== 'continue') return 'shelve'
       parent = this.get(parent.queue)?.jobs.get(parent.id)?.details.parent
     }
-    return false
+    return undefined
   }
 
   /** Undefined when the child was deleted. `isStoredEnough`: also a job that its queue has yet to remove. */

@@ -6,13 +6,19 @@ import type { FailureTarget } from '../../../common/failure-target.ts'
 import { isoTextOf, type UnreadMessage } from '../../../common/workflow.ts'
 import type { Added } from './added.ts'
 import { hasMoved, type KeptMessage, unreceivedOf } from './inbox.ts'
-import type { Job } from './job.ts'
+import { type Details, isOpenOrShelved, type Job } from './job.ts'
 import { isLarge, type Meta } from './meta.ts'
 import type { SomeQueueSettings } from './settings.ts'
+import { unreadFromOf } from './unseen.ts'
 
-/** A failed job still can, after a retry. */
-export function canRead({ state }: Job): boolean {
-  return state !== 'done' && state !== 'cancelled'
+/** A failed or shelved job still can, after a retry. */
+export function canRead(job: Job): boolean {
+  return isOpenOrShelved(job) || job.state === 'failed'
+}
+
+/** The messages that are unread if the job ends now. */
+export function unreadOf(details: Details): readonly KeptMessage[] {
+  return unreceivedOf(details.meta, unreadFromOf(details))
 }
 
 /** The names of the unread messages of large metas. One transaction may repeat a message 128 times. */
@@ -22,7 +28,7 @@ const unreadNames = new WeakMap<Meta, ReadonlySet<string>>()
 export function unreadTestOf(job: Job): (name: string) => boolean {
   const { meta } = job.details
   if (meta === null || canRead(job)) return (name) => hasMoved(meta, name)
-  const names = unreadNames.get(meta) ?? new Set(unreceivedOf(meta).map(({ name }) => name))
+  const names = unreadNames.get(meta) ?? new Set(unreadOf(job.details).map(({ name }) => name))
   if (isLarge(meta)) unreadNames.set(meta, names)
   return (name) => names.has(name) || hasMoved(meta, name)
 }

@@ -2,6 +2,7 @@
 
 import { Ordered } from '../../../common/ordered.ts'
 import { type Job, workflowVersionOf } from './job.ts'
+import { canRead } from './unread.ts'
 
 export class OpenVersions {
   readonly #counts = new Ordered<{ readonly version: number; jobs: number }, { readonly version: number }>(
@@ -31,5 +32,5 @@ export class OpenVersions {
 
 /** The retry of a failed job keeps its version. The retry of a done job starts over. */
 function openVersionOf(job: Job | null): number | undefined {
-  return job === null || job.state === 'done' || job.state === 'cancelled' ? undefined : workflowVersionOf(job)
+  return job !== null && canRead(job) ? workflowVersionOf(job) : undefined
 }

@@ -122,7 +122,9 @@ export function withEndedWaits(
     .map((wait, at) => recordOf({ ...wait, untilMs: wait.untilMs ?? atMs }, first + at, meta))
   const gone = new Set(ended)
   const open = waits.open.filter((wait) => !gone.has(wait))
-  return { ...details, meta: patched(meta, records), waits: open.length === 0 ? undefined : { open } }
+  const hasMessage = store.version >= since.unseenMessages && ended.some((wait) => winnerOf(wait, meta) !== undefined)
+  const unseen = hasMessage ? { from: first, wasHeld: false } : undefined
+  return { ...details, meta: patched(meta, records), waits: open.length === 0 ? undefined : { open }, unseen }
 }
 
 /** Two messages may have the same time. So the waits that have one exchange places, into the log's order. */

@@ -1,4 +1,4 @@
-// Workflows through an upgrade from releases 0.5 to 0.7, on one node. Workers of both releases share one queue.
+// Workflows through an upgrade from releases 0.5 to 0.8, on one node. Workers of both releases share one queue.
 
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
@@ -179,6 +179,53 @@ test('workflows that began under release 0.7 finish with version 1, whichever ve
   const all = Object.keys(versions).flatMap((name) => ids.map((id) => `${name} ${id}`))
   const charges = all.filter((order) => order.includes('charged')).map((order) => `charge ${order}`)
   assert.deepEqual(works.sort(), [...charges, ...all.map((order) => `ship ${order}`)].sort())
+})
+
+test('workflows that began under release 0.8 with calls in parallel finish on the same path', {
+  skip: releaseOf(versionOfRelease['0.8.0']) === '' && 'needs release 0.8.0 in the history',
+}, async (t) => {
+  const { clients, upgrade } = await startRelease(t, versionOfRelease['0.8.0'])
+  const queue = clients.new.queue('orders')
+  const works: string[] = []
+  const codes: string[] = []
+  const results = { all: [[2], 'paid', 'packed'], caught: 'refunded', race: 'reminded', unawaited: 'left' }
+  const ids = Object.keys(results)
+
+  async function handle({ id }: Job, { step, sleep, waitFor, children }: JobContext): Promise<unknown> {
+    const work = (name: string) => step(name, () => works.push(`${name} ${id}`) && name)
+    const parts = () => children('parts', [{ queue: 'parts', data: { size: 1, order: id } }])
+    const paid = () => waitFor('paid', { timeout: '3d' })
+    const decline = () => step('charge', () => assert.fail('declined'), { attempts: 1 })
+    let result: unknown = 'left'
+    if (id === 'all') result = await Promise.all([parts(), paid(), work('packed')])
+    if (id === 'caught') result = await Promise.all([paid(), decline()]).catch(() => work('refunded'))
+    if (id === 'race') result = await Promise.race([paid(), sleep('reminder', 1).then(() => work('reminded'))])
+    if (id === 'unawaited') void parts()
+    await waitFor('closed', { timeout: '3d' })
+    await work('filed')
+    return result
+  }
+
+  const options = { version: 1, onError: (error: unknown) => codes.push(Object(error).code) }
+  for (const id of ids) await queue.add(null, { id, attempts: 1 })
+  const worker = clients.old.queue('orders').work(handle, options)
+  for (const id of ids) {
+    const name = id === 'all' ? 'paid' : 'closed'
+    await until(`${id} to wait`, async () => (await queue.get(id))?.waits?.some((wait) => wait.name === name))
+  }
+  await worker.stop()
+  await upgrade()
+
+  // The payment comes too late to change a path that has been chosen.
+  for (const id of ids) for (const name of ['paid', 'closed']) await queue.send(id, name, name)
+  queue.work(handle, options)
+  assert.equal(await queue.result('unawaited'), 'left')
+  clients.new.queue<{ order: string }>('parts').work(({ data }) => works.push(`part ${data.order}`) && 2)
+  for (const [id, result] of Object.entries(results)) assert.deepEqual(await queue.result(id), result, id)
+  await until('both children to be done', async () => (await clients.new.queue('parts').info()).done === 2)
+  const once = ['packed all', 'part all', 'part unawaited', 'refunded caught', 'reminded race']
+  assert.deepEqual(works.sort(), [...ids.map((id) => `filed ${id}`), ...once].sort())
+  assert.ok(!codes.includes('job-held'), String(codes))
 })
 
 /** That release knows no hold, so the job only snoozes. It is left in a sleep, with version 2. */

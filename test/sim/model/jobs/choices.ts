@@ -125,7 +125,8 @@ export function followStarts(
   const waiting = queue.where(
     (job) => job.seen?.state === 'waiting' && job.away === null && !mayBeNew(job) && isReady(queue, job),
   )
-  const ready = occasion.room.mayChangeOrder(queue, starting) ? [] : waiting
+  const mayStall = queue.open.some((job) => occasion.families.awaitsShelving(job))
+  const ready = mayStall || occasion.room.mayChangeOrder(queue, starting) ? [] : waiting
   checkOrder(queue, starting, doomed.length === 0 ? ready : [])
   if (!queue.around.isFair) return []
   settleTakes(queue, starting, ready)

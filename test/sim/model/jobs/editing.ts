@@ -8,6 +8,7 @@ import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 import { isMessage, isStep, restarts } from './records.ts'
 import { awaitingOf, block, followUpdate, signalsOf } from './signals.ts'
+import { changeFates, savesStep, see } from './unread.ts'
 import { moveWait, wakeMsOf } from './waits.ts'
 
 /** The retry of a done job is one with new data: the data that the job had, if that is still kept. */
@@ -57,6 +58,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, given: Update
   // With new data, the job begins again: without its children, and without the rest of its waits.
   if (restarts(change)) {
     families.disown(job)
+    changeFates(job, { handed: 'received', withheld: 'kept' })
     // Earlier versions forget with the records that a message was received.
     if (queue.around.version < since.unreadMessages)
       job.fates = Object.fromEntries(Object.keys(job.fates ?? {}).map((name) => [name, 'kept']))
@@ -64,6 +66,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, given: Update
     Object.assign(job, { failedStep: undefined, waits: [], nextOutcome: null, hold: undefined })
     if (job.state === 'blocked') job.away = 'sleeps'
   }
+  if (savesStep(change.meta)) see(job)
   if (job.state === 'blocked' && job.awaiting !== null) followUpdate(queue, job, change)
   else if ((delayMs ?? atMs) !== undefined || (restarts(change) && job.away === 'sleeps'))
     queue.reschedule(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
@@ -96,7 +99,7 @@ function withMovedWait({ around, findings }: ModelQueue, job: Job, change: Updat
 export function metaAfter({ meta: before, fates = {} }: Job, change: UpdateJob, version: number): Meta {
   const meta = { ...before }
   for (const name in restarts(change) && version >= since.unreadMessages ? fates : {})
-    if (fates[name] === 'received')
+    if (fates[name] === 'received' || fates[name] === 'handed')
       meta[`sent!${name}`] = String(meta[`sent!${name}`]).replace(/(?<=\d),"value"/, ',"wasRead":true,"value"')
   const kept = Object.entries(meta).filter(([name]) => !restarts(change) || !isStep(name))
   return patched(Object.fromEntries(kept), change.meta)

@@ -1,5 +1,6 @@
 // `onFailure`: each job that fails for good adds one job, in the same entry.
 
+import { since } from '../../../../src/common/cluster-version.ts'
 import type { Queue as StoredQueue } from '../../../../src/server/store/jobs/queue.ts'
 import type { Model } from '../model.ts'
 import { jsonBytes } from '../texts.ts'
@@ -13,6 +14,7 @@ export function addFailureJob(model: Model, failed: Job, stored: (name: string) 
   const from = model.queue(failed.queue)
   const { onFailure: target = from.settings.onFailure } = failed.settings ?? {}
   if (target === null) return
+  if (model.version >= since.failureMarks) failed.hasFailureJob = true
   const queue = model.queue(target.queue)
   const { waiting, running } = stored(target.queue)?.jobs.byState ?? {}
   const beginning = JSON.stringify({ queue: failed.queue, id: failed.id }).slice(0, -1)

@@ -6,7 +6,7 @@ import type { AddJob } from '../../../../src/server/store/commands/job-changes.t
 import type { StoreView } from '../../../../src/server/store/store.ts'
 import type { Findings } from '../findings.ts'
 import { nameBytes } from '../texts.ts'
-import { errorOf, isOpen, type Job } from './job.ts'
+import { errorOf, isOpen, isUnfinished, type Job } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 
 type Position = Omit<NonNullable<AddJob['parent']>, 'token'>
@@ -27,6 +27,9 @@ interface Family {
   retriedStep: string | null
   /** The parent is done, so its open children go on, even if the same command deletes the parent. */
   isReleased?: true
+  /** Its open children must be shelved, and its shelved ones must continue, in this order. */
+  shelves?: boolean
+  continues?: boolean
 }
 
 /** The store chooses the order of the jobs that return in one entry. */
@@ -126,6 +129,12 @@ export class ModelFamilies {
     return family !== undefined && (this.#isAbandoned(family) || this.isDoomed(family.parent))
   }
 
+  /** Whether the failure of a job above this one has yet to reach it. */
+  awaitsShelving(job: Job): boolean {
+    const family = job.isPinned ? this.#byChild.get(job)?.family : undefined
+    return family !== undefined && (family.shelves === true || this.awaitsShelving(family.parent))
+  }
+
   /** Returns the family of the parent, which may be a new one. */
   found(parent: Job): Family {
     const family = this.#byParent.get(parent) ?? { parent, children: new Map(), fixed: new Map(), retriedStep: null }
@@ -157,11 +166,25 @@ export class ModelFamilies {
     this.found(parent).retriedStep = step
   }
 
+  noteFailure(job: Job): void {
+    if (this.#queue(job.queue).around.version >= since.shelvedChildren && (job.hasFailureJob || job.isPinned))
+      this.shelve(job)
+  }
+
+  shelve(parent: Job): void {
+    Object.assign(this.#byParent.get(parent) ?? {}, { shelves: true, continues: false })
+  }
+
+  continue(parent: Job): void {
+    Object.assign(this.#byParent.get(parent) ?? {}, { continues: true })
+  }
+
   /** Call it after each command. */
   settle(): void {
     for (const family of this.#all) {
       const { parent, retriedStep } = family
       if (retriedStep !== null && !this.#isAbandoned(family)) this.#retryChildren(family, retriedStep)
+      if (family.isReleased || !this.#isAbandoned(family)) this.#shelveAndContinue(family)
       // A retried parent with open waits does not wait for its children alone.
       const hasOtherWaits = parent.state === 'blocked' && parent.awaiting === null && parent.waits.length > 0
       const mayResume = (retriedStep !== null && hasOtherWaits) || this.#mayResume(family)
@@ -172,11 +195,22 @@ export class ModelFamilies {
     }
   }
 
+  #shelveAndContinue(family: Family): void {
+    const { shelves, continues, children, parent } = family
+    family.shelves = family.continues = false
+    for (const child of children.values()) {
+      const queue = this.#queue(child.queue)
+      if (shelves && isOpen(child) && parent.shelvedAs !== undefined) this.#findings.reached('grandchild shelved')
+      if (shelves && isOpen(child)) queue.shelve(child)
+      if (continues && child.shelvedAs !== undefined) queue.continue(child, undecided)
+    }
+  }
+
   /** A suspended parent waits for the children of each step on its own. Any other waits for all. */
   #mayResume({ parent, children }: Family): boolean {
     const { state, away, awaiting, waits, nextOutcome } = parent
     if (awaiting !== null) return false
-    const open = [...children.values()].filter(isOpen)
+    const open = [...children.values()].filter(isUnfinished)
     if (nextOutcome === null) return state === 'blocked' && open.length === 0
     if (state !== 'blocked' && !(state === 'queued' && away !== null && parent.isDelayed)) return false
     return waits.some(({ kind, name }) => kind === 'children' && !open.some(({ step }) => step === name))
@@ -184,7 +218,8 @@ export class ModelFamilies {
 
   #isAbandoned(family: Family): boolean {
     const { parent } = family
-    return parent.state === 'cancelled' || parent.state === 'gone' || this.#byParent.get(parent) !== family
+    const isCancelled = parent.state === 'cancelled' && parent.shelvedAs === undefined
+    return isCancelled || parent.state === 'gone' || this.#byParent.get(parent) !== family
   }
 
   #resume({ parent, children }: Family): void {
@@ -204,7 +239,7 @@ export class ModelFamilies {
       if (child.state === 'failed') {
         this.#queue(child.queue).retry(child, undecided)
         this.#findings.reached('failed child tried again')
-      } else if (child.state === 'cancelled' || child.state === 'gone') {
+      } else if (!isUnfinished(child) && child.state !== 'done') {
         child.isPinned = false
         family.children.delete(position)
       }
@@ -216,7 +251,7 @@ export class ModelFamilies {
     if (this.#byParent.get(family.parent) === family) this.#byParent.delete(family.parent)
     for (const child of family.children.values()) {
       child.isPinned = false
-      if (!cancels || !isOpen(child)) continue
+      if (!cancels || !isUnfinished(child)) continue
       this.#queue(child.queue).cancel(child)
       this.#findings.reached('child cancelled with its parent')
     }

@@ -45,6 +45,9 @@ export interface Wait extends Pick<AskedWait, 'kind' | 'name' | 'messages'> {
   readonly untilMs: number | null
 }
 
+/** `handed`: its wait has ended, and no run has shown yet that it has seen it. `withheld`: a run was held since. */
+export type Fate = 'kept' | 'handed' | 'withheld' | 'received' | 'reported'
+
 /** How a job continues after its last signal. */
 export interface Awaiting {
   readonly delayMs: number
@@ -100,7 +103,7 @@ export interface Job extends Extras {
   /** Its open waits, the earliest first. */
   waits: readonly Wait[]
   /** What has become of each message, in the order of the log. */
-  fates?: Readonly<Record<string, 'kept' | 'received' | 'reported'>>
+  fates?: Readonly<Record<string, Fate>>
   /** Set while it is suspended: the number of its next outcome. */
   nextOutcome: number | null
   /** Cluster time at which it got its state. */
@@ -111,6 +114,10 @@ export interface Job extends Extras {
   hasStarted: boolean
   /** Set from a worker's hold until the next attempt has ended. Only histories with enough room have holds. */
   hold?: AskedHold | undefined
+  /** Set while the failure of a job above it keeps it cancelled: the state in which it continues. */
+  shelvedAs?: 'queued' | 'blocked' | undefined
+  /** One of its failures has added a job. */
+  hasFailureJob?: true
   /** Its parent may still read it. */
   isPinned: boolean
   /** The step that has failed it, or whose children have. */
@@ -127,6 +134,10 @@ export interface Job extends Extras {
 
 export function isOpen({ state }: Job): boolean {
   return state === 'queued' || state === 'running' || state === 'blocked'
+}
+
+export function isUnfinished(job: Job): boolean {
+  return isOpen(job) || job.shelvedAs !== undefined
 }
 
 export function hasBegun({ hasStarted, isPinned }: Job): boolean {
@@ -169,7 +180,8 @@ export function bytesOf(job: Job, counting: Counting): number {
   const { id, group, state, json, data, history } = job
   let bytes = 256 + nameBytes(id, counting) + nameBytes(group ?? '', counting) + jsonBytes(json, counting)
   if (counting.isFair && state === 'running') bytes += 128
-  if (counting.isFair && job.needsTime && (job.hasStarted || state === 'cancelled' || group !== null)) bytes += 128
+  const isCancelled = state === 'cancelled' && job.shelvedAs === undefined
+  if (counting.isFair && job.needsTime && (job.hasStarted || isCancelled || group !== null)) bytes += 128
   if (job.hold !== undefined) bytes += 128 + textBytes(job.hold.reason) + textBytes(job.hold.step ?? '')
   if (data !== undefined) bytes += 96 + jsonBytes(data, counting)
   for (const { error, stack, step = '' } of history)

@@ -11,8 +11,9 @@ import { type Counting, jsonBytes, nameBytes } from '../texts.ts'
 import { bytesOf, extraBytes, isOpen, isSuspect, type Job, metaBytes, patched, type Run, wishOf } from './job.ts'
 import { ModelKeptIds } from './kept-ids.ts'
 import { withoutFailures } from './records.ts'
-import { awaitingOf, signalsOf } from './signals.ts'
+import { awaitingOf, followUpdate, signalsOf } from './signals.ts'
 import { ModelTakes } from './takes.ts'
+import { changeFates, savesStep, see } from './unread.ts'
 import { asPlainFinish, waitsAfter } from './waits.ts'
 
 /** What a queue needs to know of the rest of the model. */
@@ -30,6 +31,8 @@ interface Surroundings extends Counting {
     found(parent: Job): void
     release(parent: Job): void
     retry(parent: Job, step: string): void
+    shelve(parent: Job): void
+    continue(parent: Job): void
     keepOutcome(child: Job): void
   }
   noteFailure(job: Job): void
@@ -272,6 +275,7 @@ export class ModelQueue {
     Object.assign(job, { place, attempts: 0, failedStep: undefined })
     this.findings.reached('job retried by hand')
     const { version, families, now } = this.around
+    families.continue(job)
     if (`step!${failedStep}` in job.meta) this.findings.reached('failed step tried again')
     if (version >= since.failedSteps) job.meta = withoutFailures(job.meta, failedStep)
     if (failedStep === undefined || (version >= since.failedSteps && families.childrenOf(job, failedStep).length === 0))
@@ -285,15 +289,42 @@ export class ModelQueue {
   cancel(job: Job): void {
     if (job.run !== null) this.endAttempt(job, 'cancelled', null)
     Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.around.now.clusterTimeMs }, noPlace)
-    job.hold = undefined
+    if (job.shelvedAs !== undefined) this.findings.reached('shelved child cancelled for good')
+    job.hold = job.shelvedAs = undefined
     this.around.reportUnread(job)
+  }
+
+  shelve(job: Job): void {
+    const shelvedAs = job.state === 'blocked' ? 'blocked' : 'queued'
+    this.findings.reached(job.run === null ? 'child shelved' : 'running child shelved')
+    if (job.run !== null) {
+      this.endAttempt(job, 'cancelled', null)
+      job.attempts--
+      job.dueMs = job.latestDueMs = 0
+    }
+    Object.assign(job, { state: 'cancelled', shelvedAs, hold: undefined }, noPlace)
+    this.around.families.shelve(job)
+  }
+
+  continue(job: Job, place: number): void {
+    const { timestampMs } = this.around.now
+    this.findings.reached('shelved child continued')
+    if (job.shelvedAs === 'blocked') {
+      job.state = 'blocked'
+      if (job.awaiting !== null) followUpdate(this, job, { op: 'update-job', queue: job.queue, id: job.id })
+    } else if (job.nextOutcome !== null) this.wait(job, job.dueSinceMs)
+    else this.wait(job, Math.max(job.dueMs, timestampMs), Math.max(job.latestDueMs, timestampMs))
+    Object.assign(job, { place, shelvedAs: undefined })
+    this.around.families.continue(job)
   }
 
   erase(job: Job): void {
     if (job.run !== null) this.cancel(job)
     this.around.families.keepOutcome(job)
-    if (job.state !== 'done' && job.state !== 'cancelled') this.around.reportUnread(job)
+    if (job.shelvedAs !== undefined || (job.state !== 'done' && job.state !== 'cancelled'))
+      this.around.reportUnread(job)
     job.state = 'gone'
+    job.shelvedAs = undefined
     this.jobs.delete(job.id)
   }
 
@@ -433,6 +464,9 @@ export class ModelQueue {
     else if (hold === undefined) job.history = [...job.history, trace].slice(-10)
     else job.history = afterHold(job, trace)
     if (hold !== undefined) this.hasHeld = true
+    const isBrokenOff = outcome === 'lost' || outcome === 'released' || outcome === 'cancelled'
+    if (savesStep(finish.meta) || (hold === undefined && !isBrokenOff)) see(job)
+    else if (hold !== undefined) changeFates(job, { handed: 'withheld' })
     job.hold = hold
     job.run = null
     Object.assign(job, { sinceMs: clusterTimeMs, endedMs: timestampMs }, isLast || outcome === 'done' ? noPlace : wish)

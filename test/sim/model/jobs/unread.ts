@@ -1,10 +1,11 @@
 // Each accepted message is received by a wait, or reported as unread, once. The store tells that from its records. The
 // model remembers what has happened to each message instead.
 
+import type { MetaPatch } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Queue as StoredQueue } from '../../../../src/server/store/jobs/queue.ts'
 import type { Model } from '../model.ts'
 import { add } from './adding.ts'
-import { bytesOf, type Job } from './job.ts'
+import { bytesOf, type Fate, type Job } from './job.ts'
 
 /** The only target of `onUnread`. It has no worker, so the order of its jobs does not matter. */
 export const unreadQueue = 'refunds'
@@ -15,8 +16,22 @@ export function receivableOf({ fates = {} }: Job): readonly string[] {
   return Object.keys(fates).filter((name) => fates[name] !== 'reported')
 }
 
-export function isUnread({ state, fates }: Job, name: string): boolean {
-  return fates?.[name] === 'reported' || (fates?.[name] === 'kept' && (state === 'done' || state === 'cancelled'))
+export function isUnread({ state, fates, shelvedAs }: Job, name: string): boolean {
+  const isClosed = state === 'done' || (state === 'cancelled' && shelvedAs === undefined)
+  return fates?.[name] === 'reported' || (isClosed && (fates?.[name] === 'kept' || fates?.[name] === 'withheld'))
+}
+
+export function changeFates(job: Job, changes: Partial<Record<Fate, Fate>>): void {
+  job.fates = Object.fromEntries(Object.entries(job.fates ?? {}).map(([name, fate]) => [name, changes[fate] ?? fate]))
+}
+
+/** A handler has come past the waits that have ended. */
+export function see(job: Job): void {
+  changeFates(job, { handed: 'received', withheld: 'received' })
+}
+
+export function savesStep(patch: MetaPatch = []): boolean {
+  return patch.some(([name, json]) => json !== null && /^(step[:!#]|kids#)/.test(name))
 }
 
 /** Call it when the job becomes done or cancelled, or is deleted before that. The store chooses the new ids. */
@@ -26,7 +41,7 @@ export function reportUnread(model: Model, job: Job, stored: StoredQueue | undef
   if (target === null || from.isDeleted) return
   const queue = model.queue(unreadQueue)
   for (const [message, fate] of Object.entries(job.fates ?? {})) {
-    if (fate !== 'kept') continue
+    if (fate !== 'kept' && fate !== 'withheld') continue
     const { sentMs, value } = JSON.parse(job.meta[`sent!${message}`] as string)
     const sentAt = new Date(sentMs).toISOString()
     const json = JSON.stringify({ queue: job.queue, id: job.id, name: job.name ?? null, message, sentAt, value })
@@ -34,6 +49,7 @@ export function reportUnread(model: Model, job: Job, stored: StoredQueue | undef
     from.demand(found !== undefined, onceRule, job)
     if (found === undefined) return
     model.findings.reached('unread message added a job')
+    if (fate === 'withheld') model.findings.reached('message of a held job reported')
     job.fates = { ...job.fates, [message]: 'reported' }
     job.meta = { ...job.meta, [`sent!${message}`]: JSON.stringify({ sentMs, movedToOnUnread: true }) }
     add(queue, model.families, { queue: unreadQueue, name: target.name, json }, found.id)

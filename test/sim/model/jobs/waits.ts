@@ -3,7 +3,7 @@
 
 import { since } from '../../../../src/common/cluster-version.ts'
 import type { AskedWait, FinishJob } from '../../../../src/server/store/commands/job-changes.ts'
-import { isOpen, type Job, type Wait } from './job.ts'
+import { isUnfinished, type Job, type Wait } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 import { receivableOf } from './unread.ts'
 
@@ -52,7 +52,8 @@ export function endWaits(queue: ModelQueue, job: Job): void {
     const endMs = Math.max(startedMs, untilMs)
     const ms = [startedMs, endMs]
     const received = winner !== undefined
-    if (received) job.fates = { ...job.fates, [winner]: 'received' }
+    if (received && job.fates?.[winner] === 'kept')
+      job.fates = { ...job.fates, [winner]: queue.around.version >= since.unseenMessages ? 'handed' : 'received' }
     if (kind === 'sleep') meta[`step:${name}`] = JSON.stringify({ n: n++, ms, until: isoOf(endMs) })
     if (kind === 'children') meta[`kids!${name}`] = JSON.stringify({ n: n++, ms })
     if (messages !== undefined) {
@@ -70,7 +71,7 @@ export function endWaits(queue: ModelQueue, job: Job): void {
 function isOver({ around: { families, now } }: ModelQueue, job: Job, { name, untilMs }: Wait): boolean {
   if (untilMs !== null) return untilMs <= now.timestampMs
   const children = families.childrenOf(job, name)
-  if (children.some(isOpen)) return false
+  if (children.some(isUnfinished)) return false
   // The store chooses whether the parent starts before or after time has ended a child.
   const isUnknown = children.some(({ timedIndex }) => timedIndex === now.index)
   return !isUnknown || job.seen?.details.meta?.entries.has(`kids!${name}`) === true

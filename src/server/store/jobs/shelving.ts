@@ -1,0 +1,43 @@
+// The open children of a job that fails, when its `onFailure` job or its parent may undo what they would go on doing.
+// They are shelved: users see them as cancelled, but they keep their data, steps, waits, messages and children. A retry
+// of the parent continues them, so no saved step runs again. When the parent is deleted or starts over, they are
+// cancelled for good, and only then are their messages unread.
+//
+// A pass over the family shelves or continues one child at a time (cascades.ts), and each child begins a pass over its
+// own family. No job below a family starts while that family is being shelved. A shelved child counts as open for its
+// parent, which therefore never reads it as cancelled.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { Families, Pass } from './families.ts'
+import { hasEnded, isShelved, type Job, type Parent } from './job.ts'
+
+export function newPass(kind: Pass['kind']): Pass {
+  return { kind, step: '', position: 0 }
+}
+
+/** Begins the pass that this change of a parent calls for. */
+export function followParent(families: Families, old: Job, next: Job, version: number): void {
+  if (!hasEnded(old) && !hasEnded(next)) return
+  const family = families.get(next.details.family)
+  if (family === undefined || family.task.kind === 'cancel' || version < since.shelvedChildren) return
+  const { pass } = family
+  // One transaction may fail a job and then add its first child.
+  if (shelvesChildren(next) && (old.state !== next.state || old.details.family !== next.details.family))
+    families.set({ ...family, pass: newPass('shelve') })
+  else if (!hasEnded(next) && pass?.kind === 'shelve')
+    // The pass ends first. Otherwise the children that it has not reached would overtake the others in their groups.
+    families.set({ ...family, pass: { ...pass, kind: 'shelve-and-continue' } })
+  else if (!hasEnded(next) && pass === undefined && families.shelvedIn(family.number) > 0)
+    families.set({ ...family, pass: newPass('continue') })
+}
+
+function shelvesChildren(job: Job): boolean {
+  const { hasFailureJob, parent } = job.details
+  return isShelved(job) || (job.state === 'failed' && (hasFailureJob === true || parent?.isPinned === true))
+}
+
+/** It names each field, because a new field after a spread would give each object its own hidden class in V8. */
+export function withShelved({ details }: Job, shelved: Parent['shelved']): Job['details'] {
+  const { root, queue, id, family, step, position, isPinned } = details.parent as Parent
+  return { ...details, parent: { root, queue, id, family, step, position, isPinned, shelved } }
+}

@@ -1,0 +1,89 @@
+// A message is unread if only held runs have followed its wait.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { since } from '../../../../src/common/cluster-version.ts'
+import type { TransactionChange } from '../../../../src/server/store/commands/transaction.ts'
+import { DrivenStore, hourMs, newest } from '../../../tools/store/driven-store.ts'
+import { linesOf, storeFrom, textOf } from '../../../tools/store/store-kit.ts'
+
+const w = { queue: 'q', id: 'w' }
+const cancel = { op: 'cancel-job', ...w } as const
+const remove = { op: 'delete-job', ...w } as const
+
+function send(kit: DrivenStore, name: string) {
+  return kit.transact([{ op: 'send', ...w, name, json: '990' }])
+}
+
+/** The job `w` has received `address`. The message `paid` has ended its next wait, and it runs. */
+function paid(kit = newest('s'), messages?: readonly string[]): DrivenStore {
+  kit.configure({ onUnread: { queue: 'unread' } })
+  kit.work('s', 1)
+  kit.add('w')
+  kit.finish('w', 'snoozed', { waits: [{ kind: 'message', name: 'address', durationMs: hourMs }], nextOutcome: 0 })
+  send(kit, 'address')
+  const wait = { kind: 'message', name: messages ? 'answer' : 'paid', durationMs: hourMs, messages } as const
+  kit.finish('w', 'snoozed', { waits: [wait], nextOutcome: 1 })
+  send(kit, 'paid')
+  return kit
+}
+
+function reported(kit: DrivenStore): readonly string[] {
+  return (kit.store.queues.get('unread')?.jobs.byState.waiting.all() ?? []).map(({ json }) => JSON.parse(json).message)
+}
+
+const events = {
+  held: (kit) => kit.finish('w', 'snoozed', { retryInMs: 30_000, held: { reason: 'another path' } }),
+  running: (kit) => kit.pass(30_000),
+  lost: (kit) => kit.finish('w', 'lost'),
+  released: (kit) => kit.finish('w', 'released'),
+  progress: (kit) => kit.transact([{ op: 'update-job', ...w, meta: [['progress', '1']] }]),
+  step: (kit) => kit.transact([{ op: 'update-job', ...w, meta: [['step:ship', '{"n":2}']] }]),
+  failed: (kit) => kit.finish('w', 'failed'),
+  'timed-out': (kit) => kit.pass(hourMs),
+  done: (kit) => kit.finish('w'),
+  restarted: (kit) => kit.transact([{ op: 'update-job', ...w, json: '2' }]),
+} satisfies Record<string, (kit: DrivenStore) => unknown>
+
+const unread = ['held', 'held running', 'held running held', 'lost held', 'held running released', 'progress held', 'held restarted']
+const read = ['progress', 'lost', 'step held', 'held running step', 'held running failed', 'held running timed-out', 'held running done']
+
+for (const history of [...unread, ...read]) {
+  const isUnread = unread.includes(history)
+  test(`the end of a job after "${history}" reports ${isUnread ? 'its last message once' : 'nothing'}`, () => {
+    const ends: readonly (readonly TransactionChange[])[] = [[cancel], [remove], [cancel, remove]]
+    for (const messages of [undefined, ['paid', 'cancel']])
+      for (const changes of ends) {
+        const kit = paid(undefined, messages)
+        for (const name of history.split(' ')) events[name as keyof typeof events](kit)
+        kit.transact(changes)
+        assert.deepEqual(reported(kit), isUnread ? ['paid'] : [])
+      }
+  })
+}
+
+test('without onUnread, a repeat of the message tells that it is unread', () => {
+  const kit = paid()
+  kit.configure({ onUnread: null })
+  events.held(kit)
+  kit.transact([cancel])
+  assert.deepEqual(send(kit, 'paid'), [{ id: 'w', status: 'duplicate', unread: true }])
+})
+
+test('a store from a snapshot reports the message too', async () => {
+  const kit = paid()
+  events.held(kit)
+  const { index } = kit
+  const loaded = await storeFrom(await textOf(kit.store), index)
+  kit.transact([cancel])
+  for (const entry of kit.log.slice(index)) loaded.apply(entry)
+  assert.deepEqual(linesOf(await textOf(loaded)), linesOf(await textOf(kit.store)))
+})
+
+test('an earlier cluster version counts the message as received', () => {
+  const kit = new DrivenStore('s')
+  kit.run({ op: 'version', version: since.unseenMessages - 1 })
+  events.held(paid(kit))
+  kit.transact([cancel])
+  assert.deepEqual(reported(kit), [])
+})
