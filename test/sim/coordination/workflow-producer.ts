@@ -85,8 +85,17 @@ export class WorkflowProducer {
     if (dice < 50 && suspended !== undefined) return [dice < 38 ? this.#edit(suspended) : this.#message(suspended)]
     if (any !== undefined && (dice < 55 || workflows.filter(isOpen).length >= maxOpenWorkflows))
       return [random.chance(0.2) ? this.#edit(any) : this.#message(random.pick([any, any, random.pick(jobs)]))]
+    if (model.version >= since.shelvedChildren && random.chance(0.4)) return this.#paidOrder(queue)
     const added = this.#add(queue)
     return added.id === undefined || random.chance(0.5) ? [added] : [added, this.#message({ queue, id: added.id })]
+  }
+
+  /** It soon gets its message, or fails beside open children. Few other workflows get there in a short history. */
+  #paidOrder(queue: string): readonly TransactionChange[] {
+    const id = this.#stage.unique('order-')
+    const json = `"workflow ${this.#random.pick(['detach', 'detach', 'paid', 'detach paid'])} ${id}"`
+    const settings = { attempts: 1, onFailure: { queue: this.#random.pick(queueNames) } }
+    return [{ op: 'add', queue, id, json, priority: 3, settings }, this.#message({ queue, id }, 'paid')]
   }
 
   #add(queue: string): AddJob {
@@ -112,7 +121,6 @@ export class WorkflowProducer {
       settings: random.pick([
         undefined,
         { expiresMs: random.pick([500, 3000]) },
-        { attempts: 1, onFailure: { queue: random.pick(queueNames) } },
         { attempts: 2, maxRunMs: 2000, onFailure: this.#target() },
       ]),
     }
@@ -172,6 +180,6 @@ export function isReadByParent({ families }: Model, child: Job): boolean {
 }
 
 export function workflowJson(stage: Stage, random: Random, padding = ''): string {
-  const parts = workflowParts.filter((part) => random.chance(part === 'race' || part === 'detach' ? 0.4 : 0.6))
+  const parts = workflowParts.filter((part) => random.chance(part === 'race' ? 0.4 : 0.6))
   return `"${['workflow', ...parts, stage.unique('w') + padding].join(' ')}"`
 }

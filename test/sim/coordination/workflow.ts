@@ -14,9 +14,9 @@ type Attempt = Extract<SessionEvent, { readonly type: 'job' }>
 /**
  * What a handler does, in this order. The data of its job names them. It waits for `children`, the message `paid` and
  * the sleep `nap` together. With `race`, it goes on after the first of them. From cluster version 11 on, `remind`
- * is one wait for either of two messages. With `detach`, it adds children for which it does not wait.
+ * is one wait for either of two messages. A further part, `detach`, adds children for which it does not wait.
  */
-export const workflowParts = ['charge', 'detach', 'children', 'paid', 'nap', 'race', 'remind', 'ship'] as const
+export const workflowParts = ['charge', 'children', 'paid', 'nap', 'race', 'remind', 'ship'] as const
 
 const kindOfWait = { children: 'children', paid: 'message', nap: 'sleep', remind: 'sleep' } as const
 type WaitName = keyof typeof kindOfWait
@@ -77,7 +77,7 @@ export class Workflow {
     return 1 + Math.max(0, ...[...this.#records.values()].map(({ n = 0 }) => n))
   }
 
-  #has(part: (typeof workflowParts)[number]): boolean {
+  #has(part: (typeof workflowParts)[number] | 'detach'): boolean {
     return this.#attempt.dataJson.includes(part)
   }
 
@@ -179,13 +179,13 @@ export class Workflow {
     const { stage, process } = this.#session
     const { random } = process
     const mayBeParent = this.#attempt.details.parent === undefined && !stage.isHealed
-    const nested = random.pick(['workflow children', 'workflow detach paid ship'])
-    const kind = mayBeParent && random.chance(0.15) ? nested : random.pick(['sound', 'sound', 'erratic'])
+    const nested = step === 'detach' ? 'workflow detach paid' : 'workflow children'
+    const kind = mayBeParent && random.chance(step === 'detach' ? 0.3 : 0.1) ? nested : random.pick(['sound', 'sound', 'erratic'])
     return {
       op: 'add',
       queue: random.pick(queueNames),
       json: `"${kind} ${stage.unique('c')}"`,
-      priority: random.pick([0, 2, 2]),
+      priority: step === 'detach' ? 3 : random.pick([0, 2, 2]),
       delayMs: step === 'detach' ? random.pick([undefined, undefined, 3000]) : undefined,
       group: random.pick([undefined, undefined, this.#attempt.group ?? undefined, random.pick(groupNames)]),
       settings: stage.isHealed ? undefined : random.pick([undefined, { attempts: 1 }, { attempts: 1, expiresMs: 700 }]),

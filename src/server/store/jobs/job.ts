@@ -277,10 +277,10 @@ export function addedMsOf(job: Job): number | null {
 }
 
 /** A text that changes with the job. It holds no index, because `recover` changes indexes. */
-export function jobVersion({ sequence, state, atMs, runs, details }: Job): string {
-  return [sequence, details.edits ?? 0, jobStates.indexOf(state), runs.attempts, atMs]
-    .map((n) => n.toString(36))
-    .join('-')
+export function jobVersion(job: Job): string {
+  const { sequence, atMs, runs, details } = job
+  const state = isShelved(job) ? jobStates.length : jobStates.indexOf(job.state)
+  return [sequence, details.edits ?? 0, state, runs.attempts, atMs].map((n) => n.toString(36)).join('-')
 }
 
 /** Approximate memory of the parts of a job, without their texts. */

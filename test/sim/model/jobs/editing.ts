@@ -55,6 +55,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, given: Update
     block(job)
   }
   Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority }, wishOf(change, job.group))
+  const endsHold = job.hold !== undefined && job.state === 'queued' && job.isDelayed
   // With new data, the job begins again: without its children, and without the rest of its waits.
   if (restarts(change)) {
     families.disown(job)
@@ -68,7 +69,7 @@ export function update(queue: ModelQueue, families: ModelFamilies, given: Update
   }
   if (savesStep(change.meta)) see(job)
   if (job.state === 'blocked' && job.awaiting !== null) followUpdate(queue, job, change)
-  else if ((delayMs ?? atMs) !== undefined || (restarts(change) && job.away === 'sleeps'))
+  else if ((delayMs ?? atMs) !== undefined || (restarts(change) && (endsHold || job.away === 'sleeps')))
     queue.reschedule(job, Math.max(atMs ?? 0, queue.around.now.timestampMs + (delayMs ?? 0)))
   if (retry) {
     if (job.state === 'done') queue.findings.reached('done job tried again')
