@@ -50,7 +50,7 @@ export class Coordination {
     void new JobProducer(this.#stage).run()
     if (this.#stage.hasTakers) void produceLines(this.#stage)
     void new Signaller(this.#stage).run()
-    if (seed % workflowSeedStep === 0) void new WorkflowProducer(this.#stage).run()
+    if (seed % workflowSeedStep === 0) void new WorkflowProducer(this.#stage, seed % (3 * workflowSeedStep) === 0).run()
     if (pausesSchedules(seed)) void pauseSchedules(this.#stage)
     for (const kind of sessionFaultKinds) if (faults.has(kind)) void this.faults.inject(kind)
     const { world } = this.#stage

@@ -20,8 +20,11 @@ const messageNames = ['paid', 'größe', 'größe', 'other', 'other', 'other']
 export class WorkflowProducer {
   readonly #stage: Stage
   readonly #random: Random
+  /** Whether it also adds workflows that are held, or fail beside open children. They leave less time for the others. */
+  readonly #hasOrders: boolean
 
-  constructor(stage: Stage) {
+  constructor(stage: Stage, hasOrders: boolean) {
+    this.#hasOrders = hasOrders
     this.#stage = stage
     this.#random = stage.world.random('workflow producer')
   }
@@ -77,7 +80,7 @@ export class WorkflowProducer {
     const shelved = jobs.find(({ shelvedAs }) => shelvedAs !== undefined)
     const dice = random.below(100)
     if (held !== undefined && random.chance(0.4)) return [this.#giveUp(held)]
-    if (shelved !== undefined && random.chance(0.4)) return [this.#changeOfShelved(shelved)]
+    if (this.#hasOrders && shelved !== undefined && random.chance(0.4)) return [this.#changeOfShelved(shelved)]
     if (receiver !== undefined && random.chance(0.3)) return [this.#message(receiver, 'paid')]
     if (dice < 20 && readChild !== undefined) return [this.#changeOfChild(readChild)]
     if (dice < 30 && failed !== undefined)
@@ -85,7 +88,7 @@ export class WorkflowProducer {
     if (dice < 50 && suspended !== undefined) return [dice < 38 ? this.#edit(suspended) : this.#message(suspended)]
     if (any !== undefined && (dice < 55 || workflows.filter(isOpen).length >= maxOpenWorkflows))
       return [random.chance(0.2) ? this.#edit(any) : this.#message(random.pick([any, any, random.pick(jobs)]))]
-    if (model.version >= since.shelvedChildren && random.chance(0.4)) return this.#paidOrder(queue)
+    if (this.#hasOrders && random.chance(0.6)) return this.#paidOrder(queue)
     const added = this.#add(queue)
     return added.id === undefined || random.chance(0.5) ? [added] : [added, this.#message({ queue, id: added.id })]
   }
@@ -93,7 +96,7 @@ export class WorkflowProducer {
   /** It soon gets its message, or fails beside open children. Few other workflows get there in a short history. */
   #paidOrder(queue: string): readonly TransactionChange[] {
     const id = this.#stage.unique('order-')
-    const json = `"workflow ${this.#random.pick(['detach', 'detach', 'paid', 'detach paid'])} ${id}"`
+    const json = `"workflow ${this.#random.pick(['detach', 'detach', 'paid held', 'detach paid held'])} ${id}"`
     const settings = { attempts: 1, onFailure: { queue: this.#random.pick(queueNames) } }
     return [{ op: 'add', queue, id, json, priority: 3, settings }, this.#message({ queue, id }, 'paid')]
   }

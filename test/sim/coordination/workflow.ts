@@ -77,7 +77,7 @@ export class Workflow {
     return 1 + Math.max(0, ...[...this.#records.values()].map(({ n = 0 }) => n))
   }
 
-  #has(part: (typeof workflowParts)[number] | 'detach'): boolean {
+  #has(part: (typeof workflowParts)[number] | 'detach' | 'held'): boolean {
     return this.#attempt.dataJson.includes(part)
   }
 
@@ -85,13 +85,14 @@ export class Workflow {
     return { outcome: 'snoozed', waits, nextOutcome: this.#nextOutcome }
   }
 
-  /** A wrong release holds the job before its handler has got to a message. The model has no holds in a full store. */
+  /** With `held`, a wrong release holds the job before it gets to a message. The model has no holds in a full store. */
   #hold(): Outcome | null {
     const { stage, process } = this.#session
     if (stage.isHealed || stage.model.version < since.workflowVersions || stage.model.maxBytes < smallStoreBytes)
       return null
+    if (!this.#has('held')) return null
     const hasMessage = [...this.#records.values()].some(({ received, message }) => received || message !== undefined)
-    if (!hasMessage || process.random.chance(0.5)) return null
+    if (!hasMessage || process.random.chance(0.25)) return null
     return { outcome: 'snoozed', retryInMs: 1500, held: { reason: 'anderer Weg', step: 'größe' } }
   }
 

@@ -50,7 +50,8 @@ const read = ['progress', 'lost', 'step held', 'held running step', 'held runnin
 
 for (const history of [...unread, ...read]) {
   const isUnread = unread.includes(history)
-  test(`the end of a job after "${history}" reports ${isUnread ? 'its last message once' : 'nothing'}`, () => {
+  const effect = isUnread ? 'reports its last message once' : 'reports nothing'
+  test(`the end of a job after "${history}" ${effect}`, () => {
     const ends: readonly (readonly TransactionChange[])[] = [[cancel], [remove], [cancel, remove]]
     for (const messages of [undefined, ['paid', 'cancel']])
       for (const changes of ends) {
