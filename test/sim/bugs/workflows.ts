@@ -106,7 +106,12 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('shelving: early retry leaves children behind', shelving, "'shelve-and-continue'", "'continue'"),
   ]),
   ...inStoreTest('shelving', 'the message of a shelved child waits for a retry', [
-    bug('shelving: message of a deleted child is lost', 'server/store/jobs/unread.ts', 'isOpenOrShelved(job) ||', "(job.state !== 'done' && job.state !== 'cancelled') ||"),
+    bug(
+      'shelving: message of a deleted child is lost',
+      'server/store/jobs/unread.ts',
+      'isOpenOrShelved(job) ||',
+      "(job.state !== 'done' && job.state !== 'cancelled') ||",
+    ),
   ]),
 
   ...inStoreTest('on-failure', 'adds one job in the same entry', [

@@ -181,7 +181,8 @@ export class Workflow {
     const { random } = process
     const mayBeParent = this.#attempt.details.parent === undefined && !stage.isHealed
     const nested = step === 'detach' ? 'workflow detach paid' : 'workflow children'
-    const kind = mayBeParent && random.chance(step === 'detach' ? 0.3 : 0.1) ? nested : random.pick(['sound', 'sound', 'erratic'])
+    const kind =
+      mayBeParent && random.chance(step === 'detach' ? 0.3 : 0.1) ? nested : random.pick(['sound', 'sound', 'erratic'])
     return {
       op: 'add',
       queue: random.pick(queueNames),

@@ -165,7 +165,8 @@ for (const end of ['deletion of the parent', 'new data for the parent', 'deletio
     change(kit, { op: 'send', queue: 'q', id: child, name: 'paid', json: '990' })
     kit.finish('p', 'failed')
     assert.equal(sizeOf(kit, 'unread'), 0)
-    if (end === 'new data for the parent') change(kit, { op: 'update-job', queue: 'q', id: 'p', json: '2', retry: true })
+    if (end === 'new data for the parent')
+      change(kit, { op: 'update-job', queue: 'q', id: 'p', json: '2', retry: true })
     else change(kit, { op: 'delete-job', queue: 'q', id: end.endsWith('child') ? child : 'p' })
     assert.equal(sizeOf(kit, 'unread'), 1)
     if (!end.endsWith('child')) assert.deepEqual([statesOf(kit, child), kit.job(child).json], ['cancelled', 'null'])
@@ -201,7 +202,10 @@ for (const outcome of ['snoozed', 'done'] as const) {
     while (kit.isDue) kit.pass(0)
     assert.equal(statesOf(kit, 'p'), outcome === 'done' ? 'done' : 'blocked')
     const sequences = ids.map((id) => kit.job(id).sequence)
-    assert.deepEqual(sequences, sequences.toSorted((a, b) => a - b))
+    assert.deepEqual(
+      sequences,
+      sequences.toSorted((a, b) => a - b),
+    )
     assert.deepEqual([kit.ids('running'), kit.ids('waiting').length], [[ids[0]], ids.length - 1])
     await compare()
   })

@@ -45,8 +45,24 @@ const events = {
   restarted: (kit) => kit.transact([{ op: 'update-job', ...w, json: '2' }]),
 } satisfies Record<string, (kit: DrivenStore) => unknown>
 
-const unread = ['held', 'held running', 'held running held', 'lost held', 'held running released', 'progress held', 'held restarted']
-const read = ['progress', 'lost', 'step held', 'held running step', 'held running failed', 'held running timed-out', 'held running done']
+const unread = [
+  'held',
+  'held running',
+  'held running held',
+  'lost held',
+  'held running released',
+  'progress held',
+  'held restarted',
+]
+const read = [
+  'progress',
+  'lost',
+  'step held',
+  'held running step',
+  'held running failed',
+  'held running timed-out',
+  'held running done',
+]
 
 for (const history of [...unread, ...read]) {
   const isUnread = unread.includes(history)
