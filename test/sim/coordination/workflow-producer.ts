@@ -20,7 +20,7 @@ const messageNames = ['paid', 'größe', 'größe', 'other', 'other', 'other']
 export class WorkflowProducer {
   readonly #stage: Stage
   readonly #random: Random
-  /** Whether it also adds workflows that are held, or fail beside open children. They leave less time for the others. */
+  /** Whether it also adds workflows that are held, or fail beside open children. They crowd out the others. */
   readonly #hasOrders: boolean
 
   constructor(stage: Stage, hasOrders: boolean) {

@@ -337,7 +337,7 @@ export class Queue implements OpenQueue {
       }
       const { job, session } = next
       const doom = this.#shared.doomOf(job)
-      // The queue waits for the pass. Shelving the job ahead of its parent could leave it without one that continues it.
+      // The queue waits for the pass. A job that is shelved ahead of its parent might never be continued.
       if (doom === 'shelve') return
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
       else if (doom === 'cancel') this.life.cancel(job)
