@@ -594,14 +594,15 @@ export const problemNames = [
    * the workflow has found no worker of its version for five minutes. A held job tries again every 30 seconds, without
    * using an attempt.
    *
-   * Run `raft-sidecar jobs QUEUE --state delayed` to see why the job is held. It continues automatically when you have
-   * removed the cause:
+   * Run `raft-sidecar jobs QUEUE --held` to see why the job is held. It continues automatically when you have removed
+   * the cause:
    *
    * - **The handler has changed, or makes a wrong call.** Deploy a corrected release with a [higher
    *   version](../workflows/steps.md). Some jobs may have taken the new path meanwhile, and `saved` from the handler's
    *   second argument tells which.
    * - **The job is newer than the workers.** Start a worker with the job's version.
-   * - **The list of children has changed.** Make that list from the job's data, or from the result of a step.
+   * - **The list of children has changed.** Make that list from the job's data, or from the result of a step. If you
+   *   have changed the children's data on purpose, raise the version.
    * - **You changed the job's data, and kept its steps.** Put the old data back. Or start the workflow over, which
    *   repeats its steps with all their effects.
    */
@@ -774,10 +775,11 @@ export const problemNames = [
   'failed-jobs-dropped',
   /**
    * A queue has [failed jobs](../jobs/failures.md), which are not retried automatically. The warning lasts until you
-   * retry or delete them.
+   * retry or delete them. A child whose parent is done or cancelled does not count.
    *
    * Read their errors with `raft-sidecar jobs QUEUE --state failed`. Fix the cause, and run `raft-sidecar retry QUEUE
-   * --all`. For a child job whose parent has failed, retry the parent instead.
+   * --all --no-has-failure-job`. That leaves out jobs whose failure `onFailure` or a parent may have compensated. For a
+   * child job whose parent has failed, retry the parent instead, unless the child has an `onFailure` job.
    *
    * **After a restore, check your own records first.** A job that is failed in the backup may have succeeded since.
    * Retry only the others, with `raft-sidecar retry QUEUE ID`.

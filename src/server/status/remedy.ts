@@ -10,5 +10,8 @@ export const Remedy = Type.Object({
   action: Type.Enum(remedyActions, { description: 'Later releases may add others' }),
   queue: Type.String(),
   state: Type.Optional(Type.Enum([...jobStates], { description: 'For `show-jobs`' })),
+  held: Type.Optional(
+    Type.Literal(true, { description: 'For `show-jobs`: the filter `held` finds them, in any state' }),
+  ),
 })
 export type Remedy = View<typeof Remedy>

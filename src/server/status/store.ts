@@ -73,8 +73,19 @@ export const QueueStatus = Type.Object({
     ),
   ),
   childrenStuckIn: added(nullable(Type.String(), 'A stuck queue in which children of its jobs wait')),
+  ignoredFailures: Type.Optional(
+    Type.Integer({
+      description: 'Of the failed jobs: children whose parent is done or cancelled. They raise no warning',
+    }),
+  ),
+  failureJobs: Type.Optional(
+    Type.Enum(['possible', 'of-children'], {
+      description:
+        '`possible`: `onFailure` may have added a job for a failed job. `of-children`: it has for a child that the retry of a parent would run again',
+    }),
+  ),
   failedChildrenOf: Type.Optional(
-    Type.String({ description: 'The queue of a parent that still needs one of the oldest failed jobs' }),
+    Type.String({ description: 'The queue of a parent that still needs one of the oldest or newest failed jobs' }),
   ),
   hasRestoredFailure: Type.Optional(
     Type.Boolean({ description: 'A job has failed before a restore or a recovery, and may have succeeded since' }),

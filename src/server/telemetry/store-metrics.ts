@@ -55,6 +55,11 @@ const queueGauges: Readings<QueueStatus> = [
     'Workflows that are held, or have found no newer worker for 5 minutes.',
     (queue) => queue.held?.count ?? 0,
   ],
+  [
+    'queue_ignored_failed_jobs',
+    'Failed children whose parent is done or cancelled. They raise no warning.',
+    (queue) => queue.ignoredFailures ?? 0,
+  ],
   ['queue_paused', '1 while the queue is paused.', (queue) => Number(queue.paused)],
 ]
 

@@ -43,6 +43,8 @@ export interface JobFilter {
    * before release 0.8, the present setting decides.
    */
   readonly hasFailureJob?: boolean
+  /** Whether it is held, also while it tries again. That includes a job that waits for a newer worker. */
+  readonly held?: boolean
 }
 
 export interface ListJobsOptions extends JobFilter, PageOptions {
@@ -98,6 +100,7 @@ const filters = {
   search: '?search',
   waitsForMessage: '?waitsForMessage',
   hasFailureJob: '?hasFailureJob',
+  held: '?held',
 } as const
 
 /** `path` is that of the queue's jobs. */

@@ -111,7 +111,10 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
   update(id: string, update: JobUpdate<Data>, options?: CallOptions): Promise<void>
   /** Cancels the job, or deletes it if it has ended. */
   remove(id: string, options?: CallOptions): Promise<{ readonly existed: boolean }>
-  /** Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. */
+  /**
+   * Gives a failed job all its attempts again. A job that pauses after a failed attempt gets its next one now. If the
+   * job has `hasFailureJob` or `isFailureUsed`, its failure may have been compensated, which a retry does not undo.
+   */
   retry(id: string, options?: CallOptions): Promise<{ readonly count: number }>
   /** Reads the counts and the settings of the queue. */
   info(options?: ReadOptions): Promise<QueueResponse>

@@ -7,7 +7,7 @@ import { failedStepOf, jobErrorOf } from '../../store/jobs/job-error.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
 import { timeText } from '../http/fields.ts'
-import { JobResponse } from './job-response.ts'
+import { holdResponse, JobResponse } from './job-response.ts'
 import { WaitResponse, waitsOf } from './timeline.ts'
 
 /** A larger progress or result would push the events of other jobs out of the memory. */
@@ -26,6 +26,7 @@ const JobEvent = Type.Object(
       'error',
       'expired',
       'failedStep',
+      'held',
     ]).properties,
     wait: Type.Optional(
       Type.Object(WaitResponse.properties, {
@@ -65,7 +66,7 @@ const changeEvents = {
   'attempt-failed': JobEvent,
   /** A worker gave the job back, for example because the worker is stopping. */
   released: JobEvent,
-  /** The job has postponed itself, sleeps, or waits for a message. */
+  /** The job has postponed itself, sleeps, waits for a message, or is held. */
   snoozed: JobEvent,
   /** The job waits for its children. */
   blocked: JobEvent,
@@ -150,6 +151,7 @@ export function jobEventJson(queue: string, job: Job, old: Job | null = null, is
     attempts: runs.attempts,
     error: jobErrorOf(job),
     ...(failedStep !== undefined && { failedStep }),
+    ...(runs.held && { held: holdResponse(runs.held) }),
     ...(wait !== undefined && { wait }),
     ...(runs.hasExpired && { expired: true }),
     ...(old !== null && { previous: old.state }),

@@ -26,6 +26,9 @@ export const FilterQuery = Type.Object({
         'Only failed jobs for which `onFailure` has added a job, or only the others. For a failure before cluster version 12, the present setting decides',
     }),
   ),
+  held: Type.Optional(
+    Type.Enum(['true', 'false'], { description: 'Only held jobs, also while they try again, or only the others' }),
+  ),
   minPriority: Type.Optional(Type.String({ description: 'Only jobs with this priority or a higher one' })),
   maxPriority: Type.Optional(Type.String({ description: 'Only jobs with this priority or a lower one' })),
   from: Type.Optional(Time('Only jobs whose `at` is this time or later')),
@@ -46,6 +49,7 @@ export interface JobFilter {
   readonly error: string | null
   readonly waitsForMessage: boolean | null
   readonly hasFailureJob: boolean | null
+  readonly held: boolean | null
   readonly minPriority: number
   readonly maxPriority: number
   /** `fromMs <= atMs < toMs` */
@@ -85,6 +89,7 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
     error: error ?? null,
     waitsForMessage: query.waitsForMessage === undefined ? null : query.waitsForMessage === 'true',
     hasFailureJob: query.hasFailureJob === undefined ? null : query.hasFailureJob === 'true',
+    held: query.held === undefined ? null : query.held === 'true',
     minPriority,
     maxPriority,
     fromMs,
@@ -98,7 +103,8 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
 export function hasOnly(filter: JobFilter, most: 'states' | 'priorities'): boolean {
   const { name, group, unique, error, search, fromMs, toMs, minPriority, maxPriority } = filter
   if (
-    (name ?? group ?? unique ?? error ?? search ?? filter.waitsForMessage ?? filter.hasFailureJob) !== null ||
+    (name ?? group ?? unique ?? error ?? search ?? filter.waitsForMessage ?? filter.hasFailureJob ?? filter.held) !==
+      null ||
     fromMs > 0 ||
     toMs < Number.MAX_SAFE_INTEGER
   )

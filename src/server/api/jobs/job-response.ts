@@ -6,6 +6,7 @@ import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
 import {
   addedMsOf,
   dataOf,
+  type Hold,
   hasEnded,
   type Job,
   jobVersion,
@@ -15,6 +16,7 @@ import {
 } from '../../store/jobs/job.ts'
 import { causeOf, failedStepOf, jobErrorOf, reasonOfHold } from '../../store/jobs/job-error.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
+import { failureUseOf } from '../../store/jobs/used-failures.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { timeText } from '../http/fields.ts'
@@ -74,6 +76,12 @@ export const JobResponse = Type.Object(
     hasFailureJob: Type.Optional(
       Type.Literal(true, { description: 'It has failed, and `onFailure` has added a job for it' }),
     ),
+    isFailureUsed: Type.Optional(
+      Type.Literal(true, {
+        description:
+          'It is a failed child whose parent has ended or has read the failure. A retry does not undo what the parent has done since',
+      }),
+    ),
     history: Type.Array(
       Type.Object({
         outcome: Type.Enum([...outcomes]),
@@ -117,6 +125,14 @@ function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
   return job.group === null || settings.groupConcurrency > 1 ? undefined : jobs.groups.firstOf(job.group)
 }
 
+export function holdResponse(held: Hold): NonNullable<JobResponse['held']> {
+  return {
+    reason: reasonOfHold(held),
+    ...(held.step !== undefined && { step: held.step }),
+    ...(held.forNewerWorker && { forNewerWorker: true }),
+  }
+}
+
 /** The timeline parses every saved step, so only a request for one job gets it. */
 export function jobJson(store: StoreView, queueName: string, job: Job, timeline: readonly string[] = []): string {
   const { id, state, atMs, group, priority, runs, details } = job
@@ -156,13 +172,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, timeline:
     ...(details.waits !== undefined && !hasEnded(job) && { waits: waitsOf(job) }),
     ...(messages.length > 0 && { messages }),
     ...(workflowVersion !== undefined && { workflowVersion }),
-    ...(held && {
-      held: {
-        reason: reasonOfHold(held),
-        ...(held.step !== undefined && { step: held.step }),
-        ...(held.forNewerWorker && { forNewerWorker: true }),
-      },
-    }),
+    ...(held && { held: holdResponse(held) }),
     attempts: runs.attempts,
     waitsFor: first === undefined || first.id === id ? null : first.id,
     worker: session === undefined ? null : sessionResponse(session),
@@ -170,6 +180,7 @@ export function jobJson(store: StoreView, queueName: string, job: Job, timeline:
     ...(runs.hasExpired && { expired: true }),
     ...(failedStep !== undefined && { failedStep }),
     ...(queue && hasFailureJob(job, queue.settings) && { hasFailureJob: true }),
+    ...(failureUseOf(store.queues, job) !== undefined && { isFailureUsed: true }),
     history,
   } satisfies JobResponse)
   const texts = {

@@ -4,6 +4,7 @@
 import type { Ordered } from '../../../common/ordered.ts'
 import type { Node } from '../../node/contract.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
+import { isHeld } from '../../store/jobs/holds.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import { jobErrorOf } from '../../store/jobs/job-error.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
@@ -171,6 +172,7 @@ function hasFields(job: Job, filter: JobFilter): boolean {
     (group === null || job.group === group) &&
     (unique === null || job.details.unique === unique) &&
     (filter.waitsForMessage === null || waitsForMessage(job) === filter.waitsForMessage) &&
+    (filter.held === null || isHeld(job) === filter.held) &&
     (error === null || errorKindOf(job) === error)
   )
 }

@@ -4,8 +4,8 @@ import { since } from '../../../common/cluster-version.ts'
 import { prefixes } from '../../../common/workflow.ts'
 import { name } from '../../store/commands/fields.ts'
 import type { JobCondition, UpdateJob } from '../../store/commands/job-changes.ts'
-import { isFixed } from '../../store/jobs/fixed-outcomes.ts'
-import { hasEnded, isPausing, type Job } from '../../store/jobs/job.ts'
+import { isPausing, type Job } from '../../store/jobs/job.ts'
+import { failureUseOf } from '../../store/jobs/used-failures.ts'
 import { wakeMsOf } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 
@@ -32,9 +32,9 @@ export function needsChoice(job: Job): boolean {
  */
 export function conditionsOnParent({ queues }: StoreView, job: Job): readonly JobCondition[] | null {
   if (job.state !== 'failed' || job.details.parent === undefined) return []
-  const { queue, id, family, step } = job.details.parent
+  const { queue, id, step } = job.details.parent
   const parent = queues.get(queue)?.jobs.get(id)
-  if (parent?.details.family !== family || hasEnded(parent) || isFixed(parent, step)) return null
+  if (parent === undefined || failureUseOf(queues, job) !== undefined) return null
   const record = prefixes.childrenEnd + step
   // The name of a step from release 0.5 may be too long for such a record.
   return [{ op: 'job', queue, id, state: parent.state, lacksMeta: name(record) ? record : undefined }]

@@ -60,7 +60,12 @@ export const waitFields = {
 
 export const holdFields = {
   reason: Type.String({ description: `The first ${maxHoldReasonLength} characters are kept` }),
-  step: Type.Optional(Type.String({ description: 'The step or wait at which the path would change' })),
+  step: Type.Optional(
+    Type.String({
+      description:
+        'The new step or wait that the handler has reached, or otherwise the one that it has left out or called wrongly',
+    }),
+  ),
   forNewerWorker: Type.Optional(Type.Literal(true, { description: 'The job has a higher version than the worker' })),
 }
 

@@ -68,11 +68,11 @@ const maxWaitsNamed = 3
 const maxErrorLength = 200
 
 export function diagnoseQueue(
-  { sessions }: StoreView,
+  { sessions, queues }: StoreView,
   queue: Queue,
   circumstances: QueueCircumstances,
 ): { readonly status: QueueStatus; readonly problems: readonly Problem[] } {
-  const described = describeQueues([queue], sessions, circumstances)
+  const described = describeQueues([queue], sessions, circumstances, queues.all())
   return { status: described[0] as QueueStatus, problems: queueProblems(described, queue.isPausedByRestore) }
 }
 

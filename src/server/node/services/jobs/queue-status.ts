@@ -2,11 +2,13 @@
 // ones are read. The status needs no token, so it holds no id, group, key, data or error of a job.
 
 import { largestOf } from '../../../../common/lists.ts'
+import { openFailuresOf } from '../../../status/open-failures.ts'
 import { limits } from '../../../store/commands/limits.ts'
-import { jobOverheadBytes, lastEndOf } from '../../../store/jobs/job.ts'
+import { jobOverheadBytes } from '../../../store/jobs/job.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
 import type { StoreView } from '../../../store/store.ts'
 import type { QueueStatus } from '../../contract.ts'
+import { describeFailed, type FailedStatus } from './failed-status.ts'
 import { failedAttempts, firstJobs, waitIn } from './job-waits.ts'
 import { type MetaReads, mostTries } from './step-tries.ts'
 
@@ -19,14 +21,21 @@ export interface QueueCircumstances {
   readonly beginningIndex: number
 }
 
-/** The queues that need attention come first, and then those that have work. Equal ones keep their order. */
+/**
+ * The queues that need attention come first, and then those that have work. Equal ones keep their order. `all` are the
+ * queues of the store, in which the parents and children of failed jobs may be.
+ */
 export function describeQueues(
   queues: readonly Queue[],
   sessions: StoreView['sessions'],
-  circumstances: QueueCircumstances,
+  { unixMs, beginningIndex }: QueueCircumstances,
+  all = queues,
 ): readonly QueueStatus[] {
   const reads = { leftBytes: limits.metaBytes }
-  const described = queues.map((queue) => describeQueue(queue, sessions, { ...circumstances, reads }))
+  const failed = describeFailed(all, beginningIndex)
+  const described = queues.map((queue) =>
+    describeQueue(queue, sessions, { unixMs, reads, ofFailed: failed.get(queue) }),
+  )
   const holdingBack = new Map<string, string>()
   const hasParents = described.some(({ blocked }) => blocked > 0)
   for (const [at, queue] of hasParents ? queues.entries() : []) {
@@ -43,18 +52,18 @@ export function describeQueues(
 }
 
 function rankOf(queue: QueueStatus): number {
-  const { isStuck, hasBlockedGroup, isFailing, failed, fullAt, childrenStuckIn, waiting, running, blocked } = queue
+  const { isStuck, hasBlockedGroup, isFailing, fullAt, childrenStuckIn, waiting, running, blocked } = queue
   if (isStuck || queue.refusedAttempts !== undefined || queue.held !== undefined) return 0
-  if (hasBlockedGroup || isFailing || failed > 0 || fullAt !== null || childrenStuckIn !== null) return 1
+  if (hasBlockedGroup || isFailing || openFailuresOf(queue) > 0 || fullAt !== null || childrenStuckIn !== null) return 1
   return waiting + running + blocked > 0 ? 2 : 3
 }
 
 function describeQueue(
   queue: Queue,
   sessions: StoreView['sessions'],
-  circumstances: QueueCircumstances & { readonly reads: MetaReads },
+  circumstances: { readonly unixMs: number; readonly reads: MetaReads; readonly ofFailed: FailedStatus | undefined },
 ): QueueStatus {
-  const { unixMs, beginningIndex, reads } = circumstances
+  const { unixMs, reads, ofFailed } = circumstances
   const { name, jobs, keptIds, workers, settings, totals, isBeingDeleted } = queue
   const { waiting, delayed, running, blocked, failed } = jobs.byState
   const oldest = waiting.first
@@ -63,10 +72,6 @@ function describeQueue(
     failedAttempts(jobs.pausing.first),
     failedAttempts(running.first),
     largestOf([...firstJobs(jobs.backingOff), running.first].map((job) => mostTries(job, reads))),
-  )
-  const parent = firstJobs(failed).find(({ details }) => details.parent?.isPinned)?.details.parent
-  const hasRestoredFailure = firstJobs(failed).some(
-    ({ runs }) => (lastEndOf(runs)?.token ?? Infinity) <= beginningIndex,
   )
   const refusedAttempts = queue.room.refused.countIn(name)
   return {
@@ -95,8 +100,7 @@ function describeQueue(
     ...(refusedAttempts > 0 && { refusedAttempts }),
     ...describeHeld(queue, unixMs),
     childrenStuckIn: null,
-    ...(parent && { failedChildrenOf: parent.queue }),
-    ...(hasRestoredFailure && { hasRestoredFailure }),
+    ...ofFailed,
     totals: { ...totals },
     ...(queue.droppedFailed && {
       droppedFailed: {

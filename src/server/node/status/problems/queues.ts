@@ -1,6 +1,7 @@
 // Queues whose jobs do not get done. Each kind of problem appears once, however many queues have it. None fails a check
 // of /readyz: every node has the same queues, so all nodes would be taken out of service together.
 
+import { openFailuresOf } from '../../../status/open-failures.ts'
 import { stopWithinMs } from '../../../store/jobs/stopping.ts'
 import type { QueueStatus } from '../../contract.ts'
 import { stuckAfterMs } from '../../services/jobs/job-waits.ts'
@@ -17,6 +18,7 @@ import {
 } from '../../shared/problem.ts'
 import { beforeResuming, beforeRetrying } from './backups.ts'
 import { remediesOf } from './remedies.ts'
+import { retryAdvice } from './retry-advice.ts'
 import { roomAdvice, waitsForRoom } from './room.ts'
 
 type Describe = (queue: QueueStatus) => FoundProblem
@@ -143,7 +145,7 @@ export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: bo
     ...oneProblem(queues, ({ held }) => held !== undefined, heldJobs),
     ...oneProblem(queues, ({ fullAt }) => fullAt !== null, fullQueue),
     ...oneProblem(queues, ({ hasBlockedGroup }) => hasBlockedGroup, withParents(blockedGroup)),
-    ...oneProblem(queues, (queue) => queue.failed > 0 && queue.waitReason !== 'being-deleted', failed),
+    ...oneProblem(queues, (queue) => openFailuresOf(queue) > 0 && queue.waitReason !== 'being-deleted', failed),
     ...oneProblem(queues, (queue) => queue.isFailing && !queue.hasBlockedGroup, failingJobs),
   ]
 }
@@ -188,16 +190,13 @@ function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem 
   return warning('group-blocked', `Jobs wait in the queue ${name}, because ${cause}.`, failingAdvice(name))
 }
 
-/** The retry of a child does not continue a parent that has failed. */
-function failedJobs({ name, failed, failedChildrenOf: parents }: QueueStatus, isAfterRestore: boolean): FoundProblem {
-  const retry =
-    parents === undefined
-      ? `To try again, run \`raft-sidecar retry ${name} --all\`.`
-      : `For children, retry their parents when these have failed: \`raft-sidecar retry ${parents} --all\`. For other jobs, run \`raft-sidecar retry ${name} ID\`.`
+function failedJobs(queue: QueueStatus, isAfterRestore: boolean): FoundProblem {
+  const { name, ignoredFailures } = queue
+  const ignored = ignoredFailures === undefined ? '' : `, and ${ignoredFailures} more whose parent has ended`
   return warning(
     'jobs-failed',
-    `The queue ${name} has ${plural(failed, 'failed job', 'failed jobs')}.`,
-    `To see why, run \`raft-sidecar jobs ${name} --state failed\`. ${isAfterRestore ? beforeRetrying : retry}`,
+    `The queue ${name} has ${plural(openFailuresOf(queue), 'failed job', 'failed jobs')}${ignored}.`,
+    `To see why, run \`raft-sidecar jobs ${name} --state failed\`. ${isAfterRestore ? beforeRetrying : retryAdvice(queue)}`,
   )
 }
 
@@ -205,11 +204,13 @@ function heldJobs({ name, held }: QueueStatus): FoundProblem {
   const { count = 0, step, forNewerWorker } = held ?? {}
   const which = `The queue ${name} has ${plural(count, 'held job', 'held jobs')}. ${count === 1 ? 'It' : 'One'}`
   const fault =
-    step === undefined ? 'makes a wrong call' : `no longer reaches ${JSON.stringify(step)}, or makes a wrong call there`
+    step === undefined
+      ? 'because its handler makes a wrong call'
+      : `at ${JSON.stringify(step)}, where its handler leaves the saved path or makes a wrong call`
   const [cause, remedy] = forNewerWorker
     ? ['has a higher version than the workers that got it', 'Start a worker with that version.']
-    : [`is held because its handler ${fault}`, 'Deploy a corrected handler.']
-  const next = `${remedy} Held jobs then continue within 30 seconds. To see why, run \`raft-sidecar jobs ${name} --state delayed\`.`
+    : [`is held ${fault}`, 'Deploy a corrected handler.']
+  const next = `${remedy} Held jobs then continue within 30 seconds. To list them with their reasons, run \`raft-sidecar jobs ${name} --held\`.`
   return warning('jobs-held', `${which} ${cause}.`, next)
 }
 

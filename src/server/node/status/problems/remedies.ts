@@ -11,9 +11,11 @@ export function remediesOf(problem: ProblemName, status: QueueStatus): readonly 
   if (problem === 'queue-paused') return [{ action: 'resume-queue', queue }]
   if (problem === 'queue-without-workers') return [{ action: 'show-workers', queue }]
   if (problem === 'queue-full') return [settings]
-  if (problem === 'jobs-failed' && status.hasRestoredFailure) return [show('failed')]
+  if (problem === 'jobs-failed' && (status.hasRestoredFailure || status.failureJobs === 'of-children'))
+    return [show('failed')]
   if (problem === 'jobs-failed') return [show('failed'), { action: 'retry-failed', queue: failedChildrenOf ?? queue }]
-  if (problem === 'jobs-failing' || problem === 'jobs-held' || problem === 'group-blocked') return [show('delayed')]
+  if (problem === 'jobs-held') return [{ ...show('delayed'), held: true }]
+  if (problem === 'jobs-failing' || problem === 'group-blocked') return [show('delayed')]
   if (problem !== 'queue-behind') return []
   if (waitReason === 'concurrency' || waitReason === 'group-concurrency') return [show('running'), settings]
   if (waitReason === 'rate-limit' || waitReason === 'unhandled-failures') return [settings]

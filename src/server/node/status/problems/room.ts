@@ -6,6 +6,7 @@ import { reserveShare } from '../../../store/tables.ts'
 import type { NodeStatus, QueueBytes, QueueStatus, StoreStatus } from '../../contract.ts'
 import { critical, type FoundProblem, list, plural, some, warning } from '../../shared/problem.ts'
 import { beforeRetrying } from './backups.ts'
+import { retryAdvice } from './retry-advice.ts'
 
 const nearlyFull = 0.9
 /** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
@@ -135,7 +136,7 @@ function remedyFor(kind: keyof QueueBytes, status: QueueStatus, parents: readonl
     case 'running':
       return `Jobs free their room when they are done. To see them, run \`raft-sidecar jobs ${queue} --state ${kind}\`.`
     case 'failed':
-      return `To try the failed jobs again, run \`raft-sidecar retry ${queue} --all\`. ${deleteAll(kind)} deletes them, and their data is lost.`
+      return `${retryAdvice(status)} ${deleteAll(kind)} deletes all failed jobs, and their data is lost.`
     case 'done':
       return `${deleteAll(kind)} deletes them with their results and ids, but ${reuse}.${children}`
     case 'cancelled':

@@ -1,0 +1,19 @@
+// How to retry the failed jobs of a queue, without repeating work whose failure has been compensated.
+
+import type { QueueStatus } from '../../contract.ts'
+
+/**
+ * It never names a retry by id, which would also run a child whose failure its parent has used. The retry of a child
+ * does not continue a parent that has failed.
+ */
+export function retryAdvice({ name, failedChildrenOf: parents, failureJobs }: QueueStatus): string {
+  if (failureJobs === 'of-children')
+    return 'For some failed children, onFailure has added a job, such as a refund. The retry of a parent runs its failed children again, so check them first.'
+  const safely = (queue: string) => `\`raft-sidecar retry ${queue} --all --no-has-failure-job\``
+  const own = failureJobs === undefined ? `\`raft-sidecar retry ${name} --all\`` : safely(name)
+  const flag =
+    'The last flag leaves out jobs for which onFailure has added a job, such as a refund. Those count until you delete them.'
+  if (parents === undefined)
+    return `To try the failed jobs again, run ${own}.${failureJobs === undefined ? '' : ` ${flag}`}`
+  return `For children, retry their parents when these have failed: ${safely(parents)}. ${flag} For other jobs, run ${own}. A child counts until its parent is done, cancelled or deleted.`
+}
