@@ -8,7 +8,7 @@ import type { CliEnvironment } from './environment.ts'
 import { parseCount, parseName } from './input.ts'
 import { type Builders, examples } from './job-and-lock-program.ts'
 
-export function addFindingCommands({ command, timed, call }: Builders, { confirm }: CliEnvironment): void {
+export function addFindingCommands({ command, timed, call }: Builders, { confirm, stderr }: CliEnvironment): void {
   /** A command for one job, or for all that match. */
   const repairing = (name: string, description: string) =>
     withFilters(timed(name, description, 30))
@@ -27,6 +27,7 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
         'jobs mails --state failed --from 2h',
         'jobs mails --search user@example.com --order newest --limit 10',
         'jobs mails --group customer-7 --count',
+        'jobs orders --held',
       ),
     )
     .action(call(listJobs))
@@ -34,10 +35,15 @@ export function addFindingCommands({ command, timed, call }: Builders, { confirm
   repairing('retry', 'give failed jobs all their attempts again, or end the backoff of delayed jobs and their steps')
     .option('--all', 'all failed jobs of the queue, and all that wait for a retry')
     .addOption(new Option('--state <state>', 'only jobs in this state').choices(['failed', 'delayed']))
+    .addHelpText(
+      'after',
+      '\nA retry does not undo what onFailure or a parent has done about the failure, such as a refund.\n' +
+        'In a terminal, the retry of such a job asks first. In a script, it continues, and says so.',
+    )
     .addHelpText('after', examples('retry mails welcome-7', 'retry mails --all', 'retry mails --search ETIMEDOUT'))
     .action(
       call((client, queue: string, id: string | undefined, options: AllOptions) =>
-        retry(client, queue, id, { ...options, confirm }),
+        retry(client, queue, id, { ...options, confirm, stderr }),
       ),
     )
 

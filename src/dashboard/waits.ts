@@ -44,8 +44,8 @@ export function awaitedMessages(job: ShownJob): readonly string[] {
 /** Such as "waits for paid, 2 days left". A job may have 2,000 waits, so the later ones are only counted. */
 export function waitTexts(job: ShownJob): readonly string[] {
   const { held } = job
-  if (held?.forNewerWorker) return ['waits for a newer worker']
-  if (held) return [held.step === undefined ? 'is held' : `is held because of ${held.step}`]
+  if (held?.forNewerWorker) return ['is held for a newer worker']
+  if (held) return [held.step === undefined ? 'is held' : `is held at ${held.step}`]
   const waits = namedWaitsOf(job)
   const named = waits.slice(0, maxNamed).map((wait) => waitText(job, wait))
   return waits.length > maxNamed ? [...named, `has ${quantity(waits.length - maxNamed, 'more wait')}`] : named
@@ -83,6 +83,7 @@ export interface WaitEnd {
 
 /** What "Run now" does to a delayed job. Null if its handler has not asked for the delay. */
 export function waitEndOf(job: ShownJob): WaitEnd | null {
+  if (job.held) return { sentence: 'The held job tries again at once.', timesOut: false }
   const [wait] = namedWaitsOf(job)
   // A job can also have open waits during the pause after a failed attempt. "Run now" ends only that pause.
   if (wait === undefined || wait.until !== job.at) {

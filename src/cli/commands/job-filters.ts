@@ -15,6 +15,7 @@ export function withFilters(command: Command): Command {
     .option('--no-waits-for-message', 'leave out the jobs that wait for a message')
     .option('--has-failure-job', 'only failed jobs for which onFailure has added a job')
     .option('--no-has-failure-job', 'leave out the failed jobs for which onFailure has added a job')
+    .option('--held', 'only held jobs')
     .addOption(option('--from <time>', 'only jobs that got their state, or are due, at this time or later', parseTime))
     .addOption(
       option(
@@ -26,8 +27,8 @@ export function withFilters(command: Command): Command {
 }
 
 export function givenFilter(options: JobFilter): JobFilter {
-  const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob } = options
-  return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob })
+  const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held } = options
+  return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held })
 }
 
 /** A node of an earlier release refuses a filter that it does not know. */

@@ -1,11 +1,21 @@
 // The commands that find jobs, follow them, and repair them.
 
-import type { Client, JobCount, JobEvent, JobFilter, JobInfo, JobState, Queue } from '../../js/client/client.ts'
+import { retryRiskOf } from '../../common/job-words.ts'
+import {
+  type Client,
+  type JobCount,
+  type JobEvent,
+  type JobFilter,
+  type JobInfo,
+  type JobState,
+  type Queue,
+  SidecarError,
+} from '../../js/client/client.ts'
 import type { CliEnvironment } from '../environment.ts'
 import { cliExitCodes } from '../exit-codes.ts'
 import { CliFailure, usageError } from '../failure.ts'
 import { toJson } from '../number-text.ts'
-import type { Printed } from '../sidecar-call.ts'
+import type { OutputOptions, Printed } from '../sidecar-call.ts'
 import { oneLine } from '../terminal.ts'
 import type { TimeoutOption } from './commands.ts'
 import { givenFilter, lacksFilter } from './job-filters.ts'
@@ -27,6 +37,8 @@ interface ListOptions extends FilterOptions {
 export interface AllOptions extends FilterOptions {
   readonly all?: true
 }
+
+type RetryOptions = AllOptions & OutputOptions & Pick<CliEnvironment, 'confirm' | 'stderr'>
 
 export async function* listJobs(client: Client, name: string, options: ListOptions): AsyncGenerator<Printed> {
   const { state, order, limit = Number.POSITIVE_INFINITY, timeout: timeoutMs } = options
@@ -56,22 +68,20 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
   yield* table(firstOf(found, limit), `The queue ${name} has no ${jobs}${hint}`, cells, 'WAITS')
 }
 
-export async function retry(
-  client: Client,
-  name: string,
-  id: string | undefined,
-  options: AllOptions & Pick<CliEnvironment, 'confirm'>,
-) {
+export async function retry(client: Client, name: string, id: string | undefined, options: RetryOptions) {
   requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
   const call = { timeoutMs: options.timeout }
   const answer: JobCount =
     id === undefined
       ? await queue.retryAll(await agreedRetries(queue, { ...givenFilter(options), ...call }, options.confirm))
-      : await queue.retry(id, call)
+      : await retryOne(queue, id, options)
   const { withFailureJob } = answer
   const note = withFailureJob === undefined ? '' : `. For ${withFailureJob} of them, ${notUndone}`
-  const hint = answer.count === 0 ? '. `raft-sidecar queues` shows which queues have failed or delayed jobs' : ''
+  const advice = options.held
+    ? `To run held jobs now, use \`raft-sidecar run-now ${name} --held\``
+    : '`raft-sidecar queues` shows which queues have failed or delayed jobs'
+  const hint = answer.count === 0 ? `. ${advice}` : ''
   const text = `${counted(answer.count, 'job')} of ${name} will be tried again${note}`
   return {
     json: answer,
@@ -82,6 +92,34 @@ export async function retry(
         'changed meanwhile, unique key in use, or a child whose parent has ended or has used its failure',
       ) || hint),
   }
+}
+
+/** If the failure may have been compensated, a person is asked first, and a script gets a warning. */
+async function retryOne(queue: Queue, id: string, { timeout, json, confirm, stderr }: RetryOptions): Promise<JobCount> {
+  const call = { timeoutMs: timeout }
+  const job = await queue.get(id, call)
+  const risk = job && retryRiskOf(job)
+  if (risk && confirm !== null && !(await confirm(`${risk} Continue?`)))
+    throw new CliFailure(cliExitCodes.refused, 'not-confirmed', 'Nothing was changed')
+  const answer = await queue.retry(id, call).catch((error) => {
+    const advice = job && error instanceof SidecarError && error.code === 'job-not-failed' && insteadOfRetry(job)
+    if (advice) error.message = `Cannot retry the job ${oneLine(id)} of ${queue.name}: ${advice}`
+    throw error
+  })
+  if (risk && confirm === null) stderr(`${json ? JSON.stringify({ warning: risk }) : `Warning: ${risk}`}\n`)
+  return answer
+}
+
+/** Null unless the job is held or delayed. */
+function insteadOfRetry(job: JobInfo): string | null {
+  const command = `\`raft-sidecar run-now ${job.queue} ID\``
+  if (job.held)
+    return `it has not failed, but is held, because ${oneLine(job.held.reason)}. It continues automatically when the cause is removed. To try it now, use ${command}`
+  if (job.state !== 'delayed') return null
+  const wait = nextWait(job)
+  const effect = wait?.kind === 'message' ? '. Its wait for the message then times out' : ''
+  const doing = wait === undefined ? `is due at ${job.at}` : oneLine(waitText(wait, Date.now()))
+  return `it has not failed, but ${doing}. To run it now, use ${command}${effect}`
 }
 
 /** Asks a person before a job runs again whose failure may have been compensated, for example by a refund. */
@@ -189,8 +227,9 @@ function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>)
   const value = kind === 'done' ? data.result : type === 'progress' || type === 'state' ? data.progress : undefined
   const error = (kind === 'failed' || kind === 'attempt-failed' || data.expired) && jobErrorText(data)
   const wait = kind !== 'progress' && data.wait && waitText(data.wait, Date.now())
-  const detail = error || wait || (value === undefined ? null : toJson(value))
-  const cells = [kind.padEnd('attempt-failed'.length), data.id, data.name, detail]
+  const held = (kind === 'snoozed' || kind === 'delayed') && data.held
+  const detail = (held ? held.reason : error || wait) || (value === undefined ? null : toJson(value))
+  const cells = [(held ? 'held' : kind).padEnd('attempt-failed'.length), data.id, data.name, detail]
   return cells.flatMap((cell) => (cell === null ? [] : oneLine(cell, 200))).join('  ')
 }
 

@@ -1,6 +1,7 @@
 // `job` shows the whole record of one job, and `edit` changes it.
 
 import { targetText } from '../../common/failure-target.ts'
+import { heldRunOf, retryRiskOf } from '../../common/job-words.ts'
 import { prefixes } from '../../common/workflow.ts'
 import type { Client } from '../../js/client/client.ts'
 import type { JobResponse } from '../../server/api/jobs/job-response.ts'
@@ -84,6 +85,7 @@ function recordOf(job: JobResponse): string {
     Now: waitsText(job, Date.now()),
     'Failed step': job.failedStep ?? null,
     Reason: job.expired ? job.error : job.state === 'running' ? null : (job.held?.reason ?? null),
+    Warning: retryRiskOf(job),
     Added: job.addedAt ?? null,
     Group: job.group,
     Unique: job.unique ?? null,
@@ -98,7 +100,8 @@ function recordOf(job: JobResponse): string {
     Data: job.data === undefined ? null : toJson(job.data),
     Result: job.result === undefined ? null : toJson(job.result),
   })
-  const parts = [summary, shortLines(timelineRows(job)), shortLines(metaRows(job)), job.history.flatMap(attemptLines)]
+  const attempts = job.history.flatMap((attempt, at) => attemptLines(attempt, at === heldRunOf(job)))
+  const parts = [summary, shortLines(timelineRows(job)), shortLines(metaRows(job)), attempts]
   return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
 }
 
@@ -121,13 +124,16 @@ function shortLines(rows: readonly (readonly string[])[]): readonly string[] {
   return columns(rows.map((row) => row.map((cell) => oneLine(cell, maxValueLength)))).map((line) => line.trimEnd())
 }
 
-function attemptLines({ startedAt, endedAt, outcome, worker, error, stack }: JobResponse['history'][number]): string[] {
+function attemptLines(
+  { startedAt, endedAt, outcome, worker, error, stack }: JobResponse['history'][number],
+  isHeld: boolean,
+): string[] {
   const time = startedAt === undefined ? endedAt : `${startedAt} to ${endedAt}`
   // A stack usually begins with the message.
   const texts = error !== null && stack?.includes(error) ? [stack] : [error, stack]
   const lines = texts.flatMap((text) => text?.split(/\r?\n/) ?? [])
   return [
-    `${time}  ${outcome}${worker === undefined ? '' : `  on ${oneLine(worker)}`}`,
+    `${time}  ${isHeld ? 'held' : outcome}${worker === undefined ? '' : `  on ${oneLine(worker)}`}`,
     ...lines.map((line) => `    ${oneLine(line.replaceAll('\t', '  '))}`),
   ]
 }

@@ -15,6 +15,7 @@ import {
   listenerState,
   membersWithProblem,
 } from '../../server/status/member-state.ts'
+import { openFailuresOf } from '../../server/status/open-failures.ts'
 import { outageOf } from '../../server/status/outage.ts'
 import { columns, printable } from '../terminal.ts'
 import { comparisonOf, oldRulesOf, versionsDiffer } from './instances.ts'
@@ -180,7 +181,7 @@ function queueLines(queues: readonly Queue[], maxRows: number): readonly string[
 }
 
 function queueState(queue: Queue): string {
-  const { isStuck, waitReason, hasBlockedGroup, isFailing, failed, paused, fullAt, childrenStuckIn } = queue
+  const { isStuck, waitReason, hasBlockedGroup, isFailing, paused, fullAt, childrenStuckIn } = queue
   const reason = paused ? 'paused' : (waitReason?.replace('-', ' ') ?? 'ok')
   if (isStuck) return reason.toUpperCase()
   if (waitReason === 'being-deleted') return reason
@@ -190,7 +191,7 @@ function queueState(queue: Queue): string {
   if (childrenStuckIn) return 'CHILDREN STUCK'
   if (hasBlockedGroup) return 'GROUP FAILING'
   if (isFailing) return 'JOBS FAIL'
-  return failed > 0 ? 'FAILED JOBS' : reason
+  return openFailuresOf(queue) > 0 ? 'FAILED JOBS' : reason
 }
 
 /** The members side by side, with what each says about itself. Of many, the healthy and the lost ones are counted. */

@@ -15,9 +15,7 @@ const maxWaitsShown = 2
 /** Such as `waits for paid, 2 days left`. Null for a job that has no waits. */
 export function waitsText({ waits = [], state, held }: JobResponse, nowMs: number): string | null {
   if (held && state !== 'running')
-    return held.forNewerWorker
-      ? 'waits for a newer worker'
-      : `held${held.step === undefined ? '' : ` because of ${held.step}`}`
+    return held.forNewerWorker ? 'held for a newer worker' : `held${held.step === undefined ? '' : ` at ${held.step}`}`
   if (waits.length === 0 || state === 'running') return null
   const shown = waits.slice(0, maxWaitsShown).map((wait) => waitText(wait, nowMs))
   return [...shown, ...(waits.length > maxWaitsShown ? [`${waits.length - maxWaitsShown} more`] : [])].join('; ')
@@ -76,14 +74,20 @@ export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
       movedToOnUnread ? 'moved to a job of onUnread' : toJson(value),
     ]
   })
-  return [...items, ...messages]
+  const step = heldStepOf(job)
+  const isNew = step !== undefined && !job.timeline?.some(({ name }) => name === step)
+  return [...items, ...(isNew ? [['Next', step, 'held', '-', '-', 'the job is held here']] : []), ...messages]
+}
+
+function heldStepOf({ held, state }: JobResponse): string | undefined {
+  return state === 'running' ? undefined : held?.step
 }
 
 function outcomeText(job: JobResponse, item: TimelineItem) {
   const { kind, name, state, until, attempts = 1, error, children, message, messages, passedBy } = item
   const { result } = Object(job.meta?.[prefixes.success + name])
   const parts = [
-    job.held?.step === name && job.state !== 'running' && 'the handler no longer reaches it, or calls it wrongly',
+    heldStepOf(job) === name && 'the job is held because of it',
     passedBy && 'passed by in a later run',
     message === undefined ? messages?.join(' or ') : `got ${message}`,
     attempts > 1 && `${attempts} attempts`,

@@ -1,5 +1,6 @@
 // Changes of jobs: of one, of the selected ones, and of all that match a filter.
 
+import { retryRiskOf } from '../../common/job-words.ts'
 import type { Query } from '../address.ts'
 import type { JobCount, JobPage, ShownJob, ShownJobState, TransactionResponse } from '../node/answers.ts'
 import { call, pathOf } from '../node/call.ts'
@@ -49,11 +50,15 @@ interface Concerned {
   readonly messageWaits?: number
   /** For how many of them `onFailure` has added a job. */
   readonly withFailureJob: number
+  /** How many are children whose failure their parent has used. A retry of all that match skips those. */
+  readonly usedFailures?: number
+  /** How many have either risk. */
+  readonly risky?: number
 }
 
 function questionOf(
   change: JobAction,
-  { count, seen, filter = {}, messageWaits = 0, withFailureJob }: Concerned,
+  { count, seen, filter = {}, messageWaits = 0, withFailureJob, usedFailures = 0, risky = withFailureJob }: Concerned,
   run: Question['run'],
 ): Question {
   const { label, effect } = changes[change]
@@ -93,17 +98,24 @@ function questionOf(
           work.
         </p>
       )}
-      {withFailureJob > 0 && withFailureJob < count && (
+      {usedFailures > 0 && (
+        <p class="critical">
+          For {quantity(usedFailures, 'job')}, the parent has ended or has used the failure, for example to refund an
+          order. A retry does not undo that.
+        </p>
+      )}
+      {risky > 0 && risky < count && (
         <p>
           <label>
-            <input type="checkbox" name="spare" /> Leave out the {quantity(withFailureJob, 'job')} with an onFailure job
+            <input type="checkbox" name="spare" /> Leave out the {quantity(risky, 'job')} with{' '}
+            {usedFailures > 0 ? 'this risk' : 'an onFailure job'}
           </label>
         </p>
       )}
       <Facts facts={Object.entries(filter)} />
     </>
   )
-  const isDangerous = change === 'cancel' || messageWaits + withFailureJob > 0 || ends.some(({ timesOut }) => timesOut)
+  const isDangerous = change === 'cancel' || messageWaits + risky > 0 || ends.some(({ timesOut }) => timesOut)
   return { title: `${agree}?`, agree, isDangerous, body, run }
 }
 
@@ -117,7 +129,33 @@ function waitEndsOf(jobs: readonly ShownJob[]): readonly (WaitEnd & { readonly j
 
 /** Whether the button of one job asks before it changes the job. */
 export function asksFirst(change: JobAction, job: ShownJob): boolean {
-  return change === 'cancel' || job.hasFailureJob === true || (change === 'run' && waitEndOf(job) !== null)
+  return change === 'cancel' || isRisky(job) || (change === 'run' && waitEndOf(job) !== null)
+}
+
+function isRisky(job: ShownJob): boolean {
+  return retryRiskOf(job) !== null
+}
+
+/** A parent can use the failure of its child without changing the child, so no condition on the child notices that. */
+async function withPresentRisks(jobs: readonly ShownJob[]): Promise<readonly ShownJob[]> {
+  const present: ShownJob[] = []
+  // An answer with large jobs ends early.
+  while (present.length < jobs.length) {
+    const rest = jobs.slice(present.length, present.length + maxChecked)
+    const body = JSON.stringify({ ids: rest.map(({ id }) => id) })
+    const path = pathOf(['jobs', (rest[0] as ShownJob).queue, 'read'])
+    const answer = await call<{ readonly jobs: readonly (ShownJob | null)[] }>('POST', path, { body })
+    for (const [at, job] of answer.jobs.entries()) present.push(job?.state === 'failed' ? job : (rest[at] as ShownJob))
+  }
+  return present
+}
+
+/** A retry may have become risky while its question was open. */
+export async function refuseNewRisks(shown: readonly ShownJob[]): Promise<void> {
+  if ((await withPresentRisks(shown.filter((job) => !isRisky(job)))).some(isRisky))
+    throw new Error(
+      'A parent or onFailure has used a failure meanwhile, so nothing was changed. Go back, and ask again.',
+    )
 }
 
 function outcomeOf(change: JobAction, count: number, skipped: number, why: string): string {
@@ -129,9 +167,10 @@ function outcomeOf(change: JobAction, count: number, skipped: number, why: strin
 /** A job that has left the state in which the viewer saw it stays as it is. Asks first, unless little is at stake. */
 export async function changeJobs(
   change: JobAction,
-  all: readonly ShownJob[],
+  shown: readonly ShownJob[],
   changed = () => {},
 ): Promise<string | Question> {
+  const all = change === 'retry' ? await withPresentRisks(shown) : shown
   async function run(jobs: readonly ShownJob[]): Promise<string> {
     const lines = jobs.map(({ queue, id, state, version }) => {
       // A job that is delayed again may be in another wait than the one that the question has named.
@@ -148,9 +187,18 @@ export async function changeJobs(
     return outcomeOf(change, jobs.length - refused.length, refused.length, why)
   }
   if (all.length <= 1 && !all.some((job) => asksFirst(change, job))) return await run(all)
-  const others = all.filter(({ hasFailureJob }) => !hasFailureJob)
-  const concerned = { count: all.length, seen: all, withFailureJob: all.length - others.length }
-  return questionOf(change, concerned, (fields) => run(fields.has('spare') ? others : all))
+  const others = all.filter((job) => !isRisky(job))
+  const concerned = {
+    count: all.length,
+    seen: all,
+    withFailureJob: all.filter(({ hasFailureJob }) => hasFailureJob).length,
+    usedFailures: all.filter(({ isFailureUsed }) => isFailureUsed).length,
+    risky: all.length - others.length,
+  }
+  return questionOf(change, concerned, async (fields) => {
+    if (change === 'retry') await refuseNewRisks(all)
+    return await run(fields.has('spare') ? others : all)
+  })
 }
 
 /** Counts the jobs first. The change ends at the newest of them, so that it does not reach jobs that come later. */

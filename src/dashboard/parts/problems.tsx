@@ -72,7 +72,7 @@ export function Problems({ problems, openQueue, isInApplication = false }: Probl
   )
 }
 
-function Remedy({ action, queue, state }: RemedyProps) {
+function Remedy({ action, queue, state, held }: RemedyProps) {
   switch (action) {
     case 'resume-queue':
       return (
@@ -86,8 +86,8 @@ function Remedy({ action, queue, state }: RemedyProps) {
       return <Button act={() => editSettings(queue)}>Settings…</Button>
     case 'show-jobs':
       return (
-        <a class="button" href={jobsLink(queue, { state })}>
-          {state === 'failed' ? 'See why' : `See ${state} jobs`}
+        <a class="button" href={jobsLink(queue, held ? { held: 'true' } : { state })}>
+          {state === 'failed' ? 'See why' : `See ${held ? 'held' : state} jobs`}
         </a>
       )
     case 'show-workers':

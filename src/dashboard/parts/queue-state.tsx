@@ -1,5 +1,6 @@
 // The node's judgement of a queue, in a few words.
 
+import { openFailuresOf } from '../../server/status/open-failures.ts'
 import type { ShownQueue } from '../node/answers.ts'
 import { Badge } from './card.tsx'
 
@@ -31,7 +32,7 @@ export function QueueState({ queue }: { readonly queue: ShownQueue }) {
 }
 
 function stateOf(queue: ShownQueue): readonly [tone: string, words: string] {
-  const { isStuck, hasBlockedGroup, isFailing, waitReason, paused, failed, running, blocked, fullAt } = queue
+  const { isStuck, hasBlockedGroup, isFailing, waitReason, paused, running, blocked, fullAt } = queue
   const wait = waitReason === null ? null : (waitWords[waitReason] ?? waitReason)
   if (isStuck) return ['warning', `stuck: ${wait}`]
   if (waitReason === 'being-deleted') return ['quiet', waitWords[waitReason]]
@@ -41,7 +42,7 @@ function stateOf(queue: ShownQueue): readonly [tone: string, words: string] {
   if (queue.childrenStuckIn) return ['warning', `children are stuck in ${queue.childrenStuckIn}`]
   if (hasBlockedGroup) return ['warning', waitWords['group-failing']]
   if (isFailing) return ['warning', 'a job keeps failing']
-  if (failed > 0) return ['warning', `${paused ? 'paused, ' : ''}has failed jobs`]
+  if (openFailuresOf(queue) > 0) return ['warning', `${paused ? 'paused, ' : ''}has failed jobs`]
   if (paused) return ['quiet', 'paused']
   if (wait !== null || running > 0) return ['good', wait ?? 'working']
   return ['quiet', blocked ? 'jobs wait for children or signals' : 'idle']

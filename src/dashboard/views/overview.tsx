@@ -1,6 +1,7 @@
 // The first view: what is wrong, the queues, and the members. Without jobs, the commands come before the queues.
 
 import { joinEqualProblems } from '../../server/status/equal-problems.ts'
+import { openFailuresOf } from '../../server/status/open-failures.ts'
 import { go, jobsLink, linkTo, type Query, queueLink } from '../address.ts'
 import { useAccess } from '../node/access.ts'
 import type { HistoryResponse, ShownJobState, ShownQueue, ShownStatus } from '../node/answers.ts'
@@ -76,8 +77,8 @@ interface QueuesProps {
 function Queues({ queues, total, search }: QueuesProps) {
   const { seesJobs } = useAccess()
   // The node sorts by what happens this second. Rows that swap places under the pointer cause wrong clicks.
-  const needsAttention = ({ isStuck, failed, fullAt }: ShownQueue) =>
-    Number(isStuck) * 2 + Number(failed > 0 || Boolean(fullAt))
+  const needsAttention = (queue: ShownQueue) =>
+    Number(queue.isStuck) * 2 + Number(openFailuresOf(queue) > 0 || Boolean(queue.fullAt))
   const rows = queues.toSorted((a, b) => needsAttention(b) - needsAttention(a) || a.name.localeCompare(b.name))
   const names = rows
     .map(({ name }) => name)

@@ -1,5 +1,6 @@
 // The attempts of a job on a time line, the newest first.
 
+import { heldRunOf } from '../../../common/job-words.ts'
 import type { ShownJob } from '../../node/answers.ts'
 import { Card } from '../../parts/card.tsx'
 import { age, dateTime, duration } from '../../words.ts'
@@ -12,15 +13,17 @@ const outcomes: Readonly<Record<ShownJob['history'][number]['outcome'], readonly
   'timed-out': ['failed', 'Timed out'],
   released: ['quiet', 'Given back by its worker'],
   cancelled: ['quiet', 'Cancelled'],
-  snoozed: ['delayed', 'Asked to wait'],
+  // The history does not tell an earlier hold from a sleep or a snooze.
+  snoozed: ['delayed', 'Paused'],
   blocked: ['blocked', 'Began to wait for its children or for signals'],
 }
 /** The store keeps no more. */
 const maxHistory = 10
 
-export function AttemptList({ job: { history, state, at, worker, addedAt, timeline } }: { readonly job: ShownJob }) {
+export function AttemptList({ job }: { readonly job: ShownJob }) {
+  const { history, state, at, worker, addedAt, timeline } = job
   const ended = history.map(({ outcome, error, stack, step, worker, startedAt, endedAt }, number) => {
-    const [tone, words] = outcomes[outcome] ?? ['quiet', outcome]
+    const [tone, words] = number === heldRunOf(job) ? ['delayed', 'Held'] : (outcomes[outcome] ?? ['quiet', outcome])
     const place = step === undefined ? '' : ` in “${step}”`
     const took = startedAt === undefined ? '' : ` after ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`
     return (

@@ -1,10 +1,12 @@
 // The question that gives a job new data. Finished steps stay unless the person chooses otherwise, because a step that
 // runs again may charge a card again.
 
+import { retryRiskOf } from '../../../common/job-words.ts'
 import { prefixes } from '../../../common/workflow.ts'
 import type { ShownJob, TimelineItem, TransactionResponse } from '../../node/answers.ts'
 import { call, keepsDigits, pathOf } from '../../node/call.ts'
 import type { Question } from '../../parts/action.tsx'
+import { refuseNewRisks } from '../../parts/job-changes.tsx'
 import { withTypedJson } from './typed-json.ts'
 
 /** A failed job is also tried again. */
@@ -15,11 +17,14 @@ export function editData(job: ShownJob): Question {
     throw new Error('This browser would round the large numbers of this job: update it, or run `raft-sidecar edit`.')
   const isRetried = state === 'failed'
   const hasSteps = job.timeline !== undefined || job.openChildren !== undefined
+  const risk = retryRiskOf(job)
   return {
     title: isRetried ? 'Edit the data and retry' : 'Edit the data',
     agree: isRetried ? 'Save and retry' : 'Save',
+    isDangerous: risk !== null,
     body: (
       <>
+        {risk !== null && <p class="critical">{risk}</p>}
         <label class="field">
           Data, as JSON
           <textarea name="data" rows={hasSteps ? 9 : 14} spellcheck={false} defaultValue={text} />
@@ -32,6 +37,7 @@ export function editData(job: ShownJob): Question {
       const update = { updateJob: id, queue, ...(isRetried && { retry: true }), ...(keepsSteps && { keepSteps: true }) }
       const change = withTypedJson(update, 'data', String(fields.get('data')))
       const body = `{"if":[${JSON.stringify({ job: id, queue, version })}],"then":[${change}]}`
+      if (isRetried) await refuseNewRisks([job])
       const { succeeded } = await call<TransactionResponse>('POST', pathOf(['transactions']), { body })
       if (!succeeded)
         throw new Error('The job has changed meanwhile, so nothing was saved. Go back, and look at it again.')

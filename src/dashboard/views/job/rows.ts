@@ -5,9 +5,9 @@ import type { ShownJob, TimelineItem } from '../../node/answers.ts'
 import { isOver, receivedBy } from '../../waits.ts'
 import { count, quantity, timeLeft } from '../../words.ts'
 
-/** `unread`: the job has a message, and no wait has received it. */
+/** `unread`: the job has a message, and no wait has received it. `held`: the new call at which the job is held. */
 type Item = Omit<TimelineItem, 'state'> & {
-  readonly state: TimelineItem['state'] | 'unread'
+  readonly state: TimelineItem['state'] | 'unread' | 'held'
   /** For an unread message: no wait can receive it any more. */
   readonly isFinal?: true | undefined
 }
@@ -40,16 +40,16 @@ export function rowsOf(job: ShownJob, nowMs: number): readonly Row[] {
       isUnfinished && !isOpen && kind !== 'children'
         ? ['quiet', 'was open when the job failed']
         : stateOf(item, { isAhead, isSent: sentAt !== undefined })
-    const isHeldHere = job.held?.step === name && job.state !== 'running'
-    const remark = isHeldHere
-      ? 'the handler no longer reaches it, or calls it wrongly'
-      : item.passedBy && 'a later run passed it by'
+    const remark =
+      heldStepOf(job) === name && state !== 'held'
+        ? 'the job is held because of it'
+        : item.passedBy && 'a later run passed it by'
     return {
       ...item,
       key: `${state === 'unread' ? state : item.messages ? 'any' : kind} ${name}`,
       tone: remark ? 'delayed' : tone,
       words: remark ? `${words}, but ${remark}` : words,
-      isCurrent: job.state === 'failed' ? state === 'failed' && name === job.failedStep : isOpen,
+      isCurrent: job.state === 'failed' ? state === 'failed' && name === job.failedStep : isOpen || state === 'held',
       span: spanOf(item, isOpen ? Math.min(nowMs, Date.parse(until ?? '') || nowMs) : Date.parse(job.at)),
       untilMs: isAhead ? Date.parse(until) : null,
       sentAt,
@@ -79,7 +79,14 @@ function itemsOf(job: ShownJob): readonly Item[] {
       }),
     )
   const timeOf = ({ startedAt, endedAt }: Item) => Date.parse(startedAt ?? endedAt ?? '') || 0
-  return [...timeline, ...unread].sort((a, b) => timeOf(a) - timeOf(b))
+  const items: readonly Item[] = [...timeline, ...unread].sort((a, b) => timeOf(a) - timeOf(b))
+  const name = heldStepOf(job)
+  if (name === undefined || items.some((item) => item.name === name)) return items
+  return [...items, { kind: 'step', name, state: 'held', startedAt: null, endedAt: null }]
+}
+
+function heldStepOf({ held, state }: ShownJob): string | undefined {
+  return state === 'running' ? undefined : held?.step
 }
 
 function spanOf({ startedAt, endedAt }: Item, openEndMs: number): Row['span'] {
@@ -124,6 +131,8 @@ function stateOf(
       return ['quiet', 'timed out, no message']
     case 'abandoned':
       return ['quiet', 'the job ended without it']
+    case 'held':
+      return ['delayed', 'the job is held here']
     case 'unread':
       return isFinal ? ['delayed', 'unread, the job ended without it'] : ['quiet', 'message not awaited so far']
     default:

@@ -1,5 +1,6 @@
 // The first line of a job's page: why the job has failed or expired, or why it does not run now.
 
+import { retryRiskOf } from '../../../common/job-words.ts'
 import { jobLink, jobsLink } from '../../address.ts'
 import type { JobDiagnosis, ShownJob } from '../../node/answers.ts'
 import { localPath } from '../../node/call.ts'
@@ -16,6 +17,7 @@ export function Why({ job }: { readonly job: ShownJob }) {
   const wait = useLive<JobDiagnosis>(isOver ? null : localPath(['jobs', queue, id, 'diagnosis'])).value
   const [what, next] = sentencesOf(job, wait) ?? []
   if (what === undefined) return null
+  const risk = retryRiskOf(job)
   const tone = state === 'failed' ? 'critical' : wait?.isStuck || lastErrorOf(job) !== null ? 'warning' : 'waiting'
   return (
     <ul class="card problems" aria-label="Why">
@@ -24,6 +26,7 @@ export function Why({ job }: { readonly job: ShownJob }) {
         <div>
           <p class="what">{what}</p>
           <p class="next">{next}</p>
+          {risk !== null && <p class="next">{risk}</p>}
         </div>
         <div class="buttons">
           {state === 'failed' && wait?.errorKind && (

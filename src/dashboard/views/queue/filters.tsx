@@ -29,7 +29,7 @@ export function Filters({ queue, filter }: { readonly queue: string; readonly fi
     ]
     go(jobsLink(queue, { ...filter, ...Object.fromEntries(given) }))
   }
-  const { state, ...narrowing } = filter
+  const { state, held, ...narrowing } = filter
   return (
     <form ref={form} class="filters" onSubmit={submit}>
       {texts.map(([name, label, hint]) => (
@@ -47,7 +47,7 @@ export function Filters({ queue, filter }: { readonly queue: string; readonly fi
       <button type="submit" class="button">
         Search
       </button>
-      {Object.values(narrowing).some(Boolean) && <a href={jobsLink(queue, { state })}>Clear</a>}
+      {Object.values(narrowing).some(Boolean) && <a href={jobsLink(queue, { state, held })}>Clear</a>}
     </form>
   )
 }

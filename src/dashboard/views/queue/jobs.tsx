@@ -17,8 +17,8 @@ import { Filters } from './filters.tsx'
 const jobsPerPage = '30'
 
 export function QueueJobs({ queue, query }: { readonly queue: string; readonly query: Query }) {
-  const { state, search, name, group, unique, error, from, to } = query
-  const filter = { state, search, name, group, unique, error, from, to }
+  const { state, search, name, group, unique, error, from, to, held } = query
+  const filter = { state, search, name, group, unique, error, from, to, held }
   return (
     <>
       {state === 'failed' && <Errors queue={queue} filter={filter} />}
@@ -103,8 +103,7 @@ function List({ queue, filter, after }: ListProps) {
         // A selected job stays in sight when newer ones push it off the page.
         const gone = selected.filter(({ id }) => !page.jobs.some((job) => job.id === id))
         const jobs = order === 'oldest' ? [...gone, ...page.jobs] : [...page.jobs, ...gone]
-        if (jobs.length === 0 && after === undefined)
-          return <NoJobs queue={queue} filter={filter} isSearch={isSearch} />
+        if (jobs.length === 0 && after === undefined) return <NoJobs queue={queue} filter={filter} />
         const chosen = jobs.filter(isSelected)
         const isAll = chosen.length > 0 && chosen.length === jobs.length
         const check: Column<ShownJob> = {
@@ -162,14 +161,15 @@ function List({ queue, filter, after }: ListProps) {
 }
 
 /** The form has no field for an error or a unique key, so an empty list names them. */
-function NoJobs({ queue, filter, isSearch }: Omit<ListProps, 'after'> & { readonly isSearch: boolean }) {
-  const { state, error, unique } = filter
-  const kind = state === undefined ? 'job' : `${state} job`
-  if (!isSearch) return <Empty>There are no {kind}s.</Empty>
+function NoJobs({ queue, filter }: Omit<ListProps, 'after'>) {
+  const { state, held, ...narrowing } = filter
+  const { error, unique } = narrowing
+  const kind = [held === 'true' && 'held', state, 'job'].filter(Boolean).join(' ')
+  if (!Object.values(narrowing).some(Boolean)) return <Empty>There are no {kind}s.</Empty>
   const unseen = [error && `the error “${error}”`, unique && `the unique key “${unique}”`].filter(Boolean).join(' and ')
   return (
     <Empty>
-      No {kind} {unseen && `with ${unseen} `}matches. <a href={jobsLink(queue, { state })}>Show all {kind}s</a>
+      No {kind} {unseen && `with ${unseen} `}matches. <a href={jobsLink(queue, { state, held })}>Show all {kind}s</a>
     </Empty>
   )
 }

@@ -27,6 +27,8 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
   const isPaused = live.value?.settings.paused
   const { search, name: jobName, group, unique, from, to } = query
   const kept = showsJobs ? { search, name: jobName, group, unique, from, to } : {}
+  const held = live.value?.held ?? 0
+  const showsHeld = showsJobs && query.held === 'true'
   // The tab of the failed jobs says more about them than the problem does.
   const problems = diagnosis?.problems.filter(({ name }) => name !== 'jobs-failed' || query.state !== 'failed') ?? []
   return (
@@ -48,7 +50,7 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
         <a href={queueLink(name)} aria-current={!showsJobs && 'page'}>
           Summary
         </a>
-        <a href={jobsLink(name, kept)} aria-current={showsJobs && query.state === undefined && 'page'}>
+        <a href={jobsLink(name, kept)} aria-current={showsJobs && (query.state ?? query.held) === undefined && 'page'}>
           All jobs
         </a>
         {states.map((state) => (
@@ -61,6 +63,11 @@ export function QueueView({ name, showsJobs, query }: QueueViewProps) {
             <span class={`tally ${live.value?.[state] ? state : ''}`}>{shortCount(live.value?.[state] ?? 0)}</span>
           </a>
         ))}
+        {(held > 0 || showsHeld) && (
+          <a href={jobsLink(name, { held: 'true', ...kept })} aria-current={showsHeld && 'page'}>
+            Held <span class={`tally ${held > 0 ? 'delayed' : ''}`}>{shortCount(held)}</span>
+          </a>
+        )}
       </nav>
       <Problems problems={problems} openQueue={name} />
       {showsJobs ? (
