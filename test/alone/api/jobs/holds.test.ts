@@ -24,6 +24,28 @@ test('a job and its queue show a hold and a version, and a worker learns of the 
   assert.equal((await worker.next('job')).lastAttempt, true)
 })
 
+test('the filter `held` selects held jobs among others that wait, for lists, counts and changes', async (t) => {
+  const { ok, open } = await startStoreApi(t)
+  const worker = await open()
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  for (const [id, held] of [['plain'], ['held', { reason: 'no' }]] as const) {
+    await ok('POST /v1/transactions', { then: [{ addJob: 'q', id, data: 1 }] })
+    await ok('POST /v1/jobs/finish', { id, token: (await worker.next('job')).token, snooze: '1h', held })
+  }
+  const found = async (query: string) => {
+    const { jobs, count } = await ok(`GET /v1/jobs/q?count=true&${query}`)
+    return [count, ...jobs.map(({ id, state }) => `${id} ${state}`)]
+  }
+  assert.deepEqual(await found('held=true'), [1, 'held delayed'])
+  assert.deepEqual(await found('held=false&state=delayed'), [1, 'plain delayed'])
+  assert.deepEqual(await found('held=true&state=delayed&offset=1'), [1])
+  assert.deepEqual(await ok('POST /v1/jobs/q/run?held=true'), { count: 1 })
+  const { token } = await worker.next('job')
+  assert.deepEqual(await found('held=true'), [1, 'held running'])
+  await ok('POST /v1/jobs/finish', { id: 'held', token, result: 1 })
+  assert.deepEqual(await found('held=true'), [0])
+})
+
 test('a hold needs a plain snooze, a valid step and cluster version 12', async (t) => {
   const { refuses } = await startStoreApi(t, { version: since.workflowVersions - 1 })
   for (const [cause, fields] of [

@@ -228,6 +228,23 @@ tests:
               summary: "The queue bills has failed jobs. Run `raft-sidecar jobs bills --state failed`."
               runbook: "docs/reference/problems.md#jobs-failed"
 
+  - name: failed children of ended parents do not alert, but another failed job beside them does
+    interval: 1m
+    input_series:
+      - series: raft_sidecar_queue_jobs{job="raft-sidecar",instance="n1",queue="parcels",state="failed"}
+        values: 2x6 3x6
+      - series: raft_sidecar_queue_ignored_failed_jobs{job="raft-sidecar",instance="n1",queue="parcels"}
+        values: 2x13
+    alert_rule_test:
+      - { eval_time: 6m, alertname: RaftSidecarJobsFailed, exp_alerts: [] }
+      - eval_time: 13m
+        alertname: RaftSidecarJobsFailed
+        exp_alerts:
+          - exp_labels: { job: raft-sidecar, queue: parcels, severity: warning }
+            exp_annotations:
+              summary: "The queue parcels has failed jobs. Run `raft-sidecar jobs parcels --state failed`."
+              runbook: "docs/reference/problems.md#jobs-failed"
+
   - name: a queue that is full in most scrapes alerts once, although each finished job makes room for a moment
     interval: 1m
     input_series:

@@ -49,6 +49,8 @@ test('the row of a step says why it holds the job', () => {
   const shown = rows({ state: 'delayed', timeline, held: { reason: 'not called', step: 'ship' } })
   assert.deepEqual(
     shown.map(({ words }) => words),
-    ['done', 'done, but the handler no longer reaches it, or calls it wrongly'],
+    ['done', 'done, but the job is held because of it'],
   )
+  const last = rows({ state: 'delayed', timeline, held: { reason: 'new', step: 'check' } }).at(-1)
+  assert.deepEqual([last?.name, last?.words], ['check', 'the job is held here'])
 })

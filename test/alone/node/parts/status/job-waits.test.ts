@@ -6,6 +6,8 @@ import { describeQueues } from '../../../../../src/server/node/services/jobs/que
 import { DueTimes } from '../../../../../src/server/node/services/schedules/due-times.ts'
 import { ScheduleWatch } from '../../../../../src/server/node/services/schedules/schedule-watch.ts'
 import { findProblems, sentencesOf } from '../../../../../src/server/node/status/diagnosis.ts'
+import { diagnoseQueue } from '../../../../../src/server/node/status/queue-diagnosis.ts'
+import type { AddJob } from '../../../../../src/server/store/commands/job-changes.ts'
 import type { SomeQueueSettings } from '../../../../../src/server/store/jobs/settings.ts'
 import { storeMetrics } from '../../../../../src/server/telemetry/store-metrics.ts'
 import { nodeStatus, settings, store } from '../../../../tools/statuses.ts'
@@ -124,11 +126,67 @@ test('the advice for a failed child names the retry of its parent, until that no
   kit.finish('secret', 'blocked')
   kit.transact([{ op: 'finish', queue: 'parts', id, token, outcome: 'failed' }])
   const remedies = () => findProblems(nodeStatus({ store: storeOf(kit) }), settings).flatMap((each) => each.remedies)
-  assert.match(said(kit), /parts has 1 failed job.*retry their parents.*`raft-sidecar retry q --all`/)
+  assert.match(
+    said(kit),
+    /parts has 1 failed job.*retry their parents.*`raft-sidecar retry q --all --no-has-failure-job`/,
+  )
+  assert.doesNotMatch(said(kit), /retry \w+ ID/)
   assert.deepEqual(remedies().at(-1), { action: 'retry-failed', queue: 'q' })
   kit.finish('secret')
-  assert.match(said(kit), /To try again, run `raft-sidecar retry parts --all`/)
-  assert.deepEqual(remedies().at(-1), { action: 'retry-failed', queue: 'parts' })
+  assert.equal(said(kit), 'null')
+})
+
+/** The job `id` of `q` gets a child in `parts`, which fails. The parent then runs again. */
+function failChild(kit: DrivenStore, id: string, child: Partial<AddJob> = {}): void {
+  kit.run({ op: 'configure', queue: 'parts', settings: { attempts: 1 } })
+  kit.run({ op: 'work', queue: 'parts', session: 's', slots: 1 })
+  kit.add(id)
+  const parent = { queue: 'q', id, token: kit.job(id).runs.token, step: 'ship', position: 0 }
+  const childId = kit.add(undefined, { queue: 'parts', parent, ...child })
+  const token = kit.index
+  kit.finish(id, 'blocked')
+  kit.transact([{ op: 'finish', queue: 'parts', id: childId, token, outcome: 'failed' }])
+}
+
+test('failed children of done or cancelled parents are no problem, and hide no other failure', () => {
+  const kit = working(1)
+  for (let n = 0; n < 50; n++) {
+    failChild(kit, `a${n}`)
+    if (n % 2 === 0) kit.finish(`a${n}`)
+    else kit.run({ op: 'remove-job', queue: 'q', id: `a${n}` })
+    kit.pass(minuteMs)
+  }
+  assert.equal(said(kit), 'null')
+  assert.match(storeMetrics(storeOf(kit)), /^raft_sidecar_queue_ignored_failed_jobs\{queue="parts"\} 50$/m)
+  failChild(kit, 'open')
+  assert.match(said(kit), /parts has 1 failed job, and 50 more whose parent has ended\..*retry their parents/)
+})
+
+test('the advice leaves out the jobs for which onFailure has added a job, also after the setting is removed', () => {
+  const kit = working(1, { attempts: 1, onFailure: { queue: 'refunds' } })
+  failChild(kit, 'a')
+  kit.finish('a', 'failed')
+  kit.configure({ onFailure: null })
+  const store = storeOf(kit)
+  for (const name of ['q', 'parts']) {
+    const queues = store.queues.filter((queue) => queue.name === name)
+    const [problem] = findProblems(nodeStatus({ store: { ...store, queues } }), settings)
+    assert.match(String(problem?.next), /`raft-sidecar retry q --all --no-has-failure-job`/)
+    assert.doesNotMatch(String(problem?.next), /retry q --all`| ID`/)
+  }
+})
+
+test('the status advises no retry of a parent if onFailure has added a job for its child', () => {
+  const kit = working(1, { attempts: 1 })
+  failChild(kit, 'a', { settings: { onFailure: { queue: 'refunds' } } })
+  kit.finish('a', 'failed')
+  for (const name of ['q', 'parts']) {
+    const queue = kit.store.queues.get(name) ?? assert.fail()
+    const [problem] = diagnoseQueue(kit.store, queue, { unixMs: kit.timestampMs, beginningIndex: 0 }).problems
+    assert.match(String(problem?.next), /For some failed children, onFailure has added a job/)
+    assert.doesNotMatch(String(problem?.next), /raft-sidecar retry/)
+    assert.deepEqual(problem?.remedies, [{ action: 'show-jobs', queue: name, state: 'failed' }])
+  }
 })
 
 test('a queue is full exactly when it refuses a job like its others, and a schedule that it holds back says so', () => {
@@ -217,7 +275,7 @@ test('a held job is a problem also during its short runs, and no longer during a
     assert.equal(kit.job('secret').state, state)
     assert.match(
       said(kit),
-      /^null jobs-held: The queue q has 1 held job.* reaches "ship".*corrected handler.* 30 seconds/,
+      /^null jobs-held: The queue q has 1 held job.* held at "ship".*corrected handler.* 30 seconds.*jobs q --held`/,
     )
     assert.match(storeMetrics(storeOf(kit)), /^raft_sidecar_queue_held_jobs\{queue="q"\} 1$/m)
     kit.pass(minuteMs)

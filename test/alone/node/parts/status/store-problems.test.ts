@@ -200,7 +200,7 @@ test('a full store names its largest parts, and advice that deletes something sa
     waiting: /start more workers for mails/,
     delayed: /jobs mails --state delayed/,
     running: /jobs mails --state running/,
-    failed: /retry mails --all.*cancel mails --state failed` deletes them, and their data is lost/,
+    failed: /retry mails --all.*cancel mails --state failed` deletes all failed jobs, and their data is lost/,
     done: /cancel mails --state done.*added and run again/,
     cancelled: /cancel mails --state cancelled.*added and run again/,
     blocked: /jobs mails --state blocked/,
@@ -383,4 +383,13 @@ test('a log whose time is ahead is reported without any queue or schedule, with 
     `${problem?.name}: ${problem?.next}`,
     /^time-ahead: .* wait\..* `raft-sidecar restore` .* loses all later/,
   )
+})
+
+test('a full store advises no retry of jobs for which onFailure has added a job', () => {
+  const advice = (failureJobs: 'possible' | 'of-children') => {
+    const queues = [queue('mails', { bytes: { ...noBytes, failed: 100_000 }, failureJobs })]
+    return problemsOf({ sizeBytes: 100_000, maxBytes: 100_000, queues })
+  }
+  assert.match(advice('possible'), /^store-full: .*retry mails --all --no-has-failure-job`/)
+  assert.doesNotMatch(advice('of-children'), /raft-sidecar retry/)
 })

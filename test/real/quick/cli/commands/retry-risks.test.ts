@@ -1,0 +1,82 @@
+// What `retry` by id says about a failure that may have been compensated.
+
+import assert from 'node:assert/strict'
+import { it, type TestContext } from 'node:test'
+import { until } from '../../../../../scripts/harness/until.ts'
+import { createClient, JobError, type Queue } from '../../../../../src/js/client/client.ts'
+import { runAt } from '../../../../tools/cli/command-line.ts'
+import { useNode } from '../../../../tools/cli/real-node.ts'
+
+const { cluster, run, ok, items } = useNode()
+
+/** Adds the job `w`, and waits until it has this state. */
+async function work(t: TestContext, queue: string, state: string, handler: Parameters<Queue['work']>[0]) {
+  const client = createClient({ url: cluster().get('n1').apiUrl, onError: () => {} })
+  t.after(() => client.close())
+  client.queue(queue).work(handler, { stopOnSignals: false, onError: () => {} })
+  await ok('enqueue', queue, '1', '--id', 'w')
+  await reached(queue, state)
+}
+
+function reached(queue: string, state: string) {
+  return until(async () => (await items('jobs', queue, '--state', state))[0])
+}
+
+/** Retries a failed job that fails again: in a terminal that refuses, in one that agrees, and in scripts. */
+async function assertRetryWarns(queue: string, id: string, risk: RegExp) {
+  const version = async () => (await reached(queue, 'failed')).version
+  const before = await version()
+  assert.match(await ok('job', queue, id), risk)
+  for (const agrees of [false, true]) {
+    const questions: string[] = []
+    const { exitCode, stderr } = await runAt(cluster().get('n1').apiUrl, ['retry', queue, id], {
+      async confirm(question) {
+        questions.push(question)
+        return agrees
+      },
+    })
+    assert.match(questions.join(), risk)
+    assert.deepEqual([exitCode === 0, stderr], [agrees, agrees ? '' : 'raft-sidecar: Nothing was changed\n'])
+    assert.equal((await version()) !== before, agrees)
+  }
+  const plain = await run('retry', queue, id)
+  assert.deepEqual([plain.exitCode, plain.stdout], [0, `1 job of ${queue} will be tried again\n`])
+  assert.match(plain.stderr, risk)
+  await version()
+  const json = await run('retry', queue, id, '--json')
+  assert.deepEqual([json.exitCode, json.stdout], [0, '{"count":1}\n'])
+  assert.match(JSON.parse(json.stderr).warning, risk)
+}
+
+function failForGood(): never {
+  throw new JobError('no', { retryIn: 'never' })
+}
+
+it('`retry` by id names the risk of a job with an `onFailure` job, and of no other', async (t) => {
+  await ok('queue', 'undone', '--on-failure', 'refunds')
+  await work(t, 'undone', 'failed', failForGood)
+  await assertRetryWarns('undone', 'w', /onFailure has added a job/)
+  await work(t, 'harmless', 'failed', failForGood)
+  const confirm = () => assert.fail('Nothing is at stake')
+  assert.equal((await runAt(cluster().get('n1').apiUrl, ['retry', 'harmless', 'w'], { confirm })).exitCode, 0)
+  await reached('harmless', 'failed')
+  assert.equal((await run('retry', 'harmless', 'w')).stderr, '')
+})
+
+it('`retry` by id names the risk of a child whose parent has used its failure, and `status` then drops it', async (t) => {
+  const client = createClient({ url: cluster().get('n1').apiUrl, onError: () => {} })
+  t.after(() => client.close())
+  client.queue('parcels').work(failForGood, { stopOnSignals: false, onError: () => {} })
+  await work(t, 'caught', 'delayed', async (_, { children, waitFor }) => {
+    await children('ship', [{ queue: 'parcels', data: 1 }]).catch(() => {})
+    await waitFor('closed', { timeout: '1d' })
+  })
+  const { id } = await reached('parcels', 'failed')
+  await assertRetryWarns('parcels', id, /parent of this job has ended or has used its failure/)
+  const shows = (state: string) =>
+    until(async () => new RegExp(`^parcels +${state} `, 'm').test((await run('why')).stdout))
+  await shows('FAILED JOBS')
+  await ok('send', 'caught', 'w', 'closed')
+  await shows('ok')
+  assert.equal((await reached('parcels', 'failed')).isFailureUsed, true)
+})
