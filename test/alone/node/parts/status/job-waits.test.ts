@@ -176,6 +176,24 @@ test('the advice leaves out the jobs for which onFailure has added a job, also a
   }
 })
 
+test('the failed child of a job that the failure of its own parent has cancelled is no problem', () => {
+  const kit = working(1, { attempts: 1, onFailure: { queue: 'refunds' } })
+  const childOf = (queue: string, id: string, token: number) => ({ queue, id, token, step: 'ship', position: 0 })
+  for (const queue of ['boxes', 'parts']) {
+    kit.run({ op: 'configure', queue, settings: { attempts: 1 } })
+    kit.run({ op: 'work', queue, session: 's', slots: 1 })
+  }
+  kit.add('a')
+  const box = kit.add(undefined, { queue: 'boxes', parent: childOf('q', 'a', kit.index) })
+  const part = kit.add(undefined, { queue: 'parts', parent: childOf('boxes', box, kit.index) })
+  kit.transact([{ op: 'finish', queue: 'parts', id: part, token: kit.index, outcome: 'failed' }])
+  assert.match(said(kit), /parts has 1 failed job/)
+  kit.finish('a', 'failed')
+  assert.equal(kit.store.queues.get('boxes')?.jobs.get(box)?.state, 'cancelled')
+  assert.match(said(kit), /q has 1 failed job.*`raft-sidecar retry q --all --no-has-failure-job`/)
+  assert.doesNotMatch(said(kit), /parts/)
+})
+
 test('the status advises no retry of a parent if onFailure has added a job for its child', () => {
   const kit = working(1, { attempts: 1 })
   failChild(kit, 'a', { settings: { onFailure: { queue: 'refunds' } } })
