@@ -103,6 +103,13 @@ export interface OwnCodes {
    */
   'step-error-unsaved': true
   /**
+   * A handler has begun a step or wait while another was open, outside `together`. The job continues. But if one of the
+   * calls fails, the other can still have its effect after a `catch` has undone the work.
+   *
+   * Use `together` instead of `Promise.all`, and `waitForAny` instead of a race of waits.
+   */
+  'calls-overlap': true
+  /**
    * The result of a step holds a Map or a Set. The step is saved, but JSON has dropped their contents.
    *
    * Return an array or a plain object.

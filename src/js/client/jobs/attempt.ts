@@ -106,6 +106,10 @@ export class RunningAttempt implements JobContext {
     return (name, jobs) => handled(this.#ownWorkflow().children(name, jobs)) as Promise<never>
   }
 
+  get together(): JobContext['together'] {
+    return (...branches) => handled(this.#ownWorkflow().together(branches)) as Promise<never>
+  }
+
   abort(reason: SidecarError): void {
     this.#abort ??= new AbortController()
     this.#abort.abort(reason)
@@ -154,6 +158,7 @@ export class RunningAttempt implements JobContext {
     // A handler that has made no call may have left its path too.
     const workflow = this.#workflow ?? (hasSavedAny(this.job) ? this.#ownWorkflow() : undefined)
     this.#hasReturned = true
+    if (workflow?.interruption !== undefined) thrown ??= { error: workflow.interruption }
     if (workflow !== undefined) await workflow.close(this.#endOf(workflow, thrown))
     if (workflow?.hasSpoiledWork && workflow.suspension) parts.spoiledJobs.add(this.#text, workflow.suspension)
     if (this.state !== 'open') return null

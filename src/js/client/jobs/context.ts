@@ -152,15 +152,29 @@ export interface JobContext {
    * Adds the jobs, and waits for them like `sleep`. Resolves with their results in this order, or rejects with
    * ChildrenError. Every run must give the same list, and gets the same outcome.
    *
-   * The parent is held if a later run lists other queues, names or data, or changes their order.
-   * The outcome is fixed when the parent starts again, even if
-   * you retry or delete a child later. With a `version`, a retry of the parent does not run failed children again if
-   * later steps, such as a refund, rely on their failure.
+   * The parent is held if a later run lists other queues, names or data, or changes their order. The order of keys does
+   * not count. Under a worker with a higher `version`, a job keeps the children that it has, and gets their results.
+   *
+   * The outcome is fixed when the parent starts again, even if you retry or delete a child later. With a `version`,
+   * a retry of the parent does not run failed children again if later steps rely on their failure, as a refund does.
    *
    * The parent is `blocked` while it waits only for children, and has no events. To show how many have ended, poll
    * `queue.get(id)`, and subtract `openChildren` from the total. To share workers fairly, give each child a `group`.
    */
   readonly children: <Result = unknown>(name: string, jobs: readonly ChildJob[]) => Promise<Result[]>
+  /**
+   * Runs the functions in parallel, and ends only when all have ended, including their waits and children. Resolves
+   * with their results in this order, or rejects with the error of the first one in this order that has failed.
+   *
+   * A failed branch does not stop the others, so a `catch` must check what has succeeded. Their later steps do not
+   * keep a retry from running the failed step again.
+   *
+   * If a branch ends with an error of a step that is not saved, the attempt fails at once. No further step begins, not
+   * even in a `catch`. Within the work of a step, that work fails instead.
+   */
+  readonly together: <Results extends unknown[]>(
+    ...branches: { [At in keyof Results]: () => Results[At] }
+  ) => Promise<{ [At in keyof Results]: Awaited<Results[At]> }>
 }
 
 /**

@@ -35,9 +35,12 @@ export async function startOwnNode(t: TestContext, setup?: KitSetup, options?: P
   return scene
 }
 
-function clientOf({ port, pass }: Api) {
+function clientOf({ port, pass, kit }: Api) {
   const errors: Error[] = []
-  const raft = createClient({ url: `http://127.0.0.1:${port}`, onError: (error) => errors.push(error as Error) })
+  /** The warnings `calls-overlap`, which must not fail a test. */
+  const overlaps: Error[] = []
+  const onError = (error: unknown) => (Object(error).code === 'calls-overlap' ? overlaps : errors).push(error as Error)
+  const raft = createClient({ url: `http://127.0.0.1:${port}`, onError })
   const orders = raft.queue(`orders-${++count}`)
   // A failed attempt pauses its slot, and that pause would not end.
   const queue: Queue = { ...orders, work: (handler, options) => orders.work(handler, { slots: 5, ...options }) }
@@ -63,7 +66,7 @@ function clientOf({ port, pass }: Api) {
   }
 
   const reported = (code: string) => errors.filter((error) => Object(error).code === code).map(({ message }) => message)
-  return { raft, queue, pass, errors, reported, add, reaches, wake }
+  return { raft, queue, kit, pass, errors, overlaps, reported, add, reaches, wake }
 }
 
 /** The work of a step that always fails. */

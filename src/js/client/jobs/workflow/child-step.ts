@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { jsonOf } from '../../calls/request.ts'
 import { partsOf } from '../../changes.ts'
-import type { Json } from '../../exact-json.ts'
+import { exactJson, type Json } from '../../exact-json.ts'
 import { type ChildInfo, isOpenChild, listChildren, missingAdds, resultsOf } from '../children.ts'
 import type { ChildJob } from '../context.ts'
 import { errorTextOf } from '../error-text.ts'
@@ -28,25 +28,43 @@ export interface ChildrenCall {
 export class OtherListError extends TypeError {}
 
 /** Each language writes JSON in its own way, so a client compares only hashes with its own tag. */
-const tag = 'ts:'
+const tag = 'ts2:'
+/** Up to release 0.8, the order of keys counted. Those releases take the newer tag for another language. */
+const unsortedTag = 'ts:'
 const pageSize = 1000
 /** About as many children as one entry of the log takes. */
 const partsAtOnce = 7
+const adviceForList =
+  "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `version`"
 
 /** Options such as a delay may differ between runs, because they do not decide which result belongs to which child. */
 export function childrenHashOf(json: Json, jobs: readonly ChildJob[]): string {
+  return tag + hashOf(jobs, (data) => sortedJsonOf(exactJson.parse(jsonOf(json, data))))
+}
+
+function hashOf(jobs: readonly ChildJob[], textOf: (data: unknown) => string): string {
   const hash = createHash('sha256')
-  for (const { queue, name, data } of jobs)
-    hash.update(`${JSON.stringify([queue, name])}${jsonOf(json, data ?? null)}\n`)
-  return tag + hash.digest('base64url').slice(0, 22)
+  for (const { queue, name, data } of jobs) hash.update(`${JSON.stringify([queue, name])}${textOf(data ?? null)}\n`)
+  return hash.digest('base64url').slice(0, 22)
+}
+
+function sortedJsonOf(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(sortedJsonOf)}]`
+  if (typeof value !== 'object' || value === null) return typeof value === 'string' ? JSON.stringify(value) : `${value}`
+  const keys = Object.keys(value).sort()
+  return `{${keys.map((key) => `${JSON.stringify(key)}:${sortedJsonOf(Reflect.get(value, key))}`)}}`
 }
 
 export function refuseOtherList(run: HandlerRun, { name, jobs, list }: ChildrenCall): void {
   const announced = run.records.get('childList', name)
-  if (announced === undefined) return
+  // Raising the version is the way out of this hold: an older job keeps the children that it has.
+  if (announced === undefined || run.owner.version < (run.parts.version ?? 1)) return
   if (Number(announced.count) !== jobs.length) throw otherList(run, name, otherCount(announced.count, jobs))
-  if (announced.list !== list && String(announced.list).startsWith(tag))
-    throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
+  const saved = String(announced.list)
+  const isOther = saved.startsWith(unsortedTag)
+    ? saved !== unsortedTag + hashOf(jobs, (data) => jsonOf(run.parts.caller.json, data))
+    : saved.startsWith(tag) && saved !== list
+  if (isOther) throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
 }
 
 export async function children(run: HandlerRun, call: ChildrenCall): Promise<Next<unknown[]>> {
@@ -54,7 +72,8 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   const { name, jobs } = call
   const wait = { kind: 'children', name } as const
   const announced = records.get('childList', name)
-  if (jobs.length === 0) return { value: [] }
+  const count = announced === undefined ? jobs.length : Number(announced.count)
+  if (count === 0) return { value: [] }
   const end = records.get('childrenEnd', name)
   if (end !== undefined) return outcomeOf(run, call, await order.add(numberOf(end), read(run, name)))
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
@@ -64,7 +83,15 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
-  if (found.length < jobs.length)
+  // A list of another length does not say which children an older job lacks.
+  if (found.length < count && jobs.length !== count)
+    throw otherList(
+      run,
+      name,
+      `${otherCount(count, jobs)}, but some are missing`,
+      "Keep the old list for the job's version",
+    )
+  if (found.length < count)
     await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
   // A cluster before version 10 sends no `waits`, and never writes the end.
   else if (owner.job.waits === undefined && !found.some(isOpenChild))
@@ -118,8 +145,8 @@ function outcomeOf(
 }
 
 /** It does not fail the job, because a worker of another deployment may still make the right list. */
-function otherList({ errors }: HandlerRun, step: string, difference: string): TypeError {
-  const message = `Cannot wait for ${titleOf(step)}: ${difference}. Make the list from the job's data or from a step`
+function otherList({ errors }: HandlerRun, step: string, difference: string, advice = adviceForList): TypeError {
+  const message = `Cannot wait for ${titleOf(step)}: ${difference}. ${advice}`
   return errors.note(new OtherListError(message), { kind: 'unsaved', step })
 }
 

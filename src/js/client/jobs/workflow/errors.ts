@@ -19,6 +19,11 @@ export class Scope {
   unsaved: string | undefined
   /** The error with which a mistaken call in this work has held the job. The work's outcome is not saved then. */
   holdError: Error | undefined
+  /** An error that is not saved, and has ended a branch of `together`. The scope may make no further call. */
+  interruption: Error | undefined
+  /** Its calls that are in progress or wait. With more calls than branches, some overlap outside `together`. */
+  openCalls = 0
+  branches = 1
 
   /** The entries that must be deleted so that those steps run again. */
   get undoableEntries(): string[] {
@@ -38,6 +43,8 @@ export type ErrorOrigin =
 const maxUndone = 1000
 
 export class Errors {
+  /** For each error that `together` has thrown, the undoable steps of all its failed branches. */
+  readonly stepsBeside = new Map<unknown, readonly string[]>()
   readonly #origins = new Map<unknown, ErrorOrigin>()
   #areAllFinal = true
 

@@ -22,6 +22,8 @@ export interface StopPoint {
   readonly action: string
   /** It is added to the reason of the hold. */
   readonly detail?: string
+  /** The step or wait that the handler has reached. Without one, the hold names the missing call. */
+  readonly step?: string
 }
 
 export class MissingCalls {
@@ -65,16 +67,16 @@ export class MissingCalls {
   }
 
   /** No call can continue. Calls `hold` unless one moves in time. */
-  stalled({ action, detail = '' }: StopPoint, hold: (hold: HoldRequest) => void): void {
+  stalled({ action, detail = '', step }: StopPoint, hold: (hold: HoldRequest) => void): void {
     const { patience } = this.#run.parts
-    const [key, step] = this.#missing.entries().next().value as [string, string]
+    const [key, missing] = this.#missing.entries().next().value as [string, string]
     const place = placeOf(action, key)
     // A timeout would spend an attempt.
     const patienceMs = Math.min(patience.msAt(place), (this.#run.owner.job.runLeftMs ?? Number.POSITIVE_INFINITY) / 4)
     const cancel = inBackgroundAfter(patienceMs, () => {
       patience.waitedInVain(place, patienceMs)
-      const skipped = `${JSON.stringify(step)}, which an earlier run has called`
-      hold({ reason: `the handler has ${action} without calling ${skipped}${detail}`, step })
+      const skipped = `${JSON.stringify(missing)}, which an earlier run has called`
+      hold({ reason: `the handler has ${action} without calling ${skipped}${detail}`, step: step ?? missing })
     })
     this.moved()
     this.#stall = { key, place, cancel }

@@ -67,6 +67,7 @@ export class Step {
     let result: unknown
     try {
       result = await work.run(act)
+      if (work.interruption !== undefined) throw work.interruption
     } catch (error) {
       if (work.holdError === undefined) return await this.#afterError(error, work, tried())
     }

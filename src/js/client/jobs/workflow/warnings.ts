@@ -1,4 +1,4 @@
-// Warnings about a handler's code. Every job would repeat them, so a worker gives each only once.
+// Warnings about a handler's code. Every job would repeat them, so each is given only once.
 
 import { ownError } from '../../error.ts'
 import type { LostCollection } from '../../hooks/lost-collection.ts'
@@ -10,6 +10,7 @@ type Reporter = Pick<HandlerRun, 'owner' | 'parts'>
 
 const maxWarnings = 100
 const given = new WeakMap<WorkerParts, Set<string>>()
+const queuesWithOverlap = new Set<string>()
 
 /** Call it when the scope begins a step or a wait, or has succeeded. */
 export function warnOfUnsavedError(run: Reporter, scope: Scope): void {
@@ -29,6 +30,15 @@ export function warnOfUnsavedError(run: Reporter, scope: Scope): void {
 export function warnOfLostCollection(run: Reporter, step: string, { kind, path }: LostCollection): void {
   const problem = `The step ${JSON.stringify(step)} is saved without the contents of the ${kind} in \`result${path}\``
   warn(run, 'step-result-emptied', step, `${problem}, because JSON drops them: return an array or a plain object`)
+}
+
+/** A process gives it once for each queue, however many workers it starts. */
+export function warnOfOverlap({ owner: { job }, parts }: Reporter, name: string): void {
+  if (queuesWithOverlap.has(job.queue)) return
+  queuesWithOverlap.add(job.queue)
+  const problem = `The handler has called ${JSON.stringify(name)} while another step or wait is open`
+  const risk = 'If one fails, the other continues, even after a `catch` has undone the work'
+  parts.report(ownError('calls-overlap', `${problem}. ${risk}: run parallel calls with \`together\``), job)
 }
 
 function warn(

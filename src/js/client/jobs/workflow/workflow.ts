@@ -2,7 +2,7 @@
 // It checks each call, and decides when the attempt ends. order.ts explains why every run sees the same past.
 //
 // A wait ends the attempt as soon as no other call is in progress. So in
-// `Promise.all([step(…), children(…), sleep(…)])`, the step is saved and the children are added first. The cluster
+// parallel calls of `step`, `children` and `sleep`, the step is saved and the children are added first. The cluster
 // learns of the end only when the handler has returned. So the job never runs twice at once, and its slot is free.
 
 import { setMaxListeners } from 'node:events'
@@ -30,7 +30,9 @@ import { isName, RecordWriter, SaveError, wantedName } from './records.ts'
 import type { HandlerRun } from './run.ts'
 import { Step } from './step.ts'
 import { ignoreRejections } from './stray-rejections.ts'
+import { type Branch, refuseWrongBranches, together } from './together.ts'
 import { triesOf } from './tries.ts'
+import { hasSaved } from './version.ts'
 import {
   awaitedOf,
   maxWaitMsOf,
@@ -41,7 +43,7 @@ import {
   waitFor,
   waitForAny,
 } from './waits.ts'
-import { warnOfUnsavedError } from './warnings.ts'
+import { warnOfOverlap, warnOfUnsavedError } from './warnings.ts'
 import { StepWork } from './work.ts'
 
 type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
@@ -112,6 +114,11 @@ export class Workflow {
     return this.#handler.holdError !== undefined
   }
 
+  /** The error that fails the attempt, even if the handler has caught it. See together.ts. */
+  get interruption(): Error | undefined {
+    return this.#handler.interruption
+  }
+
   step(name: string, act: (context: StepContext) => unknown, options?: StepOptions): Promise<unknown> {
     return this.#call('step', name, (scope) => {
       const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
@@ -167,6 +174,20 @@ export class Workflow {
       this.#missing?.made('children', name)
       return children(this.#run, call)
     })
+  }
+
+  async together(branches: readonly Branch[]): Promise<unknown[]> {
+    if (this.#isOver) return await this.#refuse()
+    this.#checked(undefined, () => refuseWrongBranches(branches))
+    const scope = this.#scope
+    const interrupt = (error: Error) => {
+      if (this.#isOver) return
+      scope.interruption = error
+      if (scope === this.#handler) this.#rejectWaits(this.#endError())
+    }
+    // If the end of the run has stopped a branch, the outcomes of the others are not the outcome of this call.
+    const refuseIfOver = () => (this.#isOver ? this.#refuse() : undefined)
+    return await together(this.#run, { branches, scope, interrupt }).finally(refuseIfOver)
   }
 
   async snooze(duration: Duration): Promise<never> {
@@ -255,13 +276,17 @@ export class Workflow {
   async #call<Value>(call: Call, name: string, begin: (scope: Scope) => Promise<Next<Value>>): Promise<Value> {
     if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
     const position = this.#names.size
+    const scope = this.#scope
     let next: Next<Value>
-    if (this.#hasOpenCall && this.#work === undefined) this.#isParallel = true
+    if (this.#hasOpenCall && scope === this.#handler) this.#isParallel = true
+    if (++scope.openCalls > scope.branches && isName(name)) warnOfOverlap(this.#run, name)
     for (const released of this.#progressCalls) released.resolve()
     this.#inProgress++
     try {
       next = await this.#checked(name, () => begin(this.#claim(call, name)))
+      if ('value' in next) scope.openCalls--
     } catch (error) {
+      scope.openCalls--
       if (error instanceof OtherListError) throw this.#mistaken(name, error)
       if (!(error instanceof SaveError)) throw error
       this.#saveError ??= error
@@ -333,7 +358,7 @@ export class Workflow {
   }
 
   get #isOver(): boolean {
-    if (this.#run.owner.signal.aborted) return true
+    if (this.#run.owner.signal.aborted || this.#scope.interruption !== undefined) return true
     if (this.#holdError === undefined && (!this.#hasReturned || this.#missing?.count)) return false
     // The work of a step that still runs may call further steps.
     const work = this.#work
@@ -342,6 +367,10 @@ export class Workflow {
 
   get #work(): StepWork | undefined {
     return StepWork.current(this.#run.owner)
+  }
+
+  get #scope(): Scope {
+    return this.#work ?? this.#handler
   }
 
   /** It takes a turn, so that a handler that catches and repeats in a loop does not block the process. */
@@ -363,7 +392,8 @@ export class Workflow {
 
   /** The error for calls that cannot continue. It does not count as an unhandled rejection. */
   #endError(): Error {
-    const error: Error = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError ?? returnedError()
+    const ofRun: Error | undefined = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError
+    const error = ofRun ?? this.#scope.interruption ?? returnedError()
     if (this.#ignored === null) this.#afterCleanup(ignoreRejections(error))
     else if (!this.#ignored.has(error)) this.#ignored.set(error, ignoreRejections(error))
     return error
@@ -400,8 +430,11 @@ export class Workflow {
 
   #holdIfStalled(missing: MissingCalls): void {
     if (this.#inProgress > missing.blocked.length) return
-    const name = missing.blocked[0] ?? this.#waits[0]?.wait.name
-    const stop = this.#hasReturned || name === undefined ? this.#end : { action: `reached ${JSON.stringify(name)}` }
+    const reached = [...missing.blocked, ...this.#waits.map(({ wait }) => wait.name)]
+    // Another branch may have stopped at a call that earlier runs have made too.
+    const step = reached.find((name) => !hasSaved(this.#run.owner.job, name)) ?? reached[0]
+    const stop =
+      this.#hasReturned || step === undefined ? this.#end : { action: `reached ${JSON.stringify(step)}`, step }
     if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, adviceForPath))
   }
 

@@ -1,0 +1,76 @@
+// One call of `together`. It ends only when every branch has ended, so no branch outlives a `catch` around it.
+//
+// It saves nothing. A branch that has failed fails again in each run, while the others continue after their waits.
+// That does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So such an
+// error interrupts the scope. All its further calls are refused, and it fails even if it catches the error.
+//
+// The branches share the scope of their caller. Each turn delivers one outcome (see order.ts), so the errors that the
+// scope knows when a branch ends are those of that branch.
+
+import { causesOf } from '../error-text.ts'
+import type { Scope } from './errors.ts'
+import type { HandlerRun } from './run.ts'
+import { warnOfUnsavedError } from './warnings.ts'
+
+export type Branch = () => unknown
+
+export interface TogetherCall {
+  readonly branches: readonly Branch[]
+  readonly scope: Scope
+  /** Makes the other branches end. */
+  readonly interrupt: (error: Error) => void
+}
+
+/** Throws TypeError. */
+export function refuseWrongBranches(branches: readonly unknown[]): void {
+  const at = branches.findIndex((branch) => typeof branch !== 'function')
+  if (at === -1) return
+  const wrong = branches[at]
+  const cannot = `Cannot call together, because its argument ${at + 1} is`
+  if (Array.isArray(wrong)) throw new TypeError(`${cannot} an array: spread it, as in together(...branches)`)
+  const what = typeof Object(wrong).then === 'function' ? 'a promise' : 'not a function'
+  throw new TypeError(`${cannot} ${what}: give functions, as in together(() => step(…), () => step(…))`)
+}
+
+export async function together(run: HandlerRun, { branches, scope, interrupt }: TogetherCall): Promise<unknown[]> {
+  /** The saved failures that have ended a branch. The later calls of other branches do not rely on them. */
+  const undoable: string[] = []
+  let running = 0
+
+  async function runBranch(branch: Branch): Promise<unknown> {
+    // The first branch takes the place of the caller, and the last one gives it back.
+    if (running++ > 0) scope.branches++
+    try {
+      const result = await branch()
+      if (scope.interruption === undefined) warnOfUnsavedError(run, scope)
+      return result
+    } catch (error) {
+      if (mayNotRepeat(run, scope, error))
+        interrupt(Object(error) === error ? (error as Error) : new Error(String(error), { cause: error }))
+      for (const step of failedStepsOf(run, error)) if (scope.undoable.has(step)) undoable.push(step)
+      throw error
+    } finally {
+      if (--running > 0) scope.branches--
+    }
+  }
+
+  warnOfUnsavedError(run, scope)
+  const ends = await Promise.allSettled(branches.map(runBranch))
+  return ends.map((end) => {
+    if (end.status === 'fulfilled') return end.value
+    for (const step of undoable) scope.undoable.add(step)
+    run.errors.stepsBeside.set(end.reason, undoable)
+    throw end.reason
+  })
+}
+
+/** `scope.unsaved` also finds an error that the branch has replaced with its own. */
+function mayNotRepeat({ errors }: HandlerRun, scope: Scope, error: unknown): boolean {
+  if (scope.unsaved !== undefined) return true
+  return errors.originsOf(error).some(({ kind }) => kind !== 'final' && kind !== 'children')
+}
+
+function failedStepsOf({ errors }: HandlerRun, error: unknown): ReadonlySet<string> {
+  const own = errors.originsOf(error).flatMap(({ step }) => step ?? [])
+  return new Set([...own, ...causesOf(error).flatMap((cause) => errors.stepsBeside.get(cause) ?? [])])
+}
