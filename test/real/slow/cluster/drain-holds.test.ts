@@ -51,7 +51,7 @@ describe('drain', { concurrency: true }, () => {
   test('names a held job, and lets a corrected worker continue it with its open wait', async () => {
     const queue = await paidOrders('changed', 1, ['a'])
     const changed = await deploy('changed', 1, (_, { step }) => step('refund', () => 1))
-    const message = /the job "a" of the queue changed is held at the step "charge": .*"refund".*Correct the handler/
+    const message = /the job "a" of the queue changed is held at the step "refund": .*"charge".*Correct the handler/
     await assert.rejects(drain('changed'), { code: 'held', message })
     await assert.rejects(drain('changed', 'idle'), { code: 'held', message })
     await changed.stop()

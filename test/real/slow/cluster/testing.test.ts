@@ -121,6 +121,21 @@ describe('drain', { concurrency: true }, () => {
     assert.deepEqual((await queue.get(id))?.result, ['a 1', 'b 1', 'a 2', 'b 2', 'timeout', 'a 3', 'b 3'])
   })
 
+  test('runs every branch of together to its end before the catch', async () => {
+    const seen: string[] = []
+    await working('packers', () => void seen.push('packed'))
+    const queue = await working('saga', (_, { together, step, sleep, waitFor, children }) =>
+      together(
+        () => step('invoice', () => Promise.reject(new Error('closed')), { attempts: 2, minBackoff: '1h' }),
+        () => waitFor('paid', { timeout: '3d' }).then(() => step('remind', () => void seen.push('reminded'))),
+        () => sleep('rest', '1d').then(() => children('pack', [{ queue: 'packers', delay: '1d' }])),
+      ).catch(() => step('refund', () => void seen.push('refunded'))),
+    )
+    await queue.add(null)
+    await sidecar.drain({ queues: ['saga', 'packers'] })
+    assert.deepEqual(seen, ['packed', 'reminded', 'refunded'])
+  })
+
   test('times out one waitForAny after the other, and runs the jobs for unread messages', async () => {
     const unread: unknown[] = []
     await working('unread', ({ data }) => void unread.push(Object(data).message))

@@ -24,6 +24,7 @@ export class Scope {
   /** Its calls that are in progress or wait. With more calls than branches, some overlap outside `together`. */
   openCalls = 0
   branches = 1
+  lastCall = ''
 
   /** The entries that must be deleted so that those steps run again. */
   get undoableEntries(): string[] {

@@ -10,7 +10,7 @@
 import { causesOf } from '../error-text.ts'
 import type { Scope } from './errors.ts'
 import type { HandlerRun } from './run.ts'
-import { warnOfUnsavedError } from './warnings.ts'
+import { warnOfOverlap, warnOfUnsavedError } from './warnings.ts'
 
 export type Branch = () => unknown
 
@@ -51,6 +51,7 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
       throw error
     } finally {
       if (--running > 0) scope.branches--
+      warnOfOverlap(run, scope)
     }
   }
 

@@ -32,11 +32,11 @@ export function warnOfLostCollection(run: Reporter, step: string, { kind, path }
   warn(run, 'step-result-emptied', step, `${problem}, because JSON drops them: return an array or a plain object`)
 }
 
-/** A process gives it once for each queue, however many workers it starts. */
-export function warnOfOverlap({ owner: { job }, parts }: Reporter, name: string): void {
-  if (queuesWithOverlap.has(job.queue)) return
+/** Call it when the scope begins a call or loses a branch. A process gives it once for each queue. */
+export function warnOfOverlap({ owner: { job }, parts }: Reporter, scope: Scope): void {
+  if (scope.openCalls <= scope.branches || queuesWithOverlap.has(job.queue)) return
   queuesWithOverlap.add(job.queue)
-  const problem = `The handler has called ${JSON.stringify(name)} while another step or wait is open`
+  const problem = `The handler has called ${JSON.stringify(scope.lastCall)} while another step or wait is open`
   const risk = 'If one fails, the other continues, even after a `catch` has undone the work'
   parts.report(ownError('calls-overlap', `${problem}. ${risk}: run parallel calls with \`together\``), job)
 }

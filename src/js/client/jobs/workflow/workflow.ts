@@ -279,12 +279,11 @@ export class Workflow {
     const scope = this.#scope
     let next: Next<Value>
     if (this.#hasOpenCall && scope === this.#handler) this.#isParallel = true
-    if (++scope.openCalls > scope.branches && isName(name)) warnOfOverlap(this.#run, name)
+    scope.openCalls++
     for (const released of this.#progressCalls) released.resolve()
     this.#inProgress++
     try {
       next = await this.#checked(name, () => begin(this.#claim(call, name)))
-      if ('value' in next) scope.openCalls--
     } catch (error) {
       scope.openCalls--
       if (error instanceof OtherListError) throw this.#mistaken(name, error)
@@ -295,7 +294,8 @@ export class Workflow {
       if (--this.#inProgress === 0) this.#closing?.resolve()
       this.#suspendSoon()
     }
-    if ('wait' in next) return await this.#wait(next.wait, position)
+    if ('wait' in next) return await this.#wait(next.wait, position).finally(() => scope.openCalls--)
+    scope.openCalls--
     // The abort may have taken an earlier outcome out of the order.
     this.#run.owner.signal.throwIfAborted()
     return next.value
@@ -348,6 +348,8 @@ export class Workflow {
       throw new TypeError(`${cannot()} within the step ${JSON.stringify(work.name)}: call it before or after the step`)
     this.#names.add(name)
     const scope = work ?? this.#handler
+    scope.lastCall = name
+    warnOfOverlap(this.#run, scope)
     warnOfUnsavedError(this.#run, scope)
     if (scope.undoable.size > 0) scope.undoable.clear()
     return scope

@@ -15,7 +15,7 @@ import { startOwnNode } from '../../../../../tools/client/jobs/workflow-kit.ts'
 import { Random } from '../../../../../tools/random.ts'
 
 const calls = ['step', 'step', 'step', 'tries', 'nested', 'sleep', 'message', 'choice', 'children'] as const
-const combinations = ['race', 'race', 'any', 'all', 'allSettled', 'sequence', 'sequence', 'late'] as const
+const combinations = ['race', 'race', 'any', 'all', 'allSettled', 'sequence', 'sequence', 'late', 'together'] as const
 
 type Part = { readonly name: string; readonly hops: number } & (
   | { readonly kind: (typeof calls)[number] }
@@ -197,6 +197,11 @@ async function begin(part: Part, run: Run): Promise<unknown> {
     }
     case 'children':
       return await children(name, [{ queue: 'parts' }, { queue: 'parts' }])
+    case 'together': {
+      // An error that is not saved would fail the only attempt.
+      const branch = (one: Part) => (code === 'steady' ? runPart(one, run) : runPart(one, run).catch(catchFailure))
+      return await run.context.together(...part.parts.map((one) => () => branch(one)))
+    }
     case 'sequence': {
       const values: unknown[] = []
       for (const one of part.parts) values.push(await runPart(one, run).catch(() => 'caught'))
