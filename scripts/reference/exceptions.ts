@@ -35,7 +35,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
   ],
   'Jobs and workflows': [
     'On a nearly full store, the job that `onFailure` adds may lack the data of the failed one.',
-    'A workflow with a `version` starts no new work until it has repeated its saved steps. This check leaves out the steps after an error that was not saved, and is weaker with goroutines and threads.',
+    'A workflow with a `version` starts no new work until it has repeated its saved steps. This check leaves out the steps after an error that was not saved, and is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
   ],
   Listeners: [
     "A listener can miss commands before its first delivery, while its node is not a member, and after a restore or a recovery. The same holds when its node's disk is nearly full, is damaged or goes back. It can also miss commands if its node catches up from a node with such a gap in its log.",
