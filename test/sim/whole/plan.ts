@@ -3,7 +3,10 @@
 import { drawProfile, type Profile, sessionSeedStep } from '../profile.ts'
 import { Random } from '../world/random.ts'
 
-export const workloadNames = ['keys', 'commands', 'locks', 'mails', 'orders'] as const
+const mixedWorkloads = ['keys', 'commands', 'locks', 'mails', 'orders'] as const
+export const workloadNames = [...mixedWorkloads, 'sagas'] as const
+/** Sagas write much, so they have every seventh history to themselves. */
+const sagaSeedStep = 7
 export const receivers = ['none', 'listener', 'hooks', 'machine'] as const
 
 /** The faults of applications, beyond those in `Profile.faults`. See faults.ts. */
@@ -40,7 +43,7 @@ export function drawPlan(seed: number, without: readonly string[] = []): Plan {
     profile,
     receiver,
     // Few workloads at a time leave each of them more of the history.
-    workloads: random.shuffled(workloadNames).slice(0, 1 + random.below(2)),
+    workloads: seed % sagaSeedStep === 0 ? ['sagas'] : random.shuffled(mixedWorkloads).slice(0, 1 + random.below(2)),
     faults: new Set(stackFaultKinds.filter((kind) => random.chance(0.6) && !without.includes(kind))),
     secrets: random.chance(0.3) ? [`whsec_${Buffer.alloc(32, seed % 256).toString('base64')}`] : [],
   }

@@ -10,6 +10,7 @@ import { Locks } from './locks.ts'
 import { Machine } from './machine.ts'
 import { Mails } from './mails.ts'
 import { Orders } from './orders.ts'
+import { Sagas } from './sagas.ts'
 
 export function workloadsOf(setting: Setting): readonly Workload[] {
   const { receiver, workloads } = setting.plan
@@ -21,6 +22,7 @@ export function workloadsOf(setting: Setting): readonly Workload[] {
     locks: () => new Locks(setting),
     mails: () => new Mails(setting, ledger),
     orders: () => new Orders(ledger),
+    sagas: () => new Sagas(setting),
   }
   const receiving = {
     none: () => [],

@@ -1,0 +1,202 @@
+// Random sagas: trees of parallel steps, waits and children, of which some fail. A `catch`, an `onFailure` job or the
+// operator then compensates. No forward effect may begin afterwards.
+//
+// A worker that has lost its job may not know yet, and no cluster can stop it. So an effect counts as late only if its
+// attempt began with or after that of the compensation. Tokens are log indexes, so they compare across queues.
+
+import { ChildrenError, type Job, type JobContext, JobError } from '../../../../src/js/client/client.ts'
+import type { Random } from '../../world/random.ts'
+import { Mishap, type Program } from '../program.ts'
+
+const shapes = ['single calls', 'chains', 'waits', 'own throw', 'onFailure', 'held'] as const
+type Shape = (typeof shapes)[number]
+
+interface Call {
+  readonly name: string
+  /** A `family` is a child with steps and a slow child of its own. */
+  readonly kind: 'step' | 'child' | 'family' | 'sleep' | 'message'
+  /** How it fails until the operator has fixed the saga. `throw`: the handler throws after the call. */
+  readonly flaw: 'none' | 'saved' | 'unsaved' | 'throw'
+  /** The number of executions that fail in any case. */
+  readonly busy: number
+  readonly ms: number
+}
+
+type Part = Call | { readonly kind: 'together' | 'sequence'; readonly parts: readonly Part[] }
+
+export interface Saga {
+  readonly id: string
+  readonly shape: Shape
+  readonly root: Part
+  /** What its `catch` does after the refund. Null: it has no `catch`. */
+  readonly afterRefund: 'return' | 'sleep' | 'throw' | null
+  readonly hasOnFailure: boolean
+  isFixed: boolean
+  /** A release that has added a step, and has not raised its version. */
+  faultyRelease: 'none' | 'running' | 'corrected'
+  /** The token of the earliest attempt that has begun to compensate. */
+  compensatedBy: number
+  readonly executions: Map<string, number>
+  /** For each step, the token of the first attempt that has seen it succeed. */
+  readonly savedBy: Map<string, number>
+  /** The messages that a branch has got before the compensation. */
+  readonly received: Set<string>
+}
+
+export function drawSaga(id: string, random: Random): Saga {
+  const shape = random.pick(shapes)
+  const hasOnFailure = shape === 'onFailure' && random.chance(0.7)
+  const catches = random.chance(shape === 'onFailure' ? 0.3 : 0.7)
+  return {
+    id,
+    shape,
+    root: drawTogether(random, shape, 'n'),
+    afterRefund: catches ? random.pick(['return', 'sleep', 'throw'] as const) : null,
+    hasOnFailure,
+    isFixed: false,
+    faultyRelease: 'none',
+    compensatedBy: Number.POSITIVE_INFINITY,
+    executions: new Map(),
+    savedBy: new Map(),
+    received: new Set(),
+  }
+}
+
+/** A name has one character for each level of the tree. */
+function drawTogether(random: Random, shape: Shape, name: string): Part {
+  const length = name.length === 1 ? 2 + random.below(2) : 2
+  return { kind: 'together', parts: Array.from({ length }, (_, at) => drawBranch(random, shape, name + at)) }
+}
+
+function drawBranch(random: Random, shape: Shape, name: string): Part {
+  if (shape === 'held' && name === 'n0') return { name, kind: 'message', flaw: 'none', busy: 0, ms: 2000 }
+  if (shape === 'single calls' || name.length > 3 || random.chance(0.25 * name.length))
+    return drawCall(random, shape, name)
+  if (random.chance(0.25)) return drawTogether(random, shape, name)
+  return { kind: 'sequence', parts: [0, 1].map((at) => drawBranch(random, shape, name + at)) }
+}
+
+function drawCall(random: Random, shape: Shape, name: string): Call {
+  const kinds: Call['kind'][] = ['step', 'step', 'step', 'child']
+  if (shape === 'onFailure') kinds.push('family', 'family')
+  else if (shape !== 'single calls' && shape !== 'chains') kinds.push('sleep', 'message', 'message')
+  const flaws: Call['flaw'][] =
+    shape === 'own throw' ? ['throw'] : shape === 'onFailure' ? ['saved', 'unsaved'] : ['saved']
+  const flaw = shape !== 'held' && random.chance(0.3) ? random.pick(flaws) : 'none'
+  return { name, kind: random.pick(kinds), flaw, busy: random.pick([0, 0, 1, 2]), ms: 100 + random.below(900) }
+}
+
+export function messagesOf(part: Part): readonly Call[] {
+  if ('parts' in part) return part.parts.flatMap(messagesOf)
+  return part.kind === 'message' ? [part] : []
+}
+
+export interface ChildData {
+  readonly saga: string
+  readonly call: Call
+}
+
+export function compensate(saga: Saga, token: number): void {
+  saga.compensatedBy = Math.min(saga.compensatedBy, token)
+}
+
+/** One run of the handler of a saga, or of one of its descendants. */
+export class SagaRun {
+  readonly #program: Program
+  readonly #saga: Saga
+  readonly #token: number
+  readonly #context: JobContext
+
+  constructor(program: Program, saga: Saga, { token }: Job, context: JobContext) {
+    this.#program = program
+    this.#saga = saga
+    this.#token = token
+    this.#context = context
+  }
+
+  async ofSaga(): Promise<void> {
+    const saga = this.#saga
+    const { step, sleep, saved } = this.#context
+    if (saga.faultyRelease === 'running' || saved('new')) await step('new', () => {})
+    try {
+      await this.#run(saga.root)
+    } catch (error) {
+      if (saga.afterRefund === null) throw error
+      await step('refund', () => compensate(saga, this.#token))
+      if (saga.afterRefund === 'sleep') await sleep('survey', 2000)
+      if (saga.afterRefund === 'throw') throw error
+    }
+  }
+
+  async ofChild(call: Call): Promise<void> {
+    if (call.kind === 'child') return await this.#effect(call)
+    const sound = { flaw: 'none', busy: 0, ms: call.ms } as const
+    const parts: Part[] = [
+      { ...sound, name: `${call.name} inner`, kind: 'child', ms: 3000 },
+      {
+        kind: 'sequence',
+        parts: [
+          { ...sound, name: `${call.name} charge`, kind: 'step' },
+          { ...call, kind: 'step' },
+        ],
+      },
+    ]
+    await this.#run({ kind: 'together', parts })
+  }
+
+  async #run(part: Part): Promise<void> {
+    if (!('parts' in part)) {
+      await this.#call(part)
+      if (part.flaw === 'throw' && !this.#mayPass) throw new Mishap('the card is declined')
+    } else if (part.kind === 'sequence') for (const one of part.parts) await this.#run(one)
+    else await this.#context.together(...part.parts.map((one) => () => this.#run(one)))
+  }
+
+  /** Code outside a step must give the same outcome in every run, unless the job fails by it. */
+  get #mayPass(): boolean {
+    return this.#saga.isFixed && this.#saga.afterRefund === null
+  }
+
+  async #call(call: Call): Promise<void> {
+    const saga = this.#saga
+    const { step, sleep, waitFor } = this.#context
+    const { name, kind, ms } = call
+    if (kind === 'sleep') await sleep(name, ms)
+    else if (kind === 'message') {
+      const value = await waitFor(name, { timeout: 3 * ms })
+      if (value !== undefined && this.#token <= saga.compensatedBy) saga.received.add(name)
+    } else if (kind === 'step') {
+      await step(name, () => this.#effect(call), call.flaw === 'unsaved' ? undefined : { attempts: 3, minBackoff: ms })
+      if (!saga.savedBy.has(name)) saga.savedBy.set(name, this.#token)
+    } else await this.#child(call)
+  }
+
+  async #child(call: Call): Promise<void> {
+    const data: ChildData = { saga: this.#saga.id, call }
+    try {
+      await this.#context.children(call.name, [
+        { queue: 'saga-parts', data, delay: call.ms, attempts: 3, minBackoff: 200 },
+      ])
+    } catch (cause) {
+      if (!(cause instanceof ChildrenError)) throw cause
+      // The log would otherwise hold the paths of this machine.
+      cause.stack = ''
+      throw new Mishap('a part has failed', { cause })
+    }
+  }
+
+  async #effect({ name, flaw, busy }: Call): Promise<void> {
+    const program = this.#program
+    const { id, shape, compensatedBy, executions, savedBy, isFixed } = this.#saga
+    if (this.#token >= compensatedBy)
+      program.violated('no effect follows its compensation', `it begins ${name} of ${id} (${shape})`)
+    if (this.#token >= (savedBy.get(name) ?? Number.POSITIVE_INFINITY))
+      program.violated('a saved step never runs again', `it runs ${name} of ${id} again`)
+    const count = (executions.get(name) ?? 0) + 1
+    executions.set(name, count)
+    await program.sleep(program.random.pick([0, 20, 200]))
+    if (count <= busy || (flaw === 'unsaved' && !isFixed)) throw new Mishap('the provider is busy')
+    if (flaw === 'saved' && !isFixed)
+      throw Object.assign(new JobError('the provider refuses', { retryIn: 'never' }), { stack: '' })
+  }
+}
