@@ -2,7 +2,7 @@
 // not occur exactly once, because the code has changed and the bug has to be planted again. `directed` names a test
 // that fails with the bug, because a seed catches it only until the code changes.
 // A bug is listed under the folder of the first file that it changes. Jobs, workflows, room, instances, disks,
-// hops and the whole stack have their own lists.
+// hops, sagas and the whole stack have their own lists.
 
 import type { PlantedBug } from './bug.ts'
 import { deliveryBugs } from './delivery.ts'
@@ -26,6 +26,7 @@ import { nodeWritesBugs } from './node/writes.ts'
 import { raftBugs } from './raft.ts'
 import { recoveryBugs } from './recovery.ts'
 import { roomBugs } from './room.ts'
+import { sagaBugs } from './sagas.ts'
 import { storageBugs } from './storage.ts'
 import { storeBugs } from './store.ts'
 import { wholeStackBugs } from './whole-stack.ts'
@@ -59,4 +60,5 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...erasureBugs,
   ...hopBugs,
   ...wholeStackBugs,
+  ...sagaBugs,
 ]

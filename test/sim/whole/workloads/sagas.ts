@@ -9,6 +9,7 @@ import {
   type TransactionChange,
   type UnreadMessage,
 } from '../../../../src/js/client/client.ts'
+import { unreadQueue } from '../../model/jobs/unread.ts'
 import type { Program } from '../program.ts'
 import type { Setting, Workload } from '../setting.ts'
 import { type ChildData, compensate, drawSaga, messagesOf, type Saga, SagaRun } from './saga-workflow.ts'
@@ -50,8 +51,7 @@ export class Sagas implements Workload {
       (job, context) => new SagaRun(program, sagaOf(job.data.saga), job, context).ofChild(job.data.call),
       { slots: 4, version },
     )
-    program.work<{ id: string }>('refunds', ({ data, token }) => compensate(sagaOf(data.id), token), {})
-    program.work<UnreadMessage>('unread', ({ data }) => void sagaOf(data.id).reported.add(data.message), {})
+    program.work<{ id: string }>('compensations', ({ data, token }) => compensate(sagaOf(data.id), token), {})
     program.repeat('adds sagas', 7000, () => this.#add(program))
   }
 
@@ -61,7 +61,9 @@ export class Sagas implements Workload {
     })
     operator.keepDoing(1500, async () => {
       if (!this.#isConfigured) return
-      await operator.call('list', () => this.#tendParts(operator), { timeoutMs: 600_000, mayFailEarly: true })
+      const rules = { timeoutMs: 600_000, mayFailEarly: true }
+      await operator.call('list', () => this.#tendParts(operator), rules)
+      await operator.call('list', () => this.#collectUnread(operator), rules)
     })
   }
 
@@ -89,8 +91,8 @@ export class Sagas implements Workload {
     }
     const { id } = saga
     this.#sagas.set(id, saga)
-    const onFailure = saga.hasOnFailure ? { queue: 'refunds' } : null
-    const options = { id, keep: '30d', attempts: 3, minBackoff: 200, onFailure } as const
+    const onFailure = saga.hasOnFailure && { onFailure: { queue: 'compensations' } }
+    const options = { id, keep: '30d', attempts: 3, minBackoff: 200, ...onFailure } as const
     if ((await program.call('add', () => raft.queue('sagas').add(null, options))) instanceof SidecarError) return
     if (saga.phase === 'unknown') saga.phase = 'open'
     for (const { name } of messagesOf(saga.root)) program.run(`sends to ${id}`, () => this.#send(program, saga, name))
@@ -99,7 +101,7 @@ export class Sagas implements Workload {
   async #configure(program: Program): Promise<boolean> {
     // The checks of the store read all of it after each entry, so it must stay small.
     const small = { maxResults: 1, attempts: 100, maxBackoff: 1000 }
-    const queues = { sagas: { onUnread: { queue: 'unread' } }, 'saga-parts': small, refunds: small, unread: small }
+    const queues = { sagas: { onUnread: { queue: unreadQueue } }, 'saga-parts': small, compensations: small }
     for (const [name, settings] of Object.entries(queues)) {
       if (this.#isConfigured) break
       const answer = await program.call('configure', () => program.raft.queue(name).configure(settings))
@@ -143,7 +145,7 @@ export class Sagas implements Workload {
       saga.faultyRelease = 'corrected'
       await change(operator, [job], { ...named, updateJob: id, delay: 0 })
     } else if (isFaulty || (!this.#setting.site.isHealed && random.chance(0.02))) {
-      const refund = { addJob: 'refunds', data: { id } }
+      const refund = { addJob: 'compensations', data: { id } }
       await this.#end(operator, saga, job, random.pick([remove, { ...named, cancelJob: id }]), refund)
     }
   }
@@ -151,6 +153,15 @@ export class Sagas implements Workload {
   async #end(operator: Program, saga: Tracked, job: JobInfo, ...changes: TransactionChange[]): Promise<void> {
     saga.mayMissMessage ||= job.state === 'running' || job.history.some(({ outcome }) => interrupted.includes(outcome))
     await change(operator, [job], ...changes)
+  }
+
+  /** The model of the store allows no worker for this queue. */
+  async #collectUnread(operator: Program): Promise<void> {
+    for await (const job of operator.raft.queue<UnreadMessage>(unreadQueue).list()) {
+      const { id, message } = job.data as UnreadMessage
+      this.#sagas.get(id)?.reported.add(message)
+      await change(operator, [job], { deleteJob: job.id, queue: unreadQueue })
+    }
   }
 
   async #tendParts(operator: Program): Promise<void> {

@@ -1,0 +1,36 @@
+// The planted bugs that let a saga's work outlive its compensation, lose its message, or keep it from ending.
+// See planted-bugs.ts.
+
+import { bug, inWholeStack } from './bug.ts'
+
+const together = 'js/client/jobs/workflow/together.ts'
+const shelving = 'server/store/jobs/shelving.ts'
+
+export const sagaBugs = inWholeStack(
+  ['sagas'],
+  [
+    bug(
+      'saga: together ends at the first error',
+      together,
+      'await Promise.allSettled(branches.map(runBranch))',
+      'await Promise.all(branches.map(runBranch)).then((values) => Promise.allSettled(values))',
+    ),
+    bug(
+      'saga: catch follows an error that is not saved',
+      together,
+      'if (mayNotRepeat(run, scope, error))',
+      'if (false)',
+    ),
+    bug('saga: a sibling blocks the retry', together, 'for (const step of undoable) scope.undoable.add(step)', ''),
+    bug(
+      'saga: retry ships after the refund',
+      'js/client/jobs/workflow/workflow.ts',
+      'if (scope.undoable.size > 0) scope.undoable.clear()',
+      '',
+    ),
+    bug('saga: children run after onFailure', shelving, 'hasFailureJob === true || ', ''),
+    bug('saga: children of a failed child run on', shelving, ' || parent?.isPinned === true', ''),
+    bug('saga: held job loses its message', 'server/store/jobs/unseen.ts', 'wasHeld: true', 'wasHeld: false'),
+    bug('saga: used failure is not named', 'server/api/jobs/job-response.ts', '{ isFailureUsed: true }', '{}'),
+  ],
+)
