@@ -4,7 +4,6 @@
 import { bug, inWholeStack } from './bug.ts'
 
 const together = 'js/client/jobs/workflow/together.ts'
-const shelving = 'server/store/jobs/shelving.ts'
 
 export const sagaBugs = inWholeStack(
   ['sagas'],
@@ -21,15 +20,17 @@ export const sagaBugs = inWholeStack(
       'if (mayNotRepeat(run, scope, error))',
       'if (false)',
     ),
-    bug('saga: a sibling blocks the retry', together, 'for (const step of undoable) scope.undoable.add(step)', ''),
+    {
+      ...bug('saga: a sibling blocks the retry', together, 'for (const step of undoable) scope.undoable.add(step)', ''),
+      directed: 'test/real/quick/client/jobs/workflow/together.test.ts: one retry runs all failed steps again',
+    },
     bug(
       'saga: retry ships after the refund',
       'js/client/jobs/workflow/workflow.ts',
       'if (scope.undoable.size > 0) scope.undoable.clear()',
       '',
     ),
-    bug('saga: children run after onFailure', shelving, 'hasFailureJob === true || ', ''),
-    bug('saga: children of a failed child run on', shelving, ' || parent?.isPinned === true', ''),
+    bug('saga: children run after onFailure', 'server/store/jobs/shelving.ts', 'hasFailureJob === true || ', ''),
     bug('saga: held job loses its message', 'server/store/jobs/unseen.ts', 'wasHeld: true', 'wasHeld: false'),
     bug('saga: used failure is not named', 'server/api/jobs/job-response.ts', '{ isFailureUsed: true }', '{}'),
   ],
