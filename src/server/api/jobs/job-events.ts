@@ -2,7 +2,7 @@
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
-import { type Job, lastEndOf, outcomes } from '../../store/jobs/job.ts'
+import { hasEnded, type Job, lastEndOf, outcomes } from '../../store/jobs/job.ts'
 import { failedStepOf, jobErrorOf } from '../../store/jobs/job-error.ts'
 import { differ } from '../../store/jobs/meta-entries.ts'
 import type { JobChange } from '../../store/jobs/queues.ts'
@@ -76,7 +76,7 @@ const changeEvents = {
   failed: JobEvent,
   /** The job was cancelled, or has expired. */
   cancelled: JobEvent,
-  /** A failed or done job got all its attempts again. */
+  /** A failed or done job got all its attempts again, or a cancelled child continues with the retry of its parent. */
   retried: JobEvent,
   /** The job was deleted by a request, or because it is no longer kept. The event shows its last state. */
   deleted: JobEvent,
@@ -113,7 +113,7 @@ export function eventsOf({ old, next }: Pick<JobChange, 'old' | 'next'>): readon
 function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
   if (state === 'done' || state === 'failed' || state === 'cancelled') return state
   if (state === 'running') return 'started'
-  if (old.state === 'failed' || old.state === 'done') return 'retried'
+  if (hasEnded(old)) return 'retried'
   if (state === 'blocked') return 'blocked'
   if (old.state !== 'running') return state === 'waiting' ? 'due' : null
   // Before cluster version 10, a full store keeps no trace of a failed or released attempt.

@@ -214,3 +214,18 @@ test('a job says which signals it waits for, and its last signal makes it due', 
   assert.match(await diagnosis(), /^no-workers/)
   assert.equal(await namesThrough(source, 'due'), 'synced added updated due')
 })
+
+test('a child that continues with the retry of its parent is retried', async (t) => {
+  const { ok, open, follow, change } = await start(t)
+  const worker = await open()
+  await ok('PUT /v1/queues/parents', { onFailure: { queue: 'refunds' } })
+  await ok('POST /v1/jobs/parents?id=p', '1')
+  await ok(`POST /v1/jobs/parents/work?session=${worker.id}`)
+  const { token } = await worker.next('job')
+  const source = await follow()
+  await change({ addJob: 'q', data: 1, parent: { job: 'p', queue: 'parents', token, step: 'ship', position: 0 } })
+  await change({ finishJob: 'p', token, error: 'declined', retryIn: 'never' })
+  await namesThrough(source, 'cancelled')
+  await ok('POST /v1/jobs/parents/p/retry')
+  assert.equal(await namesThrough(source, 'retried'), 'synced added cancelled retried')
+})
