@@ -97,6 +97,10 @@ func (a *attempt) report(err error) {
 func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	isOverdue := a.endsWithin(0)
 	suspension := own.closeAttempt(err)
+	// The handler may have ignored the error, but the other branches have not ended.
+	if interruption := a.steps.interruption; interruption != nil && allowsWait(err) {
+		err = interruption
+	}
 	// A handler may return no error when its context ends, although its work is incomplete.
 	if isOverdue && suspension == nil {
 		a.awaitTimeout()

@@ -16,6 +16,9 @@ const (
 	childrenPageSize = 1000
 	// About as many children as one entry of the log takes.
 	partsAtOnce = 7
+	listTag     = "go2:"
+	// Up to release 0.8, the order of keys counted. Those releases take the newer tag for another language.
+	unsortedListTag = "go:"
 )
 
 // ChildInfo is a child of a job. Its state may also be "deleted".
@@ -50,7 +53,8 @@ func (e *ChildrenError) Error() string {
 
 // Children adds the jobs, each once, and waits for them like Sleep: return its error. When all have ended, it returns
 // their results in order. With a *ChildrenError, the results of the other children are still there.
-// Every run must give the same list. A child cannot have an ID or a unique key.
+// Every run must give the same list, but a job of an older Version keeps the children that it has.
+// A child cannot have an ID or a unique key.
 func Children[Result any](ctx context.Context, name string, jobs []AddJob) (results []Result, err error) {
 	own, err := enterScope(ctx, "Children")
 	if err != nil {
@@ -94,24 +98,28 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		return nil, problem.after("Cannot add " + what + ": ").asMistake()
 	}
 	// A worker of another deployment may still make the right list, so only the attempt fails.
+	advice := "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `Version`"
 	otherList := func(earlier string) error {
-		const format = "Cannot wait for %s: an earlier attempt had %s. Make the list from the job's data or from a step"
-		return c.mistaken(c.noteUnsaved(step, invalid(format, what, earlier)))
+		return c.mistaken(c.noteUnsaved(step, invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice)))
 	}
 	earlier, waiting := a.recordOf(childListPrefix, step), wait{Kind: WaitChildren, Name: step}
+	// A raised version ends the hold for another list: an older job keeps the children that it has.
+	keepsChildren, count := earlier != nil && a.version < a.worker.version, len(jobs)
+	otherCount := func() error { return otherList(fmt.Sprint(earlier.Count, ", and this one has ", list.Count)) }
 	switch {
 	case earlier == nil:
+	case keepsChildren:
+		count = earlier.Count
 	case earlier.Count != list.Count:
-		return nil, otherList(fmt.Sprint(earlier.Count, ", and this one has ", list.Count))
-	// Each language has its own hash, because each writes JSON in its own way.
-	case strings.HasPrefix(earlier.List, "go:") && earlier.List != list.List:
+		return nil, otherCount()
+	case !isSameList(earlier.List, list.List, jobs):
 		return nil, otherList("another list, or another order")
 	}
 	c.made("children", step)
 	if earlier != nil && a.isOpen(waiting) {
 		return nil, c.addWait(waiting)
 	}
-	if len(jobs) == 0 {
+	if count == 0 {
 		return nil, nil
 	}
 	// An outage must not cost the job an attempt. So the deadline of maxRun counts as that of this call.
@@ -121,11 +129,19 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if err != nil {
 		return nil, err
 	}
-	isKnown, isOpen := map[int]bool{}, len(found) < len(jobs)
+	if count != len(jobs) {
+		// A list of another length does not say which children are missing.
+		if len(found) < count {
+			advice = "Some children are missing, so keep the old list for the job's version"
+			return nil, otherCount()
+		}
+		jobs = nil
+	}
+	isKnown, isOpen := map[int]bool{}, len(found) < count
 	for _, child := range found {
 		// Release 0.5 has saved no list, so only its children show that this list is too short.
-		if child.Position >= len(jobs) {
-			return nil, otherList(fmt.Sprint("more than these ", len(jobs)))
+		if child.Position >= count {
+			return nil, otherList(fmt.Sprint("more than these ", count))
 		}
 		isKnown[child.Position] = true
 		isOpen = isOpen || !child.State.HasEnded() && child.State != "deleted"
@@ -141,6 +157,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		if a.worker.version > 0 {
 			c.mark(list)
 		}
+		list.Joins = true
 		var changes changeList
 		changes.addObject(a.metaChange(childListPrefix+step, list))
 		if err := a.write(what, changes.transactionOf(a.isRunning())); err != nil {
@@ -161,18 +178,47 @@ func childListOf(jobs []AddJob) (*record, *Error) {
 	if len(jobs) > maxChildren {
 		return nil, invalid("they are %d, so divide them into steps of at most %d", len(jobs), maxChildren)
 	}
-	hash := sha256.New()
 	for position, job := range jobs {
 		if job.Options.ID != "" || job.Options.Unique != "" {
 			return nil, invalid("the one at position %d has an ID or Unique, so leave it out", position)
 		}
-		data, err := encode(job.Data)
+	}
+	hash, err := hashOf(jobs, withSortedKeys)
+	return &record{Ms: []int64{time.Now().UnixMilli()}, Count: len(jobs), List: listTag + hash}, err
+}
+
+// isSameList cannot compare the hash of another language, because each writes JSON in its own way.
+func isSameList(saved, own string, jobs []AddJob) bool {
+	if strings.HasPrefix(saved, unsortedListTag) {
+		hash, _ := hashOf(jobs, encode)
+		return saved == unsortedListTag+hash
+	}
+	return saved == own || !strings.HasPrefix(saved, listTag)
+}
+
+func hashOf(jobs []AddJob, textOf func(any) ([]byte, *Error)) (string, *Error) {
+	hash := sha256.New()
+	for _, job := range jobs {
+		data, err := textOf(job.Data)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
 		fmt.Fprintf(hash, "%q %q %s\n", job.Queue, job.Options.Name, data)
 	}
-	return &record{Ms: []int64{time.Now().UnixMilli()}, Count: len(jobs), List: fmt.Sprintf("go:%.16x", hash.Sum(nil))}, nil
+	return fmt.Sprintf("%.16x", hash.Sum(nil)), nil
+}
+
+// withSortedKeys keeps the order of the fields of a struct or of raw JSON from counting.
+func withSortedKeys(data any) ([]byte, *Error) {
+	text, problem := encode(data)
+	if problem != nil {
+		return nil, problem
+	}
+	var plain any
+	if problem := decode("the data of a child", text, &plain); problem != nil {
+		return nil, problem
+	}
+	return encode(plain)
 }
 
 func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, trace trace) error {

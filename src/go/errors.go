@@ -38,6 +38,7 @@ const (
 
 // Codes of the client.
 const (
+	ErrCallsOverlap     Code = "calls-overlap" // A warning: steps or waits run in parallel without Together.
 	ErrClosed           Code = "client-closed"
 	ErrFollowUpDropped  Code = "follow-up-dropped"
 	ErrHandlerLingers   Code = "handler-lingers"

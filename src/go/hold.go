@@ -17,7 +17,8 @@ const (
 // Hold says why a worker could not continue a workflow. The job runs again every 30 s, and spends no attempt.
 type Hold struct {
 	Reason string `json:"reason"`
-	Step   string `json:"step,omitempty"`
+	// Step is the call that the handler has reached. If the handler has ended, it is the saved call that is missing.
+	Step string `json:"step,omitempty"`
 	// ForNewerWorker says that the job has a higher version than that worker.
 	ForNewerWorker bool `json:"forNewerWorker,omitempty"`
 }

@@ -35,8 +35,8 @@ type missingCalls struct {
 	watcher chan struct{}
 	// moves counts the starts and ends of calls.
 	moves int
-	// blocked counts the calls that wait here, other than Together.
-	blocked int
+	// blocked has the names of the calls that wait here, other than Together.
+	blocked map[string]bool
 	// active has the branch ids of the direct goroutines that neither wait here nor for their branches.
 	active       map[string]bool
 	hasOvertaken bool
@@ -51,6 +51,7 @@ func (a *attempt) findMissingCalls() {
 	m := &a.steps.missing
 	m.sure, m.forked, m.isDoubtful = map[callKey]string{}, map[callKey]string{}, a.pin.Version == 0 || a.pin.Raced
 	m.over, m.watcher, m.active = make(chan struct{}), make(chan struct{}, 1), map[string]bool{"": true}
+	m.blocked = map[string]bool{}
 	for prefix, kind := range kindsOfRecords {
 		for entry := range a.job.Meta {
 			name := strings.TrimPrefix(entry, prefix)
@@ -138,6 +139,7 @@ func (c *stepCall) made(kind, name string) {
 	steps, key := &c.attempt.steps, callKey{kind, name}
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
+	c.calls = append(c.calls, key)
 	if kind == "wait" && c.isSure() {
 		steps.path.sureWaits = append(steps.path.sureWaits, name)
 		if steps.path.branchesOfWaits == nil {
@@ -166,7 +168,10 @@ func (c *stepCall) admit(name string) error {
 	}
 	a.steps.mutex.Lock()
 	defer a.steps.mutex.Unlock()
-	return a.endError()
+	if err := a.endError(); err != nil {
+		return err
+	}
+	return a.steps.interruption
 }
 
 // awaitMissing returns nil when the call may continue.
@@ -185,10 +190,10 @@ func (c *stepCall) awaitMissing(name string) error {
 	c.setActive(c.branchID(), false)
 	defer c.setActive(c.branchID(), true)
 	if !c.isTogether {
-		m.blocked++
-		defer func() { m.blocked-- }()
+		m.blocked[name] = true
+		defer delete(m.blocked, name)
 	}
-	a.holdIfStalled(ctx, fmt.Sprintf("reached %q", name), "")
+	a.holdIfStalled(ctx, stop{action: "reached", call: name})
 	if err := a.endError(); err != nil {
 		return err
 	}
@@ -207,9 +212,9 @@ func (a *attempt) awaitMissingAtEnd(err error) {
 	}
 	delete(m.active, "")
 	if allowsWait(err) {
-		a.holdIfStalled(a.ctx, "returned", "")
+		a.holdIfStalled(a.ctx, stop{action: "returned"})
 	} else if failure := a.failureOf(err); a.isLast || failure.retryIn == retryInText(Never) || failure.failedStep != "" {
-		a.holdIfStalled(a.ctx, "failed", " ("+failure.error+")")
+		a.holdIfStalled(a.ctx, stop{action: "failed", detail: " (" + failure.error + ")"})
 	}
 	m.clear()
 }
@@ -220,9 +225,29 @@ func (a *attempt) isSequential() bool {
 	return len(m.active)+len(m.forked) == 0 && !m.isDoubtful && !path.hasGoroutines && len(path.direct) <= 1
 }
 
+// stop says where a run has stopped: what the handler has done, the call that it has reached, and more words for the hold.
+type stop struct{ action, call, detail string }
+
+// newCallBeside prefers a stopped call that no earlier run has made to the given one. It needs the mutex.
+func (a *attempt) newCallBeside(call string) string {
+	stopped := []string{call}
+	for name := range a.steps.missing.blocked {
+		stopped = append(stopped, name)
+	}
+	for _, one := range a.steps.waits {
+		stopped = append(stopped, one.Name)
+	}
+	for _, name := range stopped {
+		if !a.hasSaved(name) {
+			return name
+		}
+	}
+	return call
+}
+
 // holdIfStalled returns when the caller may continue, the job is held, or a context has ended.
 // It needs the mutex, and releases it meanwhile.
-func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
+func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 	m, patience := &a.steps.missing, &a.worker.patience
 	await := func(turn chan<- struct{}, tick <-chan time.Time) bool {
 		over := m.over
@@ -252,7 +277,7 @@ func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
 			return
 		}
 		moves, key := m.moves, m.first()
-		place := placeOf(action, key)
+		place := placeOf(at.action+" "+at.call, key)
 		hasTicked := await(nil, time.After(patienceTick))
 		if ticks > 0 && m.first() != key && a.steps.holdError == nil {
 			patience.callHasCome(place)
@@ -262,17 +287,22 @@ func (a *attempt) holdIfStalled(ctx context.Context, action, detail string) {
 		}
 		ticks++
 		isDue := ticks >= maxTicks || ticks >= usualTicks && len(m.active) == 0
-		if m.moves != moves || a.steps.working > m.blocked {
+		if m.moves != moves || a.steps.working > len(m.blocked) {
 			ticks = 0
 		} else if !m.belongToActiveBranches() && patience.isOver(place, isDue, a.isSequential()) {
-			reason := fmt.Sprintf("the handler has %s without calling %q, which an earlier run has called%s", action, key.name, detail)
+			action, step := at.action, key.name
+			if at.call != "" {
+				step = a.newCallBeside(at.call)
+				action = fmt.Sprintf("%s %q", action, step)
+			}
+			reason := fmt.Sprintf("the handler has %s without calling %q, which an earlier run has called%s", action, key.name, at.detail)
 			advice := "If the steps have changed, raise the worker's `Version`, and keep the old steps for older jobs. " +
 				"If some have taken the new path meanwhile, recognise them with `Saved`. " +
 				"If the steps are the same, move the code whose result differs between runs into a step, or cancel the job"
 			if len(m.active) > 0 {
 				advice += ". Slow calls belong in the work of a step too"
 			}
-			a.hold(Hold{Reason: reason, Step: key.name}, advice)
+			a.hold(Hold{Reason: reason, Step: step}, advice)
 		}
 	}
 }

@@ -32,6 +32,7 @@ type record struct {
 	Sure     bool            `json:"sure,omitempty"`
 	Forked   bool            `json:"forked,omitempty"` // see sure_calls.go
 	Branch   string          `json:"branch,omitempty"` // see directGoroutine
+	Joins    bool            `json:"joins,omitempty"`  // see earlier_together.go
 	Result   json.RawMessage `json:"result,omitempty"`
 	Error    *errorRecord    `json:"error,omitempty"`
 	Until    string          `json:"until,omitempty"`

@@ -34,6 +34,14 @@ type scope struct {
 	waiting *Error
 	// unsavedStep is the last step whose error was not saved.
 	unsavedStep string
+	// undoable has the entries of the saved failures that this branch has got since its last call.
+	undoable []string
+	// claims counts the steps and waits that have got the context of this scope, and openCalls the calls in progress.
+	claims, openCalls int
+	// calls has its steps and waits, and those of its branches that have ended.
+	calls []callKey
+	// workInterruption is for a work what `interruption` is for the handler.
+	workInterruption error
 	// isSpoiled is for a work that has made a wrong call.
 	isSpoiled bool
 	// These show a race, which sure_calls.go explains. The numbers count calls in progress.
@@ -78,6 +86,8 @@ type steps struct {
 	undoable map[string][]string
 	// unsavable refuses later calls. The work of a step has happened, and they must not undo it as if it had failed.
 	unsavable error
+	// interruption is an error that is not saved, and has ended a branch of Together. It fails the attempt.
+	interruption error
 	// inProgress counts the calls that work or write. `working` leaves out those of Together.
 	inProgress, working int
 	// idle is set when the handler has returned before them.
@@ -100,10 +110,16 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 		return nil, invalid("Cannot call %s outside a job: give it the context of the handler", call)
 	}
 	steps, goroutine := &own.attempt.steps, goroutineID()
+	overlaps := false
+	defer func() {
+		if overlaps {
+			own.attempt.warnOfOverlap()
+		}
+	}()
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
 	c := own.newCall(ctx, goroutine)
-	c.isTogether = call == "Together"
+	c.isTogether, overlaps = call == "Together", call != "Snooze" && c.overlaps()
 	if own.changes.isClosed {
 		return nil, invalid("Cannot call %s after the handler or the step has returned: wait for its goroutines", call)
 	}
@@ -119,6 +135,10 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 		if own.branch != nil && c.origin == originDirect {
 			own.attempt.noteCancellation(ctx)
 		}
+		return nil, err
+	}
+	// A snooze is safe, because the next run repeats the step.
+	if err := *c.interruption(); err != nil && call != "Snooze" {
 		return nil, err
 	}
 	if own.waiting != nil {
@@ -200,7 +220,7 @@ func suspendedError(what string) *Error {
 
 // beginWaits needs the mutex.
 func (s *scope) beginWaits() {
-	if a := s.attempt; len(a.steps.waits) > 0 && a.endError() == nil && !a.steps.missing.exist() {
+	if a := s.attempt; len(a.steps.waits) > 0 && a.endError() == nil && !a.steps.missing.exist() && a.steps.interruption == nil {
 		a.suspend(suspensionFor(a.steps.waits, a.takeNumber(), a.metaOfSuspension()))
 	}
 }

@@ -117,9 +117,43 @@ func (s *scope) noteUndoable(step string) {
 	steps := &s.attempt.steps
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
-	if len(steps.undoable[s.step]) < maxUndone {
-		steps.undoable[s.step] = append(steps.undoable[s.step], failurePrefix+step)
+	s.addUndoable(failurePrefix + step)
+}
+
+// addUndoable needs the mutex, as do the three methods below.
+func (s *scope) addUndoable(entry string) {
+	all := s.attempt.steps.undoable
+	if len(all[s.step]) < maxUndone && !contains(all[s.step], entry) {
+		all[s.step] = append(all[s.step], entry)
 	}
+	if s.branch != nil {
+		s.undoable = append(s.undoable, entry)
+	}
+}
+
+// relyOnFailures is for when the scope begins a step or a wait.
+func (s *scope) relyOnFailures() {
+	s.claims++
+	delete(s.attempt.steps.undoable, s.step)
+	for ; s != nil; s = s.outer {
+		s.undoable = nil
+	}
+}
+
+// keepUndoable is for the end of Together. The later calls of one branch do not rely on the failures of another.
+func (s *scope) keepUndoable(branches []*scope) {
+	for _, inner := range branches {
+		for _, entry := range inner.undoable {
+			s.addUndoable(entry)
+		}
+	}
+}
+
+func (s *scope) claimsAround() (count int) {
+	for ; s != nil; s = s.outer {
+		count += s.claims
+	}
+	return count
 }
 
 // finalFailureIn returns nil if no step of this attempt has caused the error with its saved failure.
@@ -178,6 +212,18 @@ func contains(list []string, wanted string) bool {
 	return false
 }
 
+// unsavedStepOf returns the step that has caused the error without saving it, or nothing.
+func (a *attempt) unsavedStepOf(err error) string {
+	_, hasPanicked := as[*PanicError](err)
+	// Several steps may have returned the same value, such as io.EOF.
+	for at := len(a.steps.unsaved) - 1; at >= 0; at-- {
+		if one := a.steps.unsaved[at]; is(err, one.err) || hasPanicked && one.err == errPanicked {
+			return one.step
+		}
+	}
+	return ""
+}
+
 // failureOf also names the step that has caused the error. It needs the mutex while a step is in progress.
 func (a *attempt) failureOf(err error) *outcome {
 	failure, final, undoable := failureOf(err), a.finalFailureIn(err), a.steps.undoable[""]
@@ -195,12 +241,8 @@ func (a *attempt) failureOf(err error) *outcome {
 		note := fmt.Sprintf("\nA retry does not run the step %q again, because later steps rely on its failure.", final.Step)
 		step, failure.error = final.Step, cut(failure.error, maxErrorBytes-len(note))+note
 	}
-	_, hasPanicked := as[*PanicError](err)
-	// Several steps may have returned the same value, such as io.EOF.
-	for at := len(a.steps.unsaved) - 1; at >= 0 && step == ""; at-- {
-		if one := a.steps.unsaved[at]; is(err, one.err) || hasPanicked && one.err == errPanicked {
-			step = one.step
-		}
+	if step == "" {
+		step = a.unsavedStepOf(err)
 	}
 	if step == "" {
 		return failure

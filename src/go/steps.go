@@ -123,6 +123,11 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 	if err := c.errorIfSpoiled(inner); err != nil {
 		return nil, err
 	}
+	a.steps.mutex.Lock()
+	if err == nil {
+		err = inner.workInterruption
+	}
+	a.steps.mutex.Unlock()
 	own := historyOf(a.recordOf(triesPrefix, name), start)
 	c.mark(&own)
 	isPermanent := err != nil && (retryInOf(err) == Never || a.finalFailureIn(err) != nil)
@@ -145,7 +150,7 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 	}
 	own.Error = errorRecordOf(err)
 	if own.Attempts < options.Attempts && !isPermanent {
-		own.Sure = own.Sure && a.worker.version > 0
+		own.Sure, own.Joins = own.Sure && a.worker.version > 0, true
 		if err := c.saveStep(triesPrefix, name, &own, &changeList{}); err != nil {
 			return nil, err
 		}
@@ -221,7 +226,7 @@ func (c *stepCall) claim(call, name string) error {
 		steps.names, steps.undoable = map[string]bool{}, map[string][]string{}
 	}
 	steps.names[name] = true
-	delete(steps.undoable, c.step)
+	c.relyOnFailures()
 	return nil
 }
 

@@ -94,6 +94,9 @@ func (c *stepCall) count(change int) {
 	steps := &c.attempt.steps
 	steps.inProgress += change
 	steps.missing.moves++
+	if c.work == c.enclosingWork {
+		c.openCalls += change
+	}
 	if c.origin == originForked {
 		c.forkedCalls += change
 	} else if c.followsFork {
@@ -138,6 +141,7 @@ func (c *stepCall) mark(own *record) {
 	c.attempt.steps.mutex.Lock()
 	defer c.attempt.steps.mutex.Unlock()
 	own.Sure = c.isSure()
+	own.Joins = !own.Sure || c.branch != nil
 	if c.isRepeated && c.attempt.worker.version > 0 {
 		own.Forked, own.Branch = c.origin == originForked, c.branchID()
 	}

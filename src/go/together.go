@@ -7,10 +7,14 @@ import (
 	"fmt"
 )
 
-// Together runs the branches side by side, and waits for all. Their steps are saved and their children are added before
-// a wait ends the attempt. Each wait has its own time. It returns the first failure, or that of a wait.
-// Every run gets the same outcomes, but in any order, so do not let the first one decide anything. Prefer Together to
-// your own goroutines, with which the worker may not notice that you forgot to raise the version.
+// Together runs the branches side by side, and ends only when all have ended, waits included. So no branch continues
+// after you have dealt with a failure. It returns the error of the first branch in the list that has failed. While a
+// branch waits, it returns the error of that wait, like Sleep. The other branches may have succeeded despite a failure,
+// so run a step that you cannot undo after Together.
+//
+// If a branch returns an error of a step that is not saved, the attempt fails, and no further step begins.
+// Within the work of a step, that work fails instead.
+// Every run gets the same outcomes, but in any order, so do not let the first one decide anything.
 func Together(ctx context.Context, branches ...func(context.Context) error) (err error) {
 	own, err := enterScope(ctx, "Together")
 	if err != nil {
@@ -18,55 +22,106 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 	}
 	defer func() { err = own.leave(err) }()
 	own.warnIfUnsaved()
-	steps, mutex := &own.attempt.steps, &own.attempt.steps.mutex
+	mutex := &own.attempt.steps.mutex
 	errs, places, scopes := make([]error, len(branches)), make([]int, len(branches)), make([]*scope, len(branches))
+	mutex.Lock()
+	claims := own.claimsAround()
 	for at := range places {
 		places[at] = at
 		scopes[at] = &scope{attempt: own.attempt, step: own.step, branch: newAbortable(ctx), outer: own.scope, enclosingWork: own.work, changes: own.changes}
 	}
+	mutex.Unlock()
 	ids := own.beginBranches(len(branches))
 	inParallel(places, func(at int) {
 		inner := scopes[at]
 		defer inner.branch.cancel()
-		errs[at] = own.runBranch(ids[at], inner, branches[at])
+		if errs[at] = own.runBranch(ids[at], inner, branches[at]); errs[at] == nil {
+			inner.warnIfUnsaved()
+		}
+		mutex.Lock()
+		defer mutex.Unlock()
+		own.interruptIfUnsaved(inner, errs[at], scopes)
 	})
 	mutex.Lock()
 	own.setActive(own.branchID(), true)
-	awaited := ""
-	for at, inner := range scopes {
-		// Nothing that a branch does after its wait counts.
-		if inner.waiting != nil {
-			errs[at], awaited = inner.waiting, steps.waits[0].Name
-		}
-		if inner.unsavedStep != "" {
-			own.unsavedStep = inner.unsavedStep
-		}
+	// A call with an outer context may rely on the failure in any branch.
+	if own.claimsAround() == claims {
+		own.keepUndoable(scopes)
 	}
-	held := steps.holdError
+	awaited, err := own.join(scopes, errs)
 	mutex.Unlock()
-	if held != nil && own.work == nil {
-		return held
-	}
-	for _, one := range errs {
-		if !allowsWait(one) {
-			// The caller may deal with the failure in further steps.
-			mutex.Lock()
-			defer mutex.Unlock()
-			own.waiting = nil
-			// In a later run, the waiting branch continues before those steps, and may fail too.
-			steps.path.mayDiffer = steps.path.mayDiffer || awaited != ""
-			return one
-		}
-		if err == nil {
-			err = one
-		}
-	}
 	if awaited != "" && own.branch == nil {
 		if ended := own.awaitMissing(awaited); ended != nil {
 			return ended
 		}
 	}
 	return err
+}
+
+// join returns the outcome of Together, and the name of a wait if that is the outcome. It needs the mutex.
+func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ error) {
+	a, steps := c.attempt, &c.attempt.steps
+	var failure, suspended error
+	hasPassed := false
+	for at, inner := range branches {
+		err := errs[at]
+		c.interruptIfUnsaved(inner, err, branches)
+		// Nothing that a branch does after its wait counts.
+		if inner.waiting != nil {
+			err, awaited = inner.waiting, steps.waits[0].Name
+		}
+		if inner.unsavedStep != "" {
+			c.unsavedStep = inner.unsavedStep
+		}
+		if !allowsWait(err) {
+			hasPassed = hasPassed || c.waiting != nil && a.hasPassed(inner, branches)
+			if failure == nil {
+				failure = err
+			}
+		} else if suspended == nil {
+			suspended = err
+		}
+	}
+	for _, inner := range branches {
+		c.calls = append(c.calls, inner.calls...)
+	}
+	switch {
+	case c.work == nil && steps.holdError != nil:
+		return "", steps.holdError
+	case *c.interruption() != nil:
+		failure = *c.interruption()
+	case failure == nil || suspended != nil && !hasPassed:
+		return awaited, suspended
+	}
+	// The caller may deal with the failure in further steps.
+	c.waiting = nil
+	// In a later run, the waiting branch continues before those steps, and may fail too.
+	steps.path.mayDiffer = steps.path.mayDiffer || awaited != ""
+	return "", failure
+}
+
+// interruptIfUnsaved is for a branch whose error may not come again in the next run. It needs the mutex.
+func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope) {
+	a, interruption := c.attempt, c.interruption()
+	if allowsWait(err) || inner.waiting != nil || *interruption != nil {
+		return
+	}
+	isUnsaved := inner.unsavedStep != "" || a.unsavedStepOf(err) != "" || isMistake(err)
+	if !isUnsaved || a.hasPassed(inner, branches) {
+		return
+	}
+	if *interruption = err; c.work == nil {
+		// The other branches can no longer make their calls.
+		a.steps.missing.clear()
+	}
+}
+
+// interruption is that of the work that makes this call, or that of the handler.
+func (c *stepCall) interruption() *error {
+	if c.work != nil {
+		return &c.work.workInterruption
+	}
+	return &c.attempt.steps.interruption
 }
 
 func (c *stepCall) runBranch(id string, inner *scope, branch func(context.Context) error) error {

@@ -83,9 +83,9 @@
 //   sleep     name duration
 //   waitFor   name timeout        → {received value}
 //   waitForAny  name messages timeout  → {received name value}
-//   together  calls               Makes these calls at the same time, if the language can. → the list of their values,
-//                                 or the first error; calls: [{call args}] of `branch`, `sleep`, `waitFor` and
-//                                 `waitForAny`
+//   together  calls [loose]       Makes each call in a branch. → the list of their values; calls: [{call args}] of
+//                                 `branch`, `sleep`, `waitFor` and `waitForAny`. With `loose`, TypeScript and Python
+//                                 use `Promise.all`, `asyncio.gather` or a pool of threads instead.
 //   branch    name                Only within `together`. Scope: {name}, with the calls of a handler. → what it returns
 //   children  name jobs           → their results; jobs: [{queue data}]. The error for failed children has
 //                                 `failed`, the list of their positions.

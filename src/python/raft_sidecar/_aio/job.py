@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import contextvars
 import inspect
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Any, NoReturn, ParamSpec, TypeVar, overload
 
 from .._answers import Message
@@ -12,7 +14,10 @@ from .._errors import JobSuspended, WrongTypeError
 from .._jobs.attempt import Attempt
 from .._jobs.delivery import mark_tasks
 from .._jobs.job import BaseJob
+from .._jobs.steps import Steps
+from .._jobs.together import Branch
 from .._jobs.work import Step, Work
+from .._tasks import spawn
 from .._type_variables import Data
 from .._values import Duration, Fields
 
@@ -41,15 +46,18 @@ class AsyncJob(BaseJob[Data]):
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
 
-        With `asyncio.gather` or a task group, every run gets the outcomes in the same order, if the tasks await only
-        steps and waits. After a cancelled step, the worker may not notice that you forgot to raise `version`.
+        Run parallel steps with `together`. After a cancelled step, the worker may not notice that you forgot to raise
+        `version`.
         """
-        steps = self._attempt.steps
+        with self._calling() as steps:
+            return await self._run_step(steps, name, work, lambda: work(*args, **kwargs))
+
+    async def _run_step(self, steps: Steps, name: str | Step, work: object, call: Callable[[], Any]) -> Any:
         own = Work(name, work)
         try:
             if (saved := await steps.begin(own)) is None:
                 with steps.running(own):
-                    result = work(*args, **kwargs)
+                    result = call()
                     own.result = await result if inspect.isawaitable(result) else result
                 steps.check_result(own)
                 saved = await steps.save(own)
@@ -66,15 +74,18 @@ class AsyncJob(BaseJob[Data]):
 
     async def sleep(self, name: str, duration: Duration) -> None:
         """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
-        await self._attempt.steps.sleep(name, duration)
+        with self._calling() as steps:
+            await steps.sleep(name, duration)
 
     async def wait_for(self, name: str, *, timeout: Duration) -> Message | None:
         """Waits like `sleep` for the message that `queue.send` gives this name. Returns None after the timeout."""
-        return await self._attempt.steps.wait_for(name, timeout)
+        with self._calling() as steps:
+            return await steps.wait_for(name, timeout)
 
     async def wait_for_any(self, name: str, messages: Iterable[str], *, timeout: Duration) -> Message | None:
         """Like `wait_for`, for the earliest of these messages. It consumes none, so a later wait gets it too."""
-        return await self._attempt.steps.wait_for_any(name, messages, timeout)
+        with self._calling() as steps:
+            return await steps.wait_for_any(name, messages, timeout)
 
     async def children(self, name: str, jobs: Iterable[Fields]) -> list[Any]:
         """Adds jobs such as {"queue": "encode", "data": 1}, and waits like `sleep` for their results."""
@@ -82,7 +93,38 @@ class AsyncJob(BaseJob[Data]):
             listed = self._checked_children(jobs)
         except WrongTypeError as error:
             await self._attempt.steps.ending.mistaken(name, error)
-        return await self._attempt.steps.children(name, listed)
+        with self._calling() as steps:
+            return await steps.children(name, listed)
+
+    async def together(self, *branches: Callable[[], object]) -> list[Any]:
+        """Runs the functions in tasks, and ends only when all have ended, including their waits and children.
+
+        Returns their results in this order, or raises the error of the first one in this order that has failed. A
+        failed branch does not stop the others, so run a step that you cannot undo after `together`.
+
+        If a branch ends with an error of a step that is not saved, the attempt fails. No further step begins, not even
+        in an `except`. Within the work of a step, that work fails instead.
+
+        Give functions, such as `lambda: job.step("pack", pack)`. A cancellation of the caller cancels all branches.
+        """
+
+        async def run(branch: Branch) -> None:
+            branch.enter()
+            try:
+                result = branch.function()
+                branch.result = await result if inspect.isawaitable(result) else result
+            except GeneratorExit:
+                raise
+            except BaseException as error:  # A task would pass SystemExit on to the event loop.
+                branch.error = error
+
+        with self._calling() as steps:
+            begun = await steps.begin_branches(branches)
+            tasks = {spawn(run(branch), contextvars.copy_context()): branch for branch in begun}
+            for task in tasks:  # A task that is cancelled before it begins runs no `finally`.
+                task.add_done_callback(lambda ended: steps.end_branch(tasks[ended]))
+            await _until_ended(tasks)
+            return await steps.join(begun)
 
     async def snooze(self, duration: Duration) -> NoReturn:
         """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
@@ -92,9 +134,29 @@ class AsyncJob(BaseJob[Data]):
         """Call it as often as you like: the newest value is written twice a second."""
         await self._attempt.steps.progress(value)
 
+    @contextlib.contextmanager
+    def _calling(self) -> Iterator[Steps]:
+        with (steps := self._attempt.steps).together.calling():
+            yield steps
+
     def _abort(self) -> None:
         self.cancelled.set()
         # In the other cases, a call of the handler raises an error.
         is_suspended = self.reason is not None and self.reason.code == "job-suspended"
         if self._task is not None and self._task is not asyncio.current_task() and not is_suspended:
             self._task.cancel()
+
+
+async def _until_ended(tasks: dict[asyncio.Task[None], Branch]) -> None:
+    """Passes each cancellation on to the branches, and raises it only when they have ended."""
+    cancellation = None
+    while running := [task for task in tasks if not task.done()]:
+        try:
+            await asyncio.wait(running)
+        except asyncio.CancelledError as error:
+            cancellation = error
+            for task in running:
+                tasks[task].is_cancelled = True
+                task.cancel()
+    if cancellation is not None:
+        raise cancellation

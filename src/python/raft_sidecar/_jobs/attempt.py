@@ -157,6 +157,8 @@ class Attempt:
         except BaseException as error:  # After sys.exit() in a handler, the job would otherwise stay running.
             raised = error
         self.has_returned = True
+        if raised is None and self._errors is not None:  # The handler may have caught it.
+            raised = self._errors.handler.interruption
         self.abort_if_exiting(raised)
         # A handler that has made no call may have left its path too.
         if self._steps is not None or has_saved_any(self.job):

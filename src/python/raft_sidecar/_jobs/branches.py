@@ -5,6 +5,7 @@ A call of the handler's own thread is `sure`, if the other threads that have mad
 
 A call of another thread is never sure, because a small or shared pool may start it only after new work has ended. Its
 mark `threaded` binds a later run only while all branches of that run are free to make their calls.
+The threads of `together` have that mark too, because they may share a lock. But they never wait for a pool.
 
 Tasks get their outcomes in the saved order, so their calls are sure. But a timeout that cancels a call is not saved.
 """
@@ -16,7 +17,7 @@ import contextlib
 import math
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextvars import ContextVar
 from typing import Any
 
@@ -39,6 +40,7 @@ class Branches:
         self._threads: set[threading.Thread] = set()
         self._in_call: set[threading.Thread] = set()
         self._pools = Pools()
+        self._of_together: set[threading.Thread] = set()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._noticing: asyncio.Task[None] | None = None
         self._is_handler_in_call = self._is_unordered = False
@@ -58,7 +60,8 @@ class Branches:
                 self._threads.add(thread)
                 self.has_threads, mark = True, None if self._is_handler_in_call else "threaded"
                 self._in_call.add(thread)
-            if is_branch := thread is not handler and self._callers.is_of_handler:
+            is_foreign = thread is not handler and thread not in self._of_together
+            if is_branch := is_foreign and self._callers.is_of_handler:
                 self._pools.note(thread)
         token = _mark.set(mark)
         try:
@@ -71,6 +74,12 @@ class Branches:
                     self._is_handler_in_call = False
                 elif is_branch:
                     self._pools.note(thread)
+
+    def add_threads(self, threads: Iterable[threading.Thread], handler: threading.Thread | None) -> None:
+        """Call it in the thread that calls `together`. The branches of any other thread count as a crowded pool."""
+        with self._lock:
+            if (caller := threading.current_thread()) is handler or caller in self._of_together:
+                self._of_together.update(threads)
 
     @property
     def are_by_chance(self) -> bool:

@@ -47,6 +47,11 @@ class Callers:
         return work is None if attempt is self._attempt else not self._running
 
     @property
+    def may_be_nested(self) -> bool:
+        """Whether the work of a step may have started the caller's thread, which has no context."""
+        return self.is_in_pool and bool(self._of_handler)
+
+    @property
     def is_in_pool(self) -> bool:
         return (_caller.get() or (None, None))[0] is not self._attempt
 

@@ -57,16 +57,25 @@ def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any]) -
     else:
         return
     advice = "Make the list from the job's data or from a step"
+    advice += ". If a release has changed it, raise the worker's `version`"
     raise ValueError(f'Cannot wait for the children "{step}": {difference}. {advice}')
 
 
-async def read(attempt: Owner, step: str, adds: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def refuse_other_count(step: str, earlier: int, own: int) -> None:
+    """A list of another length does not say which children an older job lacks."""
+    if own != earlier:
+        difference = f"an earlier attempt had {earlier}, and this one has {own}"
+        advice = "Some children are missing, so keep the old list for the job's version"
+        raise ValueError(f'Cannot wait for the children "{step}": {difference}. {advice}')
+
+
+async def read(attempt: Owner, step: str, count: int) -> list[dict[str, Any]]:
     path = f"/v1/jobs/{segment(attempt.job['queue'])}/{segment(attempt.job['id'])}/children"
     request = Request("GET", path, {"step": step, "limit": 1000})
     found = [child async for child in attempt.caller.pages(request, "children", math.inf)]
     # Release 0.5 has saved no list, so only its children show that this list is too short.
-    if found and (count := found[-1]["position"] + 1) > len(adds):
-        refuse_other_list(step, {"count": count}, {"count": len(adds)})
+    if found and (earlier := found[-1]["position"] + 1) > count:
+        refuse_other_list(step, {"count": earlier}, {"count": count})
     return found
 
 
@@ -77,7 +86,7 @@ async def complete(
     what = f'the children "{step}"'
     if unsaved_list is not None:
         await writes.write(what, writes.meta_line(CHILD_LIST + step, {"ms": [now_ms()], **unsaved_list}))
-    if len(found) == len(adds):
+    if len(found) >= len(adds):
         return None if "waits" in writes.job or any(map(_is_open, found)) else found
     lines = [
         f'{{"if":[{dumps(writes.running)}],"then":[{",".join(part)}]}}' for part in parts_of(_missing(adds, found))

@@ -24,6 +24,8 @@ class Stop(NamedTuple):
 
     action: str
     detail: str = ""
+    step: str | None = None
+    """The call that the handler has reached."""
 
 
 class Ending:

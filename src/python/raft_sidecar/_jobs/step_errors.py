@@ -25,14 +25,38 @@ _MAX_UNDONE = 1000
 """One change takes a limited number of entries."""
 
 
-@dataclass
+@dataclass(eq=False)
 class Scope:
-    """The code that makes calls: the handler, or the work of a step. It knows the errors since its last call."""
+    """The code that makes calls: the handler, the work of a step, or a branch. It knows its errors since the last."""
 
     undoable: list[str] = field(default_factory=list)
     """Steps whose saved failures no later call relies on."""
     unsaved: str | None = None
     """A step whose error was not saved."""
+    outer: Scope | None = None
+    """For a branch: the scope that has called `together`."""
+    interruption: BaseException | None = None
+    """For the handler or a work: an error that is not saved, and has ended one of its branches."""
+    calls: int = 0
+    open_calls: int = 0
+    _earlier_calls: int = 0
+
+    @property
+    def root(self) -> Scope:
+        """The handler or the work."""
+        return self if self.outer is None else self.outer.root
+
+    @property
+    def _calls_around(self) -> int:
+        return self.calls + (0 if self.outer is None else self.outer._calls_around)
+
+    def new_branch(self) -> Scope:
+        return Scope(outer=self, _earlier_calls=self._calls_around)
+
+    def pass_on_undoable(self) -> None:
+        """The later calls of other branches do not rely on these failures. A call outside the branches may."""
+        if self.outer is not None and self.outer._calls_around == self._earlier_calls:
+            self.outer.undoable += self.undoable
 
     def undoable_entries(self) -> list[str]:
         return [FAILURE + step for step in self.undoable[:_MAX_UNDONE]]
@@ -85,7 +109,14 @@ class StepErrors:
 
     def go_on(self, scope: Scope) -> None:
         """The scope begins a step or a wait, or has succeeded."""
-        step, scope.unsaved, scope.undoable = scope.unsaved, None, []
+        scope.calls += 1
+        relying: Scope | None = scope
+        while relying is not None:
+            relying.undoable, relying = [], relying.outer
+        self.warn_of_unsaved(scope)
+
+    def warn_of_unsaved(self, scope: Scope) -> None:
+        step, scope.unsaved = scope.unsaved, None
         # Every job would repeat the warning, and the steps of a loop differ only in their numbers.
         if step is None or (key := re.sub(r"\d+", "", step)) in self._warned or len(self._warned) == _MAX_WARNINGS:
             return

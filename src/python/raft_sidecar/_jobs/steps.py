@@ -1,8 +1,8 @@
 """The steps, waits, children and progress of one attempt.
 
-A wait ends the attempt as soon as no other step is in progress. So with `asyncio.gather(step, children, sleep)`, the
-step is saved and the children are added first. The cluster learns of the end only when the handler has returned. So the
-job never runs twice at once. Only the store ends a wait, and a later attempt finds its record.
+A wait ends the attempt as soon as no other step is in progress. So in a `together` of a step, children and a sleep,
+the step is saved and the children are added first. The cluster learns of the end only when the handler has returned. So
+the job never runs twice at once. Only the store ends a wait, and a later attempt finds its record.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from typing import Any, NoReturn
 
 from .._answers import Message
@@ -31,6 +31,8 @@ from .progress import PATIENCE, Progress
 from .records import Mark, Record, Records, now_ms, number_of
 from .result_type import result_type_of
 from .step_errors import Kind, Scope, StepErrors
+from .together import Branch, Together, refuse_wrong_branches
+from .versions import has_saved
 from .waits import MAX_WAITS, Wait, length_of, messages_of, suspension_for
 from .work import Work
 from .writes import Owner, Writes
@@ -53,6 +55,7 @@ class Steps:
         self._path = Path(attempt, self._records, errors)
         self.branches = Branches(self.callers, only_warns=attempt.worker_version is None)
         self.ending = Ending(attempt, self._writes, self.callers, self._suspend_soon)
+        self.together = Together(attempt, errors, self.callers)
         self._missing = MissingCalls(attempt, self._records)
         self._pin = Pin(attempt, self._writes, self.branches)
         self._blocked: dict[str, None] = {}
@@ -108,6 +111,8 @@ class Steps:
         try:
             with self.callers.running(work):
                 yield
+            if work.scope.interruption is not None:  # The work has caught it.
+                raise work.scope.interruption
         except Exception as error:
             if work.is_refused:
                 return
@@ -117,7 +122,7 @@ class Steps:
             work.is_final = work.is_last(error) or self.errors.has_cause(error, "final")
             if not work.is_final and not work.has_attempts and not is_caused_by_exit(error):
                 work.caller.unsaved = work.name
-                self.errors.note(error, "unsaved" if work.caller is self.errors.handler else "inner", work.name)
+                self.errors.note(error, "unsaved" if work.caller.root is self.errors.handler else "inner", work.name)
                 raise
             work.error, work.error_record = error, self.errors.record_of(error)
 
@@ -227,7 +232,8 @@ class Steps:
             self._waits[wait] = None
             self._suspend_soon()
             try:
-                await within(math.inf, self._writes.aborted, self._returned)
+                with self.together.stopped():
+                    await within(math.inf, self._writes.aborted, self._returned, self.together.interrupted)
             except asyncio.CancelledError:
                 self.branches.wait_was_cancelled(is_repeatable=self._delivery.is_reacting)
                 raise
@@ -251,10 +257,33 @@ class Steps:
 
     async def _suspend_for_waits(self) -> None:
         await asyncio.sleep(_NEXT_STEP)
+        await self.together.until_stopped(self._longest_delay)
         await self._delivery.deliver(math.inf)
-        if self._waits and not self._is_over:
+        if self._waits and not self._is_over and not self.together.interrupted.done():
             suspension = suspension_for(list(self._waits), self._records.highest + 1)
             self.ending.suspend("the wait", self._pin.add_to(suspension))
+
+    @property
+    def _longest_delay(self) -> float:
+        """A timeout would spend an attempt."""
+        return float(self._job.get("runLeftMs", math.inf)) / 1000 / 4
+
+    # Branches
+
+    async def begin_branches(self, functions: Sequence[Callable[[], Any]]) -> list[Branch]:
+        async with self._checking(None):
+            refuse_wrong_branches(functions)
+        await self._refuse_if_stopped()
+        return self.together.begin(functions)
+
+    def end_branch(self, branch: Branch) -> None:
+        self.together.end(branch)
+        self._suspend_soon()
+
+    async def join(self, branches: Sequence[Branch]) -> list[Any]:
+        """If the end of the run has stopped a branch, the outcomes of the others are not the outcome of `together`."""
+        await self._refuse_if_stopped()
+        return self.together.results_of(branches)
 
     # The path of a job with a version
 
@@ -276,8 +305,9 @@ class Steps:
             self._blocked[name] = None
             self._leave()
             try:
-                await within(math.inf, self._missing.all_made, self._writes.aborted)
-                if self._is_over:
+                with self.together.stopped():
+                    await within(math.inf, self._missing.all_made, self._writes.aborted, self.together.interrupted)
+                if self._is_over or self.together.interrupted.done():
                     await self._refuse()
             finally:
                 del self._blocked[name]
@@ -292,16 +322,18 @@ class Steps:
 
     @property
     def _stop(self) -> Stop | None:
-        name = next(iter(self._blocked), None) or next((wait.name for wait in self._waits), None)
-        return self._end or (None if name is None else Stop(f"reached {dumps(name)}"))
+        if self._end or not (reached := [*self._blocked, *(wait.name for wait in self._waits)]):
+            return self._end
+        # Another branch may have stopped at a call that earlier runs have made too.
+        name = next((name for name in reached if not has_saved(self._job, name)), reached[0])
+        return Stop(f"reached {dumps(name)}", step=name)
 
     async def _hold_unless_moved(self) -> None:
-        # A timeout would spend an attempt.
-        limit = self._job.get("runLeftMs", math.inf) / 1000 / 4
+        limit = self._longest_delay
         if self._stop is not None:
             await self._missing.be_patient(self._stop.action, limit, self.branches.has_threads)
         for _ in range(max(1, int(min(_BUSY_PATIENCE, limit) / _BUSY_TICK))):
-            if not self.branches.has_busy_thread:
+            if not self.branches.has_busy_thread and not (self._attempt.mark is None and self.together.has_busy_branch):
                 break
             await asyncio.sleep(_BUSY_TICK)
         else:
@@ -319,7 +351,7 @@ class Steps:
             "If some have taken the new path meanwhile, recognise them with `saved`. "
             "If the steps are the same, move the code whose result differs between runs into a step, or cancel the job"
         )
-        self.ending.hold(reason, self._missing.first, advice)
+        self.ending.hold(reason, stop.step or self._missing.first, advice)
 
     # Children
 
@@ -328,25 +360,32 @@ class Steps:
         async with self._checking(name):
             adds = children.adds_of(self._attempt, name, jobs)
             own = children.list_of(adds)
-        mark = self._made("children", name)
+        mark, count = self._made("children", name), len(adds)
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
-            # A worker of another deployment may still make the right list, so only the attempt fails.
-            async with self._checking(name, "unsaved"):
-                children.refuse_other_list(name, earlier, own)
+            # Raising the version is the way out of this hold: an older job keeps the children that it has.
+            if self._attempt.version < (self._attempt.worker_version or 1) and isinstance(earlier.get("count"), int):
+                count = earlier["count"]
+            else:
+                # A worker of another deployment may still make the right list, so only the attempt fails.
+                async with self._checking(name, "unsaved"):
+                    children.refuse_other_list(name, earlier, own)
             if self._records.is_open("children", name):
                 await self._wait(Wait("children", name))
-        if not adds:
+        if not count:
             return []
         with self._counted():
-            reading = self._writes.unless_aborted(children.read(self._attempt, name, adds))
+            reading = self._writes.unless_aborted(children.read(self._attempt, name, count))
             if (saved := self._records.get(records.CHILDREN_END, name)) is not None:
                 ended = await self._delivery.deliver(number_of(saved), reading)
             else:
-                if len(found := await reading) < len(adds):
+                if len(found := await reading) < count:
+                    async with self._checking(name, "unsaved"):
+                        children.refuse_other_count(name, count, len(adds))
                     await self._admit(name)
                 if (mark := self.branches.confirmed(mark)) is not None and self._attempt.worker_version is not None:
                     own[mark] = True
-                adding = children.complete(self._writes, name, adds, found, own if earlier is None else None)
+                unsaved = own if earlier is None else None
+                adding = children.complete(self._writes, name, adds if len(found) < count else [], found, unsaved)
                 ended = await self._writes.unless_aborted(adding)
         if ended is None:
             await self._wait(Wait("children", name))
@@ -416,14 +455,17 @@ class Steps:
         """It takes a turn, so that a handler that catches and repeats in a loop does not block the event loop."""
         await asyncio.sleep(0)
         await self.ending.raise_if_ended()
-        if self._unsavable is not None:
-            raise self._unsavable
+        if (error := self._unsavable or self.together.scope.root.interruption) is not None:
+            raise error
         raise RuntimeError("Cannot continue a job whose handler has returned: await each step and wait")
+
+    async def _refuse_if_stopped(self) -> None:
+        if self._is_over or self._unsavable is not None or self.together.scope.root.interruption is not None:
+            await self._refuse()
 
     async def _claim(self, call: str, name: str) -> Scope:
         """Returns the scope of the caller."""
-        if self._is_over or self._unsavable is not None:
-            await self._refuse()
+        await self._refuse_if_stopped()
         cannot = f"Cannot call {call} with the name {name!r:.200}"
         async with self._checking(name):
             records.require_name(cannot, name)
@@ -437,8 +479,8 @@ class Steps:
         settle(self._next_call)
         if (self._waits or self._in_progress or self.callers.is_in_pool) and self.callers.is_of_handler:
             self._path.is_parallel = True
-        scope = self.errors.handler if (work := self.callers.work) is None else work.scope
-        self.errors.go_on(scope)
+        self.together.warn_of_overlap()
+        self.errors.go_on(scope := self.together.scope)
         return scope
 
     @contextlib.asynccontextmanager

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import inspect
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -13,6 +14,7 @@ from .._errors import WrongTypeError
 from .._jobs.attempt import Attempt
 from .._jobs.job import BaseJob
 from .._jobs.steps import Steps
+from .._jobs.together import Branch
 from .._jobs.work import Step, Work
 from .._type_variables import Data
 from .._values import Duration, Fields
@@ -39,9 +41,8 @@ class Job(BaseJob[Data]):
         The result has the type that `work` or `Step(name, returns=…)` declares, and is otherwise plain JSON.
         To repeat the work when it fails, give `Step(name, attempts=5)` as the name.
 
-        Steps in several threads get the same outcomes in every run, but in any order. The worker may then not notice
-        that you forgot to raise `version`. So give each branch its own thread and a copy of the `contextvars` context,
-        and leave the `with ThreadPoolExecutor` block before the next step.
+        Run parallel steps with `together`. With your own threads, the worker may not notice that you forgot to raise
+        `version`.
         """
         with self._calling() as steps:
             own = Work(name, work)
@@ -85,6 +86,55 @@ class Job(BaseJob[Data]):
         with self._calling() as steps:
             return self._bridge.run(steps.children(name, listed))
 
+    def together(self, *branches: Callable[[], object]) -> list[Any]:
+        """Runs the functions in threads, and ends only when all have ended, including their waits and children.
+
+        Returns their results in this order, or raises the error of the first one in this order that has failed. A
+        failed branch does not stop the others, so run a step that you cannot undo after `together`.
+
+        If a branch ends with an error of a step that is not saved, the attempt fails. No further step begins, not even
+        in an `except`. Within the work of a step, that work fails instead.
+
+        Each thread gets a copy of the `contextvars` context. Every run gets the same outcomes, but in any order.
+        """
+        steps = self._bridge.call(lambda: self._attempt.steps)
+
+        def end(branch: Branch, error: BaseException | None) -> None:
+            branch.error = error
+            self._bridge.post(lambda: steps.end_branch(branch))
+
+        def run(branch: Branch) -> None:
+            branch.enter()
+            try:
+                branch.result = branch.function()
+                try:
+                    refuse_awaitable(branch.result)
+                except TypeError as mistake:
+                    self._bridge.run(steps.ending.mistaken(None, steps.errors.note(mistake, "mistake")))
+            except BaseException as error:
+                return end(branch, error)
+            end(branch, None)
+
+        with steps.together.calling():
+            begun = self._bridge.run(steps.begin_branches(branches))
+            threads = {
+                threading.Thread(
+                    target=contextvars.copy_context().run, args=(run, branch), name="raft-sidecar branch", daemon=True
+                ): branch
+                for branch in begun
+            }
+            steps.branches.add_threads(threads, self._thread)
+            started = []
+            for thread, branch in threads.items():
+                try:
+                    thread.start()
+                    started.append(thread)
+                except RuntimeError as error:  # The next attempt may get its threads.
+                    end(branch, steps.errors.note(error, "unsaved"))
+            for thread in started:
+                thread.join()
+            return self._bridge.run(steps.join(begun))
+
     def snooze(self, duration: Duration) -> NoReturn:
         """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
         with self._calling() as steps:
@@ -101,7 +151,7 @@ class Job(BaseJob[Data]):
     @contextlib.contextmanager
     def _calling(self) -> Iterator[Steps]:
         steps = self._bridge.call(lambda: self._attempt.steps)
-        with steps.branches.calling(self._thread):
+        with steps.branches.calling(self._thread), steps.together.calling():
             yield steps
 
 

@@ -6,6 +6,7 @@ The calls are written once, as coroutines. With threads, each runs in a thread o
 import asyncio
 import contextlib
 import contextvars
+import functools
 import inspect
 import itertools
 import json
@@ -175,10 +176,12 @@ class Within:
     def branch(self, call_id, name):
         return run_scope(call_id, {"name": name}, self.owner)
 
-    async def together(self, call_id, calls):
+    async def together(self, call_id, calls, loose=False):
         async def make(one):
             return await done(getattr(self, snake(one["call"]))(call_id, **pythonic(one["args"])))
 
+        if not loose:
+            return await done(self.owner.together(*(functools.partial(function_of(make), one) for one in calls)))
         if IS_ASYNC:
             return await asyncio.gather(*map(make, calls))
         with ThreadPoolExecutor(len(calls)) as pool:

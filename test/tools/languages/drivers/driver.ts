@@ -73,7 +73,7 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
     step: ({ name, ...options }, id) =>
       step(
         name,
-        (inner) => runScope(id, {}, { ...callsWithin(inner), step: known.step as Calls[string] }),
+        (inner) => runScope(id, {}, { ...callsWithin(inner), step: known.step, together: known.together } as Calls),
         defined(options),
       ),
     sleep: ({ name, duration = 0 }) => sleep(name, duration),
@@ -88,8 +88,10 @@ function callsWithin(context: Pick<JobContext, 'signal'>): Calls {
     children: ({ name, jobs = [] }) => children(name, jobs),
     saved: ({ name }) => (context as JobContext).saved(name),
     branch: ({ name }, id) => runScope(id, { name }, known),
-    together: ({ calls = [] }, id) =>
-      Promise.all((calls as Request[]).map(({ call, args }) => known[call]?.(args as Args, id))),
+    together({ calls = [], loose }, id) {
+      const branches = (calls as Request[]).map((one) => () => known[one.call]?.(one.args as Args, id))
+      return loose ? Promise.all(branches.map((branch) => branch())) : (context as JobContext).together(...branches)
+    },
   }
   return known
 }

@@ -4,18 +4,23 @@ import { choices } from './choices.ts'
 import { commands } from './commands.ts'
 import { connections } from './connections.ts'
 import { deployments } from './deployments/deployments.ts'
+import { earlierGo } from './earlier-go.ts'
 import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
 import { messages } from './messages.ts'
 import { replays } from './replays.ts'
 import { room } from './room.ts'
+import { sagas } from './sagas.ts'
 import { steps } from './steps.ts'
 import { store } from './store.ts'
+import { together } from './together.ts'
 import { versions } from './versions.ts'
 import { workers } from './workers.ts'
 
 export const quick = {
   ...deployments,
+  ...earlierGo,
+  ...sagas,
   ...connections,
   ...room,
   ...commands,
@@ -24,6 +29,7 @@ export const quick = {
   ...steps,
   ...replays,
   ...versions,
+  ...together,
   ...messages,
   ...choices,
   ...locks,

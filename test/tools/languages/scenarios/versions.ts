@@ -59,7 +59,7 @@ async function assertGuarded(s: Scene, worker: Call, run: Scope, replay: (run: S
   await replay(next)
   await assert.rejects(savedStep(next, 'check-stock'), suspended)
   next.end('rethrow')
-  await assertHeld(s, { step: 'ship' })
+  await assertHeld(s, { step: 'check-stock' })
 }
 
 export const versions: Scenarios = {
@@ -115,15 +115,15 @@ export const versions: Scenarios = {
     await assert.rejects(savedStep(second, 'check-stock'), suspended)
     await assert.rejects(savedStep(second, 'refund'), suspended)
     second.end('return')
-    await assertHeld(s, { step: 'ship', forNewerWorker: false })
+    await assertHeld(s, { step: 'check-stock', forNewerWorker: false })
     assertHas(await s.ask(`queues/${s.name}`), { held: 1 })
-    await driver.until('the report', () => driver.reports.find((text) => /is held.*ship/s.test(text)))
+    await driver.until('the report', () => driver.reports.find((text) => /is held.*check-stock.*ship/s.test(text)))
   },
 
   async 'a release that asks what is saved repairs a forgotten version'(s) {
     const second = await wake(s, await asleepAfter(s, 'check-stock', { version: 1 }))
     await suspend(second, 'children', { name: 'parts', jobs: [{ queue: `${s.name}-children`, data: 1 }] })
-    await assertHeld(s, { step: 'check-stock' })
+    await assertHeld(s, { step: 'parts' })
     assert.ok(!(await s.call('count', { queue: `${s.name}-children`, filter: {} })))
     const third = await wake(s, await deploy(s, { version: 2 }))
     for (const [name, isSaved] of Object.entries({ 'check-stock': true, nap: true, parts: false }))
@@ -147,7 +147,7 @@ export const versions: Scenarios = {
       const run = await wake(s, worker)
       await savedStep(run, 'ship')
       await end(run)
-      await assertHeld(s, { step: 'nap' })
+      await assertHeld(s, { step: end === ends.at(-1) ? 'paid' : 'nap' })
     }
   },
 
@@ -177,6 +177,32 @@ export const versions: Scenarios = {
     ;(await s.work({ queue }).next()).end('return')
     await suspend(await worker.next(), 'children', { name: 'parts', jobs: [{ queue, data: 2 }] })
     await assertHeld(s, { step: 'parts' })
+  },
+
+  async 'a raised version ends the hold for another list, and the job keeps the children that it has'(s) {
+    const { attempt } = await s.running({ attempts: 1 }, { version: 1 })
+    const queue = `${s.name}-children`
+    const listOf = (...data: number[]) => ({ name: 'parts', jobs: data.map((data) => ({ queue, data })) })
+    await suspend(attempt, 'children', listOf(1, 2))
+    await s.jobWhen('a', 'blocked')
+    const worker = await deploy(s, { version: 2 })
+    const children = s.work({ queue })
+    for (const value of [10, 20]) (await children.next()).end('return', { value })
+    for (const list of [listOf(3, 4), listOf(), listOf(3), listOf(3, 4, 5)]) {
+      const run = await worker.next()
+      assert.deepEqual(await run.call('children', list), [10, 20])
+      await suspend(run, 'snooze', { duration: 1 })
+    }
+    assert.equal(children.scopes.length, 2)
+  },
+
+  async 'the order of keys in the data of a child does not count'(s) {
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    const queue = `${s.name}-children`
+    await suspend(attempt, 'children', { name: 'parts', jobs: [{ queue, data: { a: 1, b: [{ c: 2, d: 3 }] } }] })
+    ;(await s.work({ queue }).next()).end('return', { value: 7 })
+    const jobs = [{ queue, data: { b: [{ d: 3, c: 2 }], a: 1 } }]
+    assert.deepEqual(await (await worker.next()).call('children', { name: 'parts', jobs }), [7])
   },
 
   async 'typescript, python: with a version, a mistyped duration holds the job, although the handler catches it'(s) {

@@ -137,7 +137,7 @@ func TestVersions(t *testing.T) {
 		"a branch with new work has the lock that the others need": {runs: []flow{
 			locked([]int{0, 1, 2}, retried, b, nap), locked([]int{0, 1, 2}, inOrder(a, ship), b, nap),
 		}},
-		"a branch continues after the failure of another was handled": {runs: []flow{
+		"a branch continues after another has failed": {runs: []flow{
 			orElse(together(retried, failed), refund), orElse(together(a, failed), refund),
 		}},
 		"a select has another winner in each run": {runs: []flow{
@@ -151,15 +151,15 @@ func TestVersions(t *testing.T) {
 			runs: []flow{group(1, retried, b), group(1, a, b)},
 		},
 
-		"a step is added":             {heldAt: "ship", runs: []flow{inOrder(ship, nap), orElse(inOrder(added, ship), refund)}},
-		"a step is removed":           {heldAt: "ship", runs: []flow{inOrder(ship, nap), nap}},
-		"a step is added to a branch": {heldAt: "ship", runs: []flow{together(nap, ship), together(nap, inOrder(added, ship))}},
-		"a step is added to a branch with a lock": {heldAt: "ship", runs: []flow{
+		"a step is added":             {heldAt: "added", runs: []flow{inOrder(ship, nap), orElse(inOrder(added, ship), refund)}},
+		"a step is removed":           {heldAt: "nap", runs: []flow{inOrder(ship, nap), nap}},
+		"a step is added to a branch": {heldAt: "added", runs: []flow{together(nap, ship), together(nap, inOrder(added, ship))}},
+		"a step is added to a branch with a lock": {heldAt: "added", runs: []flow{
 			locked([]int{0, 1}, ship, nap), locked([]int{0, 1}, inOrder(added, ship), nap),
 		}},
-		"a step is added before a group": {heldAt: "a", runs: []flow{group(1, b, retried), inOrder(added, group(1, b, a))}},
-		"a step is added to a group":     {heldAt: "nap", runs: []flow{inOrder(group(2, a, b), nap), inOrder(group(2, a, b, added), nap)}},
-		"a step is added after a group":  {heldAt: "ship", runs: []flow{inOrder(group(2, a, b), ship, nap), inOrder(group(2, a, b), added, ship)}},
+		"a step is added before a group": {heldAt: "added", runs: []flow{group(1, b, retried), inOrder(added, group(1, b, a))}},
+		"a step is added to a group":     {heldAt: "added", runs: []flow{inOrder(group(2, a, b), nap), inOrder(group(2, a, b, added), nap)}},
+		"a step is added after a group":  {heldAt: "added", runs: []flow{inOrder(group(2, a, b), ship, nap), inOrder(group(2, a, b), added, ship)}},
 		"a work ignores its wrong call":  {heldAt: "nap", runs: []flow{orElse(stepOf("added", 1, orElse(nap, nothing)), refund)}},
 	}
 	// The cases mostly wait, so all run at once, whatever the limit of t.Parallel is.

@@ -169,6 +169,55 @@ func TestWorkflows(t *testing.T) {
 		equal(t, strings.Contains(warning.Error(), `"doubted"`), true)
 	})
 
+	t.Run("a process warns once for each queue of calls that overlap outside Together", func(t *testing.T) {
+		queue, warnings := rs.NewQueue[int, int](sidecar.Client, "overlaps"), make(chan error, 9)
+		nothing := stepOf("a", 0, inOrder())
+		for count, handle := range []workflow{together(nothing, together(stepOf("b", 0, inOrder()))), outrun("b", nothing), outrun("b", nothing)} {
+			handle, options := handle, rs.WorkOptions{OnError: func(err error, _ *rs.RawJob) { warnings <- err }}
+			worker := queue.Start(ctx, options, func(ctx context.Context, _ *job) (int, error) { return 0, handle(ctx) })
+			id := must(queue.Add(ctx, 0, rs.JobOptions{})).ID
+			is(t, sidecar.TryDrain(ctx, queue.Name()), nil)
+			worker.Stop(ctx)
+			equal(t, []any{must(queue.Get(ctx, id)).State, len(warnings)}, []any{rs.Done, []int{0, 1, 1}[count]})
+		}
+		is(t, <-warnings, rs.ErrCallsOverlap)
+	})
+
+	run("a drain finishes the waiting branch of Together before the failure of another is handled", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		effects := make(chan string, 9)
+		effect := func(name string) workflow {
+			return stepOf(name, 0, func(context.Context) error { effects <- name; return nil })
+		}
+		nap := func(ctx context.Context) error { return rs.Sleep(ctx, "nap", time.Hour) }
+		ended(orElse(together(inOrder(nap, effect("pack")), stepOf("invoice", 1, failing(io.EOF))), effect("refund")))
+		equal(t, len(effects), 2)
+		equal(t, []string{<-effects, <-effects}, []string{"pack", "refund"})
+	})
+
+	run("a call with an outer context in a branch keeps a retry from undoing its failure", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		job := ended(func(outer context.Context) error {
+			return rs.Together(outer, func(ctx context.Context) error {
+				defer step(outer, "refund", 0, failing(nil))
+				return step(ctx, "ship", 1, failing(io.EOF))
+			})
+		})
+		equal(t, strings.Contains(job.Error, "later steps rely"), true)
+	})
+
+	run("the order of the fields in the data of a child does not count", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
+		var runs atomic.Int64
+		parts := rs.NewQueue[any, int](sidecar.Client, "fields")
+		defer parts.Start(ctx, rs.WorkOptions{}, func(context.Context, *rs.Job[any]) (int, error) { return 0, nil }).Stop(ctx)
+		job := ended(func(ctx context.Context) error {
+			if runs.Add(1) == 1 {
+				return errorOf(rs.Children[int](ctx, "parts", []rs.AddJob{{Queue: "fields", Data: struct{ A, B int }{1, 2}}}))
+			}
+			_, err := rs.Children[int](ctx, "parts", []rs.AddJob{{Queue: "fields", Data: struct{ B, A int }{2, 1}}})
+			return err
+		})
+		equal(t, job.State, rs.Done)
+	})
+
 	run("a run marks only the steps that unchanged code would have called", func(t *testing.T, ended func(workflow) rs.JobInfo[int, int]) {
 		named := func(name string) workflow {
 			return func(ctx context.Context) error { return step(ctx, name, 0, failing(nil)) }

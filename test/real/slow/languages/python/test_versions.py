@@ -83,7 +83,7 @@ class VersionedThreads(Runs, Case):
                 pool.submit(job.step, "added" if job.saved("a") else "a", int).result()
                 pool.submit(job.sleep, "replay", 0).result()
 
-        self.assert_held(handle, "a")
+        self.assert_held(handle, "added")
 
     def test_the_order_in_which_threads_end_may_choose_the_calls_of_the_handler(self):
         def handle(job):
@@ -118,7 +118,7 @@ class VersionedThreads(Runs, Case):
             fan_out(job, "a")
             job.snooze(0)
 
-        self.assert_held(handle, "a")
+        self.assert_held(handle, "added")
         self.assertRegex(str(until(lambda: self.reports)[0]), "raise the worker's `version`.*`saved`")
 
     def test_a_step_that_is_added_to_a_finished_fan_out_is_held(self):
@@ -127,7 +127,7 @@ class VersionedThreads(Runs, Case):
             job.step("ship", int)
             job.sleep("replay", 0)
 
-        job, info = self.assert_held(handle, "ship"), self.queue.info()
+        job, info = self.assert_held(handle, "added"), self.queue.info()
         self.assertEqual((job.workflow_version, info.held, info.oldest_version), (1, 1, 1))
 
     def test_a_work_whose_thread_makes_a_wrong_call_is_not_saved(self):
@@ -277,7 +277,7 @@ class VersionedTasks(Runs, Case):
             reminder.cancel()
             await asyncio.gather(job.step("added" if job.saved("ship") else "ship", int), job.sleep("replay", 0))
 
-        self.assert_held(handle, "ship")
+        self.assert_held(handle, "added")
 
     def test_a_hold_does_not_make_a_group_cancel_a_running_step(self):
         async def handle(job):

@@ -28,10 +28,15 @@ class Replays(Case):
     def prepare(self, loop):
         pass
 
+    def note(self, error):
+        """These handlers overlap their calls on purpose."""
+        if getattr(error, "code", None) != "calls-overlap":
+            self.reports.append(error)
+
     def run_jobs(self, handle, items, **options):
         async def main():
             self.prepare(asyncio.get_running_loop())
-            async with AsyncSidecar(node().url, on_error=lambda error, _: self.reports.append(error)) as raft:
+            async with AsyncSidecar(node().url, on_error=lambda error, _: self.note(error)) as raft:
                 queue = raft.queue(self.name)
                 async with queue.start(handle, slots=25, **options):
                     return [await queue.result(job.id) for job in await queue.add_many(items, attempts=1)]

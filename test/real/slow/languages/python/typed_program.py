@@ -23,12 +23,16 @@ def send(job: Job[Mail]) -> UUID:
     print(job.data.subject)  # type: ignore[attr-defined]
     job.step("a", deliver, 7)  # type: ignore[arg-type]
     job.step("b", deliver, job.data.to).upper()  # type: ignore[attr-defined]
+    job.together(job.step("d", deliver, "ada"))  # type: ignore[arg-type]
+    _, _ = job.together(lambda: job.step("e", deliver, "ada"), lambda: job.sleep("f", "1h"))
     return job.step(Step("c", attempts=3), deliver, to=job.data.to)
 
 
 async def send_soon(job: AsyncJob[Mail]) -> UUID:
     (await job.step("a", deliver, job.data.to)).upper()  # type: ignore[attr-defined]
     (await job.step("b", deliver_soon, job.data.to)).upper()  # type: ignore[attr-defined]
+    await job.together(job.sleep("d", "1h"))  # type: ignore[arg-type]
+    _, _ = await job.together(lambda: job.step("e", deliver, "ada"), lambda: job.sleep("f", "1h"))
     return await job.step("c", deliver_soon, job.data.to)
 
 

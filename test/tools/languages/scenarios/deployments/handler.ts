@@ -47,7 +47,7 @@ async function succeeds(scope: Scope, part: Part, run: Run): Promise<boolean> {
 
 function argsOf(part: Exclude<Part, Block>, { childOf, sleepMs }: Run) {
   if (part.kind === 'together')
-    return { calls: part.branches.map(({ undo }) => ({ call: 'branch', args: { name: undo } })) }
+    return { calls: part.branches.map(({ undo }) => ({ call: 'branch', args: { name: undo } })), loose: part.isLoose }
   const { name } = part
   return part.kind === 'sleep' ? { name, duration: sleepMs } : { name, jobs: [childOf(name)] }
 }

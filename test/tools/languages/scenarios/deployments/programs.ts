@@ -16,7 +16,10 @@ export interface Block {
   readonly undo: string
 }
 
-export type Part = Action | Block | { readonly kind: 'together'; readonly branches: readonly Block[] }
+export type Part =
+  | Action
+  | Block
+  | { readonly kind: 'together'; readonly branches: readonly Block[]; readonly isLoose: boolean }
 
 export interface Program {
   readonly before: Block
@@ -52,7 +55,8 @@ export function randomProgram(random: Random): Program {
     return { kind: 'try', parts, undo: newName() }
   }
   const root = block(() => {
-    if (random.chance(0.3)) return { kind: 'together', branches: [block(action), block(action)] }
+    if (random.chance(0.3))
+      return { kind: 'together', branches: [block(action), block(action)], isLoose: random.chance(0.5) }
     return random.chance(0.3) ? block(action) : action()
   })
   const parts = random.pick(lists)

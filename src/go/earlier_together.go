@@ -1,0 +1,102 @@
+// Up to release 0.8, Together returned a failure while other branches still waited. A job that has continued from there
+// keeps that path. Otherwise a refunded order would now wait for its shipping.
+//
+// Such a job has a record that is later than the failure, and whose call this run has not reached. Nested steps and
+// fallbacks leave such records too, so later releases give theirs the mark `joins`. The store writes the records of
+// waits, which have no marks. So a wait counts only if the steps of the branches show the earlier release.
+
+package raftsidecar
+
+import (
+	"math"
+	"strings"
+)
+
+// pastOf returns the number of the latest outcome of these calls, and whether steps with and without the mark `joins`
+// are among them. The outcome of a step that this run has saved is later than all records.
+func (a *attempt) pastOf(calls []callKey) (latest int64, hasNew, hasOld bool) {
+	for _, call := range calls {
+		hasRecord := false
+		for _, prefix := range prefixesOfCalls {
+			saved := a.recordOf(prefix, call.name)
+			if saved == nil {
+				continue
+			}
+			if hasRecord = true; saved.N > latest {
+				latest = saved.N
+			}
+			if kindsOfRecords[prefix] == call.kind {
+				hasNew, hasOld = hasNew || saved.Joins, hasOld || !saved.Joins
+			}
+		}
+		if !hasRecord && call.kind == "step" && !a.hasFailedUnsaved(call.name) {
+			latest, hasNew = math.MaxInt64, true
+		}
+	}
+	return latest, hasNew, hasOld
+}
+
+func (a *attempt) hasFailedUnsaved(step string) bool {
+	for _, one := range a.steps.unsaved {
+		if one.step == step {
+			return true
+		}
+	}
+	return false
+}
+
+// hasPassed says whether an earlier release has continued after the failure of this branch. It needs the mutex.
+func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
+	ahead := a.entriesAhead()
+	if len(ahead) == 0 {
+		return false
+	}
+	latest, hasNew, _ := a.pastOf(failed.calls)
+	for outer := failed.outer; outer != nil; outer = outer.outer {
+		if before, _, _ := a.pastOf(outer.calls); before > latest {
+			latest = before
+		}
+	}
+	countsWaits := false
+	for _, one := range branches {
+		_, _, hasOld := a.pastOf(one.calls)
+		countsWaits = countsWaits || hasOld && !hasNew
+	}
+	for _, one := range ahead {
+		// Open waits, tries and lists of children have no number, and are never nested.
+		if (one.number == 0 || one.number > latest) && (countsWaits || !one.isWait) {
+			return true
+		}
+	}
+	return false
+}
+
+type entryAhead struct {
+	number int64
+	isWait bool
+}
+
+// entriesAhead returns the records and open waits without a mark whose calls this run has not made.
+func (a *attempt) entriesAhead() (ahead []entryAhead) {
+	isAhead := func(name string) bool {
+		name = strings.TrimSuffix(strings.TrimSuffix(name, "~step"), "~sleep")
+		return !a.steps.names[name] && a.job.Meta[passedPrefix+name] == nil && !contains(a.pin.Waits, name)
+	}
+	for _, open := range a.openWaits {
+		if (open.Kind == WaitSleep || open.Kind == WaitMessage) && isAhead(open.Name) {
+			ahead = append(ahead, entryAhead{isWait: true})
+		}
+	}
+	for entry := range a.job.Meta {
+		for _, prefix := range prefixesOfCalls {
+			name := strings.TrimPrefix(entry, prefix)
+			if name == entry || prefix == childrenEndPrefix || !isAhead(name) {
+				continue
+			}
+			if saved := a.recordOf(prefix, name); !saved.Sure && !saved.Forked && !saved.Joins {
+				ahead = append(ahead, entryAhead{saved.N, kindsOfRecords[prefix] == "" || saved.Until != ""})
+			}
+		}
+	}
+	return ahead
+}

@@ -1,0 +1,25 @@
+// Warns of calls that overlap outside Together. Such a goroutine may continue after the handler has undone its work.
+
+package raftsidecar
+
+import "sync"
+
+// overlappedQueues has the names of the queues that this process has warned of.
+var overlappedQueues sync.Map
+
+// overlaps needs the mutex. A wait returns immediately, but stays open.
+func (c *stepCall) overlaps() bool {
+	// A work or a branch may have passed an outer context.
+	if c.work != c.enclosingWork || c.branch == nil && c.branchID() != "" {
+		return false
+	}
+	return c.openCalls > 0 || c.origin == originForked && c.waiting != nil
+}
+
+func (a *attempt) warnOfOverlap() {
+	if _, isKnown := overlappedQueues.LoadOrStore(a.key.Queue, true); !isKnown {
+		const message = "The handler runs steps or waits in parallel without Together. " +
+			"One may continue after the handler has dealt with the failure of another: run them as branches of Together"
+		a.report(newError(ErrCallsOverlap, message))
+	}
+}

@@ -1,0 +1,164 @@
+"""`together` ends only when every branch has ended, so no branch outlives an `except` around it.
+
+It saves nothing. A branch that has failed fails again in each run, while the others continue after their waits. That
+does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So such an error
+interrupts the handler, or the work that has called `together`. That may make no further call, and fails in any case.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import os
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any
+
+from .._errors import JobSuspended, SidecarError
+from .._tasks import future, settle
+from .callers import Callers
+from .step_errors import Scope, StepErrors
+from .writes import Owner
+
+_TICK = 0.02
+_TICKS = 50
+"""A branch that makes no call within this second may wait for a lock that a waiting branch holds."""
+
+_branch: ContextVar[Branch | None] = ContextVar("raft_sidecar_branch", default=None)
+_warned: set[tuple[int, str]] = set()
+"""The process and the queue of each warning."""
+
+
+@dataclass(eq=False)
+class Branch:
+    function: Callable[[], Any]
+    scope: Scope
+    outer: Branch | None
+    result: Any = None
+    error: BaseException | None = None
+    is_cancelled: bool = False
+    """The task that has called `together` was cancelled."""
+    stops: int = 0
+    """Counts its waits, its calls that wait for missing ones, and its own branches that have not ended."""
+
+    def enter(self) -> None:
+        """Call it in the thread or task of the branch."""
+        _branch.set(self)
+
+
+class Together:
+    """The branches of one attempt. Threads may use only `scope` and `calling`."""
+
+    def __init__(self, attempt: Owner, errors: StepErrors, callers: Callers) -> None:
+        self.interrupted = future()
+        """It is done when the handler is interrupted."""
+        self._attempt, self._errors, self._callers = attempt, errors, callers
+        self._open: set[Branch] = set()
+        self._lock = threading.Lock()
+
+    @property
+    def scope(self) -> Scope:
+        """That of the caller."""
+        root = self._errors.handler if (work := self._callers.work) is None else work.scope
+        return branch.scope if (branch := _branch.get()) is not None and branch.scope.root is root else root
+
+    def begin(self, functions: Sequence[Callable[[], Any]]) -> list[Branch]:
+        scope, outer = self.scope, self._own_branch
+        self.warn_of_overlap()
+        self._errors.warn_of_unsaved(scope)
+        branches = [Branch(function, scope.new_branch(), outer) for function in functions]
+        self._open.update(branches)
+        if outer is not None:
+            outer.stops += len(branches)
+        return branches
+
+    def end(self, branch: Branch) -> None:
+        self._open.remove(branch)
+        if branch.outer is not None:
+            branch.outer.stops -= 1
+        if branch.error is None:
+            self._errors.warn_of_unsaved(branch.scope)
+        elif (root := branch.scope.root).interruption is None and self._may_not_repeat(branch, branch.error):
+            root.interruption = branch.error
+            if root is self._errors.handler:
+                settle(self.interrupted)
+
+    def results_of(self, branches: Sequence[Branch]) -> list[Any]:
+        for branch in branches:
+            branch.scope.pass_on_undoable()
+        for branch in branches:
+            if branch.error is not None:
+                raise branch.error
+        return [branch.result for branch in branches]
+
+    def _may_not_repeat(self, branch: Branch, error: BaseException) -> bool:
+        """`scope.unsaved` also finds an error that the branch has replaced with its own."""
+        if self._attempt.reason is not None or isinstance(error, JobSuspended):
+            return False
+        if branch.is_cancelled and isinstance(error, asyncio.CancelledError):
+            return False
+        is_unsaved = any(self._errors.has_cause(error, kind) for kind in ("unsaved", "inner", "mistake"))
+        return is_unsaved or branch.scope.unsaved is not None or not isinstance(error, Exception)
+
+    # A wait must not end the attempt before the other branches have made their calls. It may depend on one of them.
+
+    @property
+    def _own_branch(self) -> Branch | None:
+        return branch if (branch := _branch.get()) in self._open else None
+
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        if (branch := self._own_branch) is not None:
+            branch.stops += 1
+        try:
+            yield
+        finally:
+            if branch is not None:
+                branch.stops -= 1
+
+    @property
+    def has_busy_branch(self) -> bool:
+        return any(not branch.stops for branch in self._open)
+
+    async def until_stopped(self, limit: float) -> None:
+        """It counts ticks, so that a blocked event loop or a paused process does not use up the time of a branch."""
+        for _ in range(int(min(_TICKS, limit / _TICK))):
+            if not self.has_busy_branch:
+                return
+            await asyncio.sleep(_TICK)
+
+    # Calls that overlap outside `together`
+
+    @contextlib.contextmanager
+    def calling(self) -> Iterator[None]:
+        """Surrounds a step, a wait or `together`."""
+        scope, count = self.scope, 0 if self._callers.may_be_nested else 1
+        with self._lock:
+            scope.open_calls += count
+        try:
+            yield
+        finally:
+            with self._lock:
+                scope.open_calls -= count
+
+    def warn_of_overlap(self) -> None:
+        if self.scope.open_calls > 1 and (key := (os.getpid(), self._attempt.job["queue"])) not in _warned:
+            _warned.add(key)
+            problem = "The handler has begun a step or wait while another is open"
+            risk = "If one fails, the other continues, even after an `except` has undone the work"
+            advice = "run parallel calls with `job.together`"
+            self._attempt.report(SidecarError(f"{problem}. {risk}: {advice}", "calls-overlap"))
+
+
+def refuse_wrong_branches(functions: Sequence[object]) -> None:
+    if (at := next((at for at, one in enumerate(functions) if not callable(one)), None)) is None:
+        return
+    for coroutine in filter(inspect.iscoroutine, functions):
+        coroutine.close()  # Otherwise Python warns that nothing has awaited it.
+    advice = "give functions, as in job.together(lambda: job.step(…), lambda: job.step(…))"
+    if isinstance(functions[at], (list, tuple)) or inspect.isgenerator(functions[at]):
+        advice = "unpack it, as in job.together(*branches)"
+    raise TypeError(f"Cannot call together, because its argument {at + 1} is not a function: {advice}")

@@ -1,0 +1,199 @@
+// `together` ends only when every branch has ended, so no branch outlives a `catch` around it.
+
+import assert from 'node:assert/strict'
+import type { Call, Fields, Scope } from '../protocol.ts'
+import { assertHas, type Scenarios, type Scene } from '../scene.ts'
+import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'
+
+type Steering = (branch: Scope) => Promise<unknown>
+
+/** Steers each branch with its function, which must end it. */
+export async function inBranches(s: Scene, scope: Scope, steerings: readonly Steering[], args?: Fields) {
+  const calls = steerings.map((_, at) => ({ call: 'branch', args: { name: String(at) } }))
+  const call: Call<unknown> = scope.begin('together', { calls, ...args })
+  await Promise.all(
+    steerings.map(async (steer, at) => {
+      const find = () => call.scopes.find(({ given }) => given.name === String(at))
+      await s.driver.until('a branch', () => find() ?? call.end)
+      const branch = find()
+      if (branch !== undefined) await steer(branch)
+    }),
+  )
+  return await call.value()
+}
+
+/** The failure may be saved already. */
+async function failStep(scope: Scope, name: string, failure: Fields = { retryIn: 'never' }): Promise<void> {
+  const step = scope.begin('step', { name })
+  const work = await step.next().catch(() => undefined)
+  work?.end('fail', { message: `no ${name}`, ...failure })
+  await assert.rejects(step.value(), new RegExp(`no ${name}`))
+}
+
+export function failing(name: string, failure?: Fields): Steering {
+  return (branch) => failStep(branch, name, failure).then(() => branch.end('rethrow'))
+}
+
+/** The branch makes the call, and ends with its outcome. */
+export function calling(call: string, args: Fields): Steering {
+  return (branch) =>
+    branch.call(call, args).then(
+      (value) => branch.end('return', { value }),
+      () => branch.end('rethrow'),
+    )
+}
+
+/** The second steering begins when the first has ended. */
+export function inTurn(first: Steering, second: Steering): [Steering, Steering] {
+  let begin: (value: unknown) => void
+  const turn = new Promise((resolve) => (begin = resolve))
+  return [(branch) => first(branch).finally(() => begin(0)), (branch) => turn.then(() => second(branch))]
+}
+
+function running(name: string): Steering {
+  return (branch) => runStep(branch, name, name).then(() => branch.end('return', { value: name }))
+}
+
+const nap = { name: 'nap', duration: hour }
+
+export const together: Scenarios = {
+  async 'together returns the results in the order of its branches, also nested, in a step, and for none'(s) {
+    const driver = await s.start()
+    const { attempt } = await s.running({}, { version: 1 })
+    const [second, first] = inTurn(running('b'), running('a'))
+    const nested: Steering = async (branch) =>
+      branch.end('return', { value: await inBranches(s, branch, [first, second]) })
+    assert.deepEqual(await inBranches(s, attempt, [nested, running('c')]), [['a', 'b'], 'c'])
+    assert.deepEqual(await inBranches(s, attempt, []), [])
+    const outer = attempt.begin('step', { name: 'outer' })
+    const work = await outer.next()
+    work.end('return', { value: await inBranches(s, work, [running('d'), running('e')]) })
+    assert.deepEqual(await outer.value(), ['d', 'e'])
+    attempt.end('return')
+    await s.jobWhen('a', 'done')
+    assert.deepEqual(driver.reports, [])
+  },
+
+  async 'together keeps a failure until a waiting branch has ended, and then gives that of its first branch'(s) {
+    const { worker, attempt } = await s.running({ attempts: 1 })
+    const [failed, asleep] = inTurn(failing('invoice'), calling('sleep', nap))
+    await assert.rejects(inBranches(s, attempt, [asleep, failed]), suspended)
+    await assert.rejects(savedStep(attempt, 'refund'), suspended)
+    attempt.end('rethrow')
+    await s.jobWhen('a', 'delayed')
+    await s.queue('update', { id: 'a', delay: 0 })
+    const second = await worker.next()
+    const late: Steering = (branch) => branch.call('sleep', nap).then(() => failing('parcel')(branch))
+    await assert.rejects(inBranches(s, second, [late, failing('invoice')]), /no parcel/)
+    await runStep(second, 'refund', 1)
+  },
+
+  async 'a retry runs the failed steps of together again, although another branch has continued'(s) {
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    const nested: Steering = async (branch) => {
+      await assert.rejects(inBranches(s, branch, [failing('invoice'), failing('mail')]), /no invoice/)
+      branch.end('rethrow')
+    }
+    await assert.rejects(inBranches(s, attempt, inTurn(nested, running('label'))), /no invoice/)
+    attempt.end('rethrow')
+    assert.doesNotMatch(String((await s.jobWhen('a', 'failed')).error), /rely/)
+    await s.queue('retry', { id: 'a' })
+    const second = await worker.next()
+    const [label, again] = inTurn(calling('step', { name: 'label' }), async (branch) =>
+      branch.end('return', { value: await inBranches(s, branch, [running('invoice'), running('mail')]) }),
+    )
+    assert.deepEqual(await inBranches(s, second, [again, label]), [['invoice', 'mail'], 'label'])
+  },
+
+  async 'a retry does not undo a failure on which its own branch, or a step after together, relies'(s) {
+    const worker = s.work()
+    for (const id of ['inside', 'after']) {
+      await s.add(id)
+      const run = await worker.next()
+      const steer: Steering = async (branch) => {
+        await failStep(branch, 'parcel')
+        if (id === 'inside') await runStep(branch, 'refund', 1)
+        branch.end('rethrow')
+      }
+      await assert.rejects(inBranches(s, run, [steer, running('label')]), /no parcel/)
+      if (id === 'after') await runStep(run, 'refund', 1)
+      run.end('rethrow')
+      assert.match(String((await s.jobWhen(id, 'failed')).error), /later steps rely on its failure/)
+    }
+  },
+
+  async 'an error that is not saved ends together and the attempt, although the handler catches it'(s) {
+    const { worker, attempt } = await s.running({ attempts: 2, minBackoff: 0 })
+    // The running step keeps the wait of the other branch from ending the attempt.
+    const unsaved = async (run: Scope) => {
+      let work: Scope
+      const steerings = inTurn(
+        async (branch) => {
+          work = await branch.begin('step', { name: 'label' }).next()
+          branch.end('rethrow')
+        },
+        async (branch) => {
+          branch.begin('sleep', nap)
+          branch.end('rethrow')
+          work.end('fail', { message: 'no paper' })
+        },
+      )
+      await assert.rejects(inBranches(s, run, steerings), /no paper/)
+      await assert.rejects(savedStep(run, 'refund'), /no paper/)
+    }
+    await unsaved(attempt)
+    attempt.end('return')
+    const second = await worker.next()
+    await unsaved(second)
+    second.end('rethrow')
+    assertHas(await s.jobWhen('a', 'failed'), { attempts: 2, failedStep: 'label' })
+  },
+
+  async 'an error that is not saved fails the work that has called together, but not its job'(s) {
+    const { attempt } = await s.running()
+    const outer = attempt.begin('step', { name: 'outer', attempts: 1 })
+    const work = await outer.next()
+    await assert.rejects(inBranches(s, work, [failing('label', {})]), /no label/)
+    await assert.rejects(savedStep(work, 'undo'), /no label/)
+    work.end('return')
+    await assert.rejects(outer.value(), /no label/)
+    await runStep(attempt, 'refund', 1)
+    attempt.end('return')
+    await s.jobWhen('a', 'done')
+  },
+
+  async 'a step that is added to a branch holds the job, and the hold names it'(s) {
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    await assert.rejects(inBranches(s, attempt, inTurn(running('ship'), calling('sleep', nap))), suspended)
+    attempt.end('rethrow')
+    await s.jobWhen('a', 'delayed')
+    await s.queue('update', { id: 'a', delay: 0 })
+    const second = await worker.next()
+    await assert.rejects(inBranches(s, second, [calling('step', { name: 'check' }), calling('sleep', nap)]), suspended)
+    await suspend(second, 'step', { name: 'refund' })
+    assertHas((await s.jobWhen('a', 'delayed')).held, { step: 'check' })
+  },
+
+  async 'typescript, python: calls that overlap outside together give one warning, and their jobs continue'(s) {
+    const driver = await s.start()
+    for (const id of ['a', 'b']) {
+      await s.add(id)
+      const run = await s.work().next()
+      let first: Scope
+      const steerings = inTurn(
+        async (branch) => {
+          first = await branch.begin('step', { name: 'one' }).next()
+          branch.end('return')
+        },
+        (branch) => running('two')(branch).then(() => first.end('return')),
+      )
+      await inBranches(s, run, steerings, { loose: true })
+      run.end('return')
+      await s.jobWhen(id, 'done')
+      await s.queue('stop')
+    }
+    await driver.until('the warning', () => driver.reports[0])
+    assert.equal(driver.reports.length, 1)
+    assert.match(String(driver.reports[0]), /together/)
+  },
+}
