@@ -20,12 +20,13 @@ from typing import Any
 from .._errors import JobSuspended, SidecarError
 from .._tasks import future, settle
 from .callers import Callers
-from .step_errors import Scope, StepErrors
+from .step_errors import Kind, Scope, StepErrors
 from .writes import Owner
 
 _TICK = 0.02
 _TICKS = 50
 """A branch that makes no call within this second may wait for a lock that a waiting branch holds."""
+_UNSAVED_KINDS: tuple[Kind, ...] = ("unsaved", "inner", "mistake")
 
 _branch: ContextVar[Branch | None] = ContextVar("raft_sidecar_branch", default=None)
 _warned: set[tuple[int, str]] = set()
@@ -100,7 +101,7 @@ class Together:
             return False
         if branch.is_cancelled and isinstance(error, asyncio.CancelledError):
             return False
-        is_unsaved = any(self._errors.has_cause(error, kind) for kind in ("unsaved", "inner", "mistake"))
+        is_unsaved = any(self._errors.has_cause(error, kind) for kind in _UNSAVED_KINDS)
         return is_unsaved or branch.scope.unsaved is not None or not isinstance(error, Exception)
 
     # A wait must not end the attempt before the other branches have made their calls. It may depend on one of them.

@@ -30,8 +30,17 @@ async function failStep(scope: Scope, name: string, failure: Fields = { retryIn:
   await assert.rejects(step.value(), new RegExp(`no ${name}`))
 }
 
+/** Like real code, the branch ends as soon as its call has failed. */
+function passingOn(begin: Steering): Steering {
+  return (branch) => {
+    const call = begin(branch)
+    branch.end('rethrow')
+    return call
+  }
+}
+
 export function failing(name: string, failure?: Fields): Steering {
-  return (branch) => failStep(branch, name, failure).then(() => branch.end('rethrow'))
+  return passingOn((branch) => failStep(branch, name, failure))
 }
 
 /** The branch makes the call, and ends with its outcome. */
@@ -90,10 +99,9 @@ export const together: Scenarios = {
 
   async 'a retry runs the failed steps of together again, although another branch has continued'(s) {
     const { worker, attempt } = await s.running({}, { version: 1 })
-    const nested: Steering = async (branch) => {
-      await assert.rejects(inBranches(s, branch, [failing('invoice'), failing('mail')]), /no invoice/)
-      branch.end('rethrow')
-    }
+    const nested = passingOn((branch) =>
+      assert.rejects(inBranches(s, branch, [failing('invoice'), failing('mail')]), /no invoice/),
+    )
     await assert.rejects(inBranches(s, attempt, inTurn(nested, running('label'))), /no invoice/)
     attempt.end('rethrow')
     assert.doesNotMatch(String((await s.jobWhen('a', 'failed')).error), /rely/)

@@ -40,7 +40,7 @@ class Runs:
 
     def assert_held(self, handle, step):
         job = self.run_job(handle)
-        self.assertEqual(job.held and job.held.step, step)
+        self.assertEqual(job.held and job.held.get("step"), step)
         self.assertNotIn("step:added", job.meta)
         return job
 
