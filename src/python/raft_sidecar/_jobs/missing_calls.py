@@ -37,12 +37,15 @@ class MissingCalls:
             # Release 0.7 wrote no pin, and marked the calls of all threads as sure.
             if pin is None or not record.get("sure"):
                 self._of_threads.append((_KINDS[prefix], name))
-        waits = (pin or {}).get("waits")
-        for name in waits if isinstance(waits, list) else ():
-            # Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
-            if isinstance(name, str) and has_saved(attempt.job, name):
-                ends = (saved.get(prefix, name) for prefix in (records.SUCCESS, records.WAIT_END, records.ANY_END))
-                self._missing["wait", name] = max(number_of(end or {}) for end in ends)
+        for field in ("waits", "threadedWaits"):
+            waits = (pin or {}).get(field)
+            for name in waits if isinstance(waits, list) else ():
+                # Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+                if isinstance(name, str) and has_saved(attempt.job, name):
+                    ends = (saved.get(prefix, name) for prefix in (records.SUCCESS, records.WAIT_END, records.ANY_END))
+                    self._missing["wait", name] = max(number_of(end or {}) for end in ends)
+                    if field == "threadedWaits":
+                        self._of_threads.append(("wait", name))
 
     def __bool__(self) -> bool:
         return bool(self._missing)

@@ -21,6 +21,8 @@ _MAX_LISTED_WAITS = 100
 class Pin:
     def __init__(self, attempt: Owner, writes: Writes, branches: Branches) -> None:
         self.sure_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
+        self.threaded_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
+        """The waits in the threads of `together`."""
         self._attempt, self._writes, self._branches = attempt, writes, branches
         self._is_saved = PIN in attempt.job.get("meta", ())
         self._saving = asyncio.Lock()
@@ -37,9 +39,10 @@ class Pin:
     def add_to(self, suspension: Outcome) -> Outcome:
         """A suspension carries the pin, so that it costs no write of its own."""
         waits = [] if self._branches.has_cancelled_call else list(self.sure_waits)
+        threaded = {"threadedWaits": list(self.threaded_waits)} if self.threaded_waits else {}
         for one in (suspension, suspension.for_older_cluster) if self._is_wanted else ():
             if one is not None and one.kind == "suspended":
-                one.fields.setdefault("meta", {})[PIN] = {"version": self._attempt.version, "waits": waits}
+                one.fields.setdefault("meta", {})[PIN] = {"version": self._attempt.version, "waits": waits, **threaded}
         return suspension
 
     @property

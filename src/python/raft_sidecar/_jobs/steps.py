@@ -216,8 +216,10 @@ class Steps:
         await self._refuse()
 
     async def _end_of(self, prefix: str, wait: Wait) -> Record:
-        if self._made("wait", wait.name) == "sure":
+        if (mark := self._made("wait", wait.name)) == "sure":
             self._pin.sure_waits.append(wait.name)
+        elif mark == "threaded" and self.together.scope.outer is not None:
+            self._pin.threaded_waits.append(wait.name)
         if (saved := self._records.get(prefix, wait.name)) is None:
             await self._wait(wait)
         with self._counted():
