@@ -83,14 +83,14 @@ func TestJobs(t *testing.T) {
 		equal(t, must(queue.Result(ctx, id)), 41)
 	})
 
-	run("a failure in Together counts, although another branch sleeps", func(t *testing.T, queue rs.Queue[int, int]) {
+	run("a panic in Together counts when the sleep of another branch has ended", func(t *testing.T, queue rs.Queue[int, int]) {
 		queue.Start(ctx, rs.WorkOptions{}, func(ctx context.Context, _ *job) (int, error) {
 			return 0, rs.Together(ctx,
 				func(ctx context.Context) error { return rs.Sleep(ctx, "nap", time.Hour) },
 				func(context.Context) error { panic("broken") })
 		})
 		failed := drained(t, queue, rs.JobOptions{Attempts: 1})
-		equal(t, []any{failed.Error, len(failed.Meta)}, []any{"panic: broken", 0})
+		equal(t, []any{failed.Error, failed.Meta["step:nap"] != nil}, []any{"panic: broken", true})
 		equal(t, strings.Contains(failed.History[0].Stack, "jobs_test.go"), true)
 	})
 

@@ -152,7 +152,7 @@ func TestVersions(t *testing.T) {
 		},
 
 		"a step is added":             {heldAt: "added", runs: []flow{inOrder(ship, nap), orElse(inOrder(added, ship), refund)}},
-		"a step is removed":           {heldAt: "nap", runs: []flow{inOrder(ship, nap), nap}},
+		"a step is removed":           {heldAt: "ship", runs: []flow{inOrder(ship, nap), nap}},
 		"a step is added to a branch": {heldAt: "added", runs: []flow{together(nap, ship), together(nap, inOrder(added, ship))}},
 		"a step is added to a branch with a lock": {heldAt: "added", runs: []flow{
 			locked([]int{0, 1}, ship, nap), locked([]int{0, 1}, inOrder(added, ship), nap),
