@@ -91,7 +91,7 @@ func TestJobs(t *testing.T) {
 		})
 		failed := drained(t, queue, rs.JobOptions{Attempts: 1})
 		equal(t, []any{failed.Error, failed.Meta["step:nap"] != nil}, []any{"panic: broken", true})
-		equal(t, strings.Contains(failed.History[0].Stack, "jobs_test.go"), true)
+		equal(t, strings.Contains(failed.History[len(failed.History)-1].Stack, "jobs_test.go"), true)
 	})
 
 	run("every way to leave a handler fails only its attempt", func(t *testing.T, queue rs.Queue[int, int]) {
