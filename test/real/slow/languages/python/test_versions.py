@@ -41,7 +41,7 @@ class Runs:
     def assert_held(self, handle, step):
         job = self.run_job(handle)
         self.assertEqual(job.held and job.held.get("step"), step)
-        self.assertNotIn("step:added", job.meta)
+        self.assertNotIn("step:added", job.meta or {})
         return job
 
 
