@@ -53,6 +53,8 @@ interface OfStep extends Numbered {
    * weaker marks of their own for goroutines and threads: see go/sure_calls.go, and _jobs/branches.py.
    */
   readonly sure?: true
+  /** Go's client of release 0.9 or later has written the record. See go/earlier_together.go. */
+  readonly joins?: true
 }
 
 export interface StepError {

@@ -36,6 +36,8 @@ export interface Saga {
   faultyRelease: 'none' | 'running' | 'corrected'
   /** The token of the earliest attempt that has begun to compensate. */
   compensatedBy: number
+  /** An attempt from before the compensation has begun an effect after it. */
+  hasOutdatedEffect: boolean
   readonly executions: Map<string, number>
   /** For each step, the token of the first attempt that has seen it succeed. */
   readonly savedBy: Map<string, number>
@@ -56,6 +58,7 @@ export function drawSaga(id: string, random: Random): Saga {
     isFixed: false,
     faultyRelease: 'none',
     compensatedBy: Number.POSITIVE_INFINITY,
+    hasOutdatedEffect: false,
     executions: new Map(),
     savedBy: new Map(),
     received: new Set(),
@@ -190,6 +193,7 @@ export class SagaRun {
     const { id, shape, compensatedBy, executions, savedBy, isFixed } = this.#saga
     if (this.#token >= compensatedBy)
       program.violated('no effect follows its compensation', `it begins ${name} of ${id} (${shape})`)
+    if (compensatedBy !== Number.POSITIVE_INFINITY) this.#saga.hasOutdatedEffect = true
     if (this.#token >= (savedBy.get(name) ?? Number.POSITIVE_INFINITY))
       program.violated('a saved step never runs again', `it runs ${name} of ${id} again`)
     const count = (executions.get(name) ?? 0) + 1

@@ -68,10 +68,14 @@ export class Sagas implements Workload {
   }
 
   missing(): string | null {
-    for (const { id, shape, phase, accepted, received, reported, mayMissMessage } of this.#sagas.values()) {
+    const { world } = this.#setting
+    for (const saga of this.#sagas.values()) {
+      const { id, shape, phase, accepted, received, reported } = saga
+      if (saga.hasOutdatedEffect) world.excuse('outdated attempt')
       if (phase === 'open') return `${id} (${shape}) has not ended`
       const lost = [...accepted].find((name) => !received.has(name) && !reported.has(name))
-      if (lost !== undefined && !mayMissMessage) return `the message ${lost} of ${id} is neither received nor reported`
+      if (lost === undefined || (saga.mayMissMessage && world.excuse('interrupted receiver'))) continue
+      return `the message ${lost} of ${id} is neither received nor reported`
     }
     return null
   }
