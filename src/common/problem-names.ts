@@ -550,8 +550,9 @@ export const problemNames = [
    *
    * A workflow may be `failed` in the backup, although you have retried it since and it has ended. **Leave it failed,
    * also after you resume its queue.** Cancelling would delete it and free its id, and `retry --all` would run it
-   * again. Its unread messages add no jobs, so refund those yourself. After that, you may delete it once nothing can
-   * add its id again or send it a message, such as a repeated webhook.
+   * again. Refund its unread messages yourself, if that is still owed. You may delete it once nothing can add its id
+   * again or send it a message, such as a repeated webhook. Deleting it adds their `onUnread` jobs, so pause that queue
+   * first, and cancel those that you have refunded.
    *
    * An open workflow now finds all its messages at once. So it may see a cancellation at an earlier step than before.
    *

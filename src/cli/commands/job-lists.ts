@@ -80,7 +80,9 @@ export async function retry(client: Client, name: string, id: string | undefined
   const note = withFailureJob === undefined ? '' : `. For ${withFailureJob} of them, ${notUndone}`
   const advice = options.held
     ? `To run held jobs now, use \`raft-sidecar run-now ${name} --held\``
-    : '`raft-sidecar queues` shows which queues have failed or delayed jobs'
+    : options.hasFailureJob === false
+      ? `\`raft-sidecar jobs ${name} --has-failure-job\` lists the failed jobs that were left out`
+      : '`raft-sidecar queues` shows which queues have failed or delayed jobs'
   const hint = answer.count === 0 ? `. ${advice}` : ''
   const text = `${counted(answer.count, 'job')} of ${name} will be tried again${note}`
   return {

@@ -12,7 +12,7 @@ export function retryAdvice({ name, failedChildrenOf: parents, failureJobs }: Qu
   const safely = (queue: string) => `\`raft-sidecar retry ${queue} --all --no-has-failure-job\``
   const own = failureJobs === undefined ? `\`raft-sidecar retry ${name} --all\`` : safely(name)
   const flag =
-    'The last flag leaves out jobs for which onFailure has added a job, such as a refund. Those count until you delete them.'
+    'The last flag leaves out jobs for which onFailure has added a job, such as a refund. Check that each of those is settled before you delete it with `cancel`.'
   if (parents === undefined)
     return `To try the failed jobs again, run ${own}.${failureJobs === undefined ? '' : ` ${flag}`}`
   return `For children, retry their parents when these have failed: ${safely(parents)}. ${flag} For other jobs, run ${own}. A child counts until its parent is done, cancelled or deleted.`

@@ -127,7 +127,10 @@ it('`retry --all` asks a person about jobs with an `onFailure` job, and tells a 
       },
     })
   assert.match((await answered(false)).stderr, /Nothing was changed.*--no-has-failure-job/)
-  assert.match((await answered(false, '--no-has-failure-job')).stdout, /^0 jobs of refunded/)
+  assert.match(
+    (await answered(false, '--no-has-failure-job')).stdout,
+    /^0 jobs of refunded.*`raft-sidecar jobs refunded --has-failure-job` lists/,
+  )
   assert.deepEqual(questions, [
     'For 1 job of refunded, onFailure has added a job, whose work a retry does not undo. Continue?',
   ])
