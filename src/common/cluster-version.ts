@@ -191,6 +191,8 @@ export const since = {
   pausedSchedules: 13,
   /** A failed job with a parent or an `onFailure` job cancels its open children, and its retry continues them. */
   shelvedChildren: 13,
+  /** One retry runs the failed children of several steps. */
+  otherFailedSteps: 13,
   /** A message is unread if only held runs have followed its wait. */
   unseenMessages: 13,
 } as const

@@ -4,6 +4,7 @@ import { since } from '../../../common/cluster-version.ts'
 import { prefixes } from '../../../common/workflow.ts'
 import { name } from '../../store/commands/fields.ts'
 import type { JobCondition, UpdateJob } from '../../store/commands/job-changes.ts'
+import { retriedStepsOf } from '../../store/jobs/fixed-outcomes.ts'
 import { isPausing, type Job } from '../../store/jobs/job.ts'
 import { failureUseOf } from '../../store/jobs/used-failures.ts'
 import { wakeMsOf } from '../../store/jobs/waits.ts'
@@ -42,10 +43,10 @@ export function conditionsOnParent({ queues }: StoreView, job: Job): readonly Jo
 
 /** Leaves out the children that the retry of their parent runs again, so that they do not count as skipped. */
 export function withoutRetriedChildren(jobs: readonly Job[]): readonly Job[] {
-  const steps = new Map(jobs.map(({ details }) => [details.family, details.failedStep]))
+  const steps = new Map(jobs.map(({ details }) => [details.family, retriedStepsOf(details)]))
   return jobs.filter(
     ({ state, details: { parent } }) =>
-      state !== 'failed' || parent === undefined || steps.get(parent.family) !== parent.step,
+      state !== 'failed' || parent === undefined || !steps.get(parent.family)?.includes(parent.step),
   )
 }
 

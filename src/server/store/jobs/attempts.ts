@@ -3,6 +3,7 @@
 import { since } from '../../../common/cluster-version.ts'
 import type { AskedHold, FinishJob } from '../commands/job-changes.ts'
 import type { Budget } from '../entry-context.ts'
+import { otherFailedStepsOf } from './fixed-outcomes.ts'
 import { heldRuns } from './holds.ts'
 import {
   type Attempt,
@@ -189,7 +190,8 @@ export class Attempts {
     if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
   }
 
-  #reportFailure(job: Job, { error = '', stack, retryInMs, failedStep, step }: FinishJob, details: Details): void {
+  #reportFailure(job: Job, finish: FinishJob, details: Details): void {
+    const { error = '', stack, retryInMs, failedStep, step } = finish
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
     // A handler that puts its job away has judged the job. That says nothing against the worker.
     const isVerdict =
@@ -202,9 +204,11 @@ export class Attempts {
       step,
       pausesSlot: !isVerdict,
     })
+    const otherFailedSteps =
+      this.#store.version >= since.otherFailedSteps ? otherFailedStepsOf(details, finish) : undefined
     // Another attempt would only find the same failed step, or the same failed children.
     if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.failedSteps))
-      this.#fail(job, runs, null, { ...details, failedStep })
+      this.#fail(job, runs, null, { ...details, failedStep, otherFailedSteps })
     else this.#fail(job, runs, pauseMs, details)
   }
 

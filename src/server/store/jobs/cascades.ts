@@ -2,7 +2,7 @@
 // shelved or tried again. A family may have 100,000 children, so each call of `advanceFamily` changes one job.
 
 import type { Budget } from '../entry-context.ts'
-import type { Family, FamilyLink, Pass } from './families.ts'
+import { type Family, type FamilyLink, type Pass, retryTaskOf } from './families.ts'
 import { forgetFailure } from './fixed-outcomes.ts'
 import { hasEnded, isShelved, type Parent } from './job.ts'
 import { phaseOf } from './life.ts'
@@ -37,8 +37,10 @@ function advanceFamily(queues: Queues, family: Family): void {
   if (task.kind !== 'retry') {
     if (link === undefined) families.delete(family)
     else release(queues, link, task.kind === 'cancel')
-  } else if (link?.step !== task.step) endRetry(queues, family)
-  else {
+  } else if (link?.step !== task.step) {
+    if (task.later === undefined) endRetry(queues, family)
+    else families.set({ ...family, task: retryTaskOf(task.later) })
+  } else {
     families.set({ ...family, task: { ...task, position: link.position + 1 } })
     const open = forgetFailure(families, link)
     if (open.ended === 'done') return

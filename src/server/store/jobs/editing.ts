@@ -73,7 +73,7 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const { json = job.json, priority = job.priority } = change
   // Children and waits belong to the old data, like saved steps.
   const restarted = restarts(change)
-    ? { family: undefined, failedStep: undefined, waits: undefined, unseen: undefined }
+    ? { family: undefined, failedStep: undefined, otherFailedSteps: undefined, waits: undefined, unseen: undefined }
     : {}
   const meta = metaAfter(job, change, queue.store.version)
   const edited = { ...seenByPatch(job.details, change.meta), ...restarted, meta, edits: (job.details.edits ?? 0) + 1 }

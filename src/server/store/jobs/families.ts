@@ -5,7 +5,8 @@
 import { compareTexts, Ordered } from '../../../common/ordered.ts'
 import { isIndex } from '../../json/json.ts'
 import { errorText, isPlainName, name } from '../commands/fields.ts'
-import { either, object, oneOf, optional, type ValueOf } from '../shape.ts'
+import { limits } from '../commands/limits.ts'
+import { either, listOf, object, oneOf, optional, type ValueOf } from '../shape.ts'
 import { memoryOf, type Size } from '../size.ts'
 import { isOpenOrShelved, isShelved, type Job, type Parent } from './job.ts'
 
@@ -25,8 +26,8 @@ export const Family = object({
   task: either(
     /** `release`: the parent is done. `cancel`: it is cancelled, deleted or edited, so its open children are, too. */
     object({ kind: oneOf('none', 'release', 'cancel') }),
-    /** The failed children of this step are tried again, from this position on. */
-    object({ kind: oneOf('retry'), step: name, position: isIndex }),
+    /** The failed children of this step are tried again, from this position on. Those of the `later` steps follow. */
+    object({ kind: oneOf('retry'), step: name, position: isIndex, later: optional(listOf(name, limits.patchEntries)) }),
   ),
   pass: optional(Pass),
 })
@@ -218,6 +219,12 @@ export class Families {
     else if (open.count + opened === 0) this.#openByStep.remove(open)
     else open.count += opened
   }
+}
+
+/** Without steps, there is no task. */
+export function retryTaskOf([step, ...later]: readonly string[]): Family['task'] {
+  if (step === undefined) return { kind: 'none' }
+  return later.length === 0 ? { kind: 'retry', step, position: 0 } : { kind: 'retry', step, position: 0, later }
 }
 
 function awaitedBy({ state, details: { isAway, awaiting, waits } }: Job): Entry['awaited'] {

@@ -6,9 +6,9 @@
 // gets a copy of the outcome.
 
 import { prefixes } from '../../../common/workflow.ts'
-import type { JobState } from '../commands/job-changes.ts'
+import type { FinishJob, JobState } from '../commands/job-changes.ts'
 import type { Families, FamilyLink } from './families.ts'
-import { type Job, resultOf } from './job.ts'
+import { type Details, type Job, resultOf } from './job.ts'
 import { jobErrorOf } from './job-error.ts'
 
 export interface ChildOutcome {
@@ -17,8 +17,25 @@ export interface ChildOutcome {
   readonly result?: string | undefined
 }
 
-export function isFixed({ details }: Job, step: string): boolean {
+export function isFixed({ details }: Pick<Job, 'details'>, step: string): boolean {
   return details.meta?.entries.has(prefixes.childrenEnd + step) ?? false
+}
+
+/**
+ * A worker deletes the saved failure of each step on which no later call relies. The failure of children is not such a
+ * record, so the job notes those steps for its retry. Their outcomes stay fixed until then.
+ */
+export function otherFailedStepsOf(details: Details, { failedStep, meta = [] }: FinishJob): string[] | undefined {
+  const steps = [...new Map(meta)]
+    .filter(([name, json]) => json === null && name.startsWith(prefixes.failure))
+    .map(([name]) => name.slice(prefixes.failure.length))
+    .filter((step) => step !== '' && step !== failedStep && isFixed({ details }, step))
+  return steps.length === 0 ? undefined : steps
+}
+
+/** The steps that a retry of the job runs again. */
+export function retriedStepsOf({ failedStep, otherFailedSteps = [] }: Details): readonly string[] {
+  return failedStep === undefined ? [] : [failedStep, ...otherFailedSteps]
 }
 
 /** `child` is undefined when it was deleted. */

@@ -127,6 +127,8 @@ export const SavedDetails = object({
   family: optional(isIndex),
   /** The step that has failed it, or whose children have. A retry of the job runs them again. */
   failedStep: optional(name),
+  /** Further steps whose children the retry runs again. See fixed-outcomes.ts. */
+  otherFailedSteps: optional(listOf(name, limits.patchEntries)),
   /** Set when it fails for good, from cluster version 12 on. See failure-mark.ts. */
   hasFailureJob: optional(flag),
   /** It is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
@@ -155,6 +157,7 @@ export const noDetails: Details = {
   parent: undefined,
   family: undefined,
   failedStep: undefined,
+  otherFailedSteps: undefined,
   hasFailureJob: undefined,
   isAway: undefined,
   awaiting: undefined,

@@ -7,7 +7,8 @@ import type { FailureTarget } from '../../../common/failure-target.ts'
 import type { JobState } from '../commands/job-changes.ts'
 import type { Now } from '../entry-context.ts'
 import { withFailureMark } from './failure-mark.ts'
-import type { Families } from './families.ts'
+import { type Families, retryTaskOf } from './families.ts'
+import { retriedStepsOf } from './fixed-outcomes.ts'
 import { withoutHold } from './holds.ts'
 import { type KeptMessage, withMoved } from './inbox.ts'
 import { type Awaiting, type Details, hasStarted, isPausing, isShelved, type Job, jobWith, type Runs } from './job.ts'
@@ -272,22 +273,26 @@ export class Life {
   retry(job: Job, edit: Edit = noEdit): Job {
     const { families } = this.#queues
     const edited = edit.details ?? job.details
-    const { failedStep: step } = edited
+    const steps = retriedStepsOf(edited)
     const retriesStep = this.#store.version >= since.failedSteps
-    const given = retriesStep && edited.meta !== null ? { ...edited, meta: withoutFailures(edited.meta, step) } : edited
-    const hasChildren = step !== undefined && (!retriesStep || families.countAt(given.family, step) > 0)
-    const family = hasChildren ? families.get(given.family) : undefined
+    const given =
+      retriesStep && edited.meta !== null ? { ...edited, meta: withoutFailures(edited.meta, steps) } : edited
+    const withChildren = steps.filter((step) => !retriesStep || families.countAt(given.family, step) > 0)
+    const family = withChildren.length > 0 ? families.get(given.family) : undefined
     const next = this.#move('retry', job, {
       ...edit,
       state: family === undefined ? 'waiting' : 'blocked',
       atMs: this.#nowMs,
       sequence: ++this.#queues.sequence,
       runs: { ...job.runs, attempts: 0 },
-      details: step === undefined ? given : { ...given, failedStep: undefined, isAway: family && true },
+      details:
+        steps.length === 0
+          ? given
+          : { ...given, failedStep: undefined, otherFailedSteps: undefined, isAway: family && true },
     })
     // The move may have given the family a pass.
     const moved = families.get(family?.number)
-    if (moved !== undefined) families.set({ ...moved, task: { kind: 'retry', step: step as string, position: 0 } })
+    if (moved !== undefined) families.set({ ...moved, task: retryTaskOf(withChildren) })
     return next
   }
 

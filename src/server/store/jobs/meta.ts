@@ -73,9 +73,9 @@ export function withoutSteps(meta: Meta | null, version: number): Meta | null {
   return without(meta, namesWith(meta, version >= since.waitForAny ? stepPrefixes : earlier))
 }
 
-/** What a retry keeps: each step gets all its tries again, and the step that has failed the job has no outcome. */
-export function withoutFailures(meta: Meta | null, failedStep: string | undefined): Meta | null {
-  const outcomes = failedStep === undefined ? [] : [prefixes.failure + failedStep, prefixes.childrenEnd + failedStep]
+/** What a retry keeps: each step gets all its tries again, and the steps that have failed the job have no outcome. */
+export function withoutFailures(meta: Meta | null, failedSteps: readonly string[]): Meta | null {
+  const outcomes = failedSteps.flatMap((step) => [prefixes.failure + step, prefixes.childrenEnd + step])
   return without(meta, [...namesWith(meta, [prefixes.tries]), ...outcomes])
 }
 

@@ -30,6 +30,11 @@ function addChild(...[kit, ...rest]: Parameters<typeof childOf>): string {
   return kit.add(undefined, childOf(kit, ...rest))
 }
 
+function addChildOfStep(kit: DrivenStore, step: string, more: Partial<AddJob> = {}): string {
+  const parent = { queue: 'q', id: 'p', token: kit.job('p').runs.token, step, position: 0 }
+  return addChild(kit, 'p', 0, { parent, ...more })
+}
+
 function change(kit: DrivenStore, ...changes: readonly TransactionChange[]): void {
   assert.ok(isAccepted(kit.transact(changes)))
 }
@@ -236,3 +241,24 @@ test('the failure of a child counts as used once its parent has read it, has fai
   retry(kit, child)
   assert.deepEqual(use(), [undefined, 0])
 })
+
+for (const failedStep of ['a', 'invoice']) {
+  test(`one retry after the step ${failedStep} runs the children of all steps whose failures were given up`, async () => {
+    const older = new DrivenStore('s')
+    older.run({ op: 'version', version: since.otherFailedSteps - 1 })
+    for (const kit of [order(), order(9, older)]) {
+      const steps = ['a', 'b', 'caught', 'd']
+      const ids = steps.map((step) => addChildOfStep(kit, step))
+      kit.finish('p', 'snoozed', { waits: steps.map((name) => ({ kind: 'children', name })), nextOutcome: 0 })
+      change(kit, ...ids.map((id) => ({ op: 'finish', id, token: kit.job(id).runs.token, outcome: 'failed' }) as const))
+      kit.finish('p', 'failed', { failedStep, meta: ['d', 'b', 'a'].map((step) => [`step!${step}`, null]) })
+      const compare = await withSnapshot(kit)
+      retry(kit)
+      const retried = kit === older ? steps.filter((step) => step === failedStep) : ['a', 'b', 'd']
+      const isRunning = (_: string, at: number) => kit.job(ids[at] as string).state === 'running'
+      const isUnread = (step: string) => !kit.job('p').details.meta?.entries.has(`kids!${step}`)
+      assert.deepEqual([steps.filter(isRunning), steps.filter(isUnread)], [retried, retried])
+      await compare()
+    }
+  })
+}

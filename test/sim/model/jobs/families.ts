@@ -23,8 +23,8 @@ interface Family {
   readonly children: Map<string, Job>
   /** The outcomes that the parent has read, of the children that have changed since. */
   readonly fixed: Map<Job, Outcome>
-  /** The step whose failed children must be tried again. */
-  retriedStep: string | null
+  /** The steps whose failed children must be tried again. */
+  retriedSteps: readonly string[]
   /** The parent is done, so its open children go on, even if the same command deletes the parent. */
   isReleased?: true
   /** Its open children must be shelved, and its shelved ones must continue, in this order. */
@@ -137,7 +137,7 @@ export class ModelFamilies {
 
   /** Returns the family of the parent, which may be a new one. */
   found(parent: Job): Family {
-    const family = this.#byParent.get(parent) ?? { parent, children: new Map(), fixed: new Map(), retriedStep: null }
+    const family = this.#byParent.get(parent) ?? { parent, children: new Map(), fixed: new Map(), retriedSteps: [] }
     this.#byParent.set(parent, family)
     this.#all.add(family)
     return family
@@ -162,8 +162,8 @@ export class ModelFamilies {
     if (family !== undefined) family.isReleased = true
   }
 
-  retry(parent: Job, step: string): void {
-    this.found(parent).retriedStep = step
+  retry(parent: Job, steps: readonly string[]): void {
+    this.found(parent).retriedSteps = steps
   }
 
   noteFailure(job: Job): void {
@@ -182,12 +182,12 @@ export class ModelFamilies {
   /** Call it after each command. */
   settle(): void {
     for (const family of this.#all) {
-      const { parent, retriedStep } = family
-      if (retriedStep !== null && !this.#isAbandoned(family)) this.#retryChildren(family, retriedStep)
+      const { parent, retriedSteps } = family
+      if (!this.#isAbandoned(family)) for (const step of retriedSteps) this.#retryChildren(family, step)
       if (family.isReleased || !this.#isAbandoned(family)) this.#shelveAndContinue(family)
       // A retried parent with open waits does not wait for its children alone.
       const hasOtherWaits = parent.state === 'blocked' && parent.awaiting === null && parent.waits.length > 0
-      const mayResume = (retriedStep !== null && hasOtherWaits) || this.#mayResume(family)
+      const mayResume = (retriedSteps.length > 0 && hasOtherWaits) || this.#mayResume(family)
       if (family.isReleased) this.#dissolve(family, false)
       else if (this.#isAbandoned(family) || (mayResume && this.#queue(parent.queue).isDeleted))
         this.#dissolve(family, true)
@@ -232,7 +232,7 @@ export class ModelFamilies {
 
   /** A cancelled or deleted child has lost its data, so the parent must add it again. */
   #retryChildren(family: Family, step: string): void {
-    family.retriedStep = null
+    family.retriedSteps = []
     for (const [position, child] of family.children) {
       if (child.step !== step || family.fixed.get(child)?.state === 'done') continue
       family.fixed.delete(child)

@@ -122,6 +122,8 @@ export interface Job extends Extras {
   isPinned: boolean
   /** The step that has failed it, or whose children have. */
   failedStep: string | undefined
+  /** With `failedStep`: the steps whose children it had read, and whose failures its worker has given up. */
+  undoneSteps?: readonly string[]
   /** The Unix time until which the store lets it pause after a failed attempt. */
   pauseEndMs: number | null
   run: Run | null

@@ -30,7 +30,7 @@ interface Surroundings extends Counting {
     childrenOf(parent: Job, step: string): readonly Job[]
     found(parent: Job): void
     release(parent: Job): void
-    retry(parent: Job, step: string): void
+    retry(parent: Job, steps: readonly string[]): void
     shelve(parent: Job): void
     continue(parent: Job): void
     keepOutcome(child: Job): void
@@ -270,19 +270,20 @@ export class ModelQueue {
   }
 
   retry(job: Job, place = this.nextPlace()): void {
-    const { failedStep } = job
+    const { failedStep, undoneSteps = [] } = job
+    const steps = failedStep === undefined ? [] : [failedStep, ...undoneSteps]
     this.around.families.keepOutcome(job)
     Object.assign(job, { place, attempts: 0, failedStep: undefined })
     this.findings.reached('job retried by hand')
     const { version, families, now } = this.around
     families.continue(job)
     if (`step!${failedStep}` in job.meta) this.findings.reached('failed step tried again')
-    if (version >= since.failedSteps) job.meta = withoutFailures(job.meta, failedStep)
-    if (failedStep === undefined || (version >= since.failedSteps && families.childrenOf(job, failedStep).length === 0))
+    if (version >= since.failedSteps) job.meta = withoutFailures(job.meta, steps)
+    if (steps.every((step) => version >= since.failedSteps && families.childrenOf(job, step).length === 0))
       this.wait(job, now.timestampMs)
     else {
       job.state = 'blocked'
-      families.retry(job, failedStep)
+      families.retry(job, steps)
     }
   }
 
@@ -386,6 +387,10 @@ export class ModelQueue {
     const hasSignals = signalsOf(patched(job.meta, meta)).length > 0
     if (outcome === 'failed' && (around.version >= since.failedSteps || around.families.has(job)))
       job.failedStep = failedStep
+    if (outcome === 'failed' && around.version >= since.otherFailedSteps)
+      job.undoneSteps = Object.keys(patched(job.meta, meta))
+        .flatMap((name) => (name.startsWith('kids!') ? name.slice('kids!'.length) : []))
+        .filter((step) => new Map(meta).get(`step!${step}`) === null)
     if (outcome === 'snoozed' && leavesGroup) {
       if (around.version >= since.signalsInSleep && hasSignals)
         job.awaiting = awaitingOf({ atMs: around.now.timestampMs + (retryInMs ?? 0) })

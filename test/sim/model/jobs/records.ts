@@ -17,9 +17,9 @@ export function restarts({ json, keepsSteps }: UpdateJob): boolean {
   return json !== undefined && keepsSteps !== true
 }
 
-/** A retry gives each step all its tries again, and forgets the outcome of the step that has failed the job. */
-export function withoutFailures(meta: Meta, failedStep: string | undefined): Meta {
-  const outcomes = failedStep === undefined ? [] : [`step!${failedStep}`, `kids!${failedStep}`]
+/** A retry gives each step all its tries again, and forgets the outcome of the steps that have failed the job. */
+export function withoutFailures(meta: Meta, failedSteps: readonly string[]): Meta {
+  const outcomes = failedSteps.flatMap((step) => [`step!${step}`, `kids!${step}`])
   const isKept = (name: string) => !name.startsWith('step#') && !outcomes.includes(name)
   return Object.fromEntries(Object.entries(meta).filter(([name]) => isKept(name)))
 }
