@@ -193,7 +193,7 @@ export const since = {
   shelvedChildren: 13,
   /** One retry runs the failed children of several steps. */
   otherFailedSteps: 13,
-  /** A message is unread if only held runs have followed its wait. */
+  /** A message is unread until a run after its wait has saved a step, or has ended in its own way. */
   unseenMessages: 13,
 } as const
 

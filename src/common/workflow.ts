@@ -106,7 +106,8 @@ export type MessageStatus = (typeof messageStatuses)[number]
  *
  * That job is added in the write that ends the workflow. The message moves to it, so a retry of the workflow does not
  * receive the message. A failed job keeps its messages for a retry. Deleting a failed or open job makes them unread,
- * but deleting its whole queue does not. A message is also unread if only held runs have followed its wait.
+ * but deleting its whole queue does not. A message that has ended a wait stays unread until the job saves a step, or
+ * its handler returns, throws or waits again. So it may be reported although a cancelled handler had just got it.
  *
  * An `onUnread` that leads back to its own queue is refused, also if it does so through `onFailure`.
  */

@@ -183,13 +183,6 @@ export const excusedOutcomes = {
     what: 'An attempt that began before a compensation may still begin an effect.',
     guarantees: ['A step that begins meanwhile can overlap a refund'],
   },
-  'interrupted receiver': {
-    files: ['whole/workloads/sagas.ts'],
-    what: 'A message may be neither received nor reported, if its attempt was interrupted.',
-    guarantees: [
-      'If that attempt is interrupted and you cancel or delete the job, the message does not go to `onUnread`.',
-    ],
-  },
   'long log': {
     files: ['member.ts'],
     what: 'Some logs need not become short.',

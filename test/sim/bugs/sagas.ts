@@ -30,8 +30,8 @@ export const sagaBugs = inWholeStack(
       'if (scope.undoable.size > 0) scope.undoable.clear()',
       '',
     ),
-    bug('saga: children run after onFailure', 'server/store/jobs/shelving.ts', 'hasFailureJob === true || ', ''),
-    bug('saga: held job loses its message', 'server/store/jobs/unseen.ts', 'wasHeld: true', 'wasHeld: false'),
+    bug('saga: children run after onFailure', 'server/store/jobs/shelving.ts', 'addsFailureJob || ', ''),
+    bug('saga: held job loses its message', 'server/store/jobs/unseen.ts', 'holds ? details', 'false ? details'),
     bug('saga: used failure is not named', 'server/api/jobs/job-response.ts', '{ isFailureUsed: true }', '{}'),
   ],
 )

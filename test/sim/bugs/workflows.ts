@@ -81,17 +81,17 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
   ]),
 
   ...inStoreTest('unseen', 'reports its last message once', [
-    bug('unseen: message of a held job is lost', unseen, 'wasHeld: true', 'wasHeld: false'),
+    bug('unseen: message of a held job is lost', unseen, 'holds ? details', 'false ? details'),
     bug('unseen: a deployment loses the message', unseen, " || outcome === 'released'", ''),
-    bug('unseen: starting over marks it as read', 'server/store/jobs/editing.ts', 'unreadFromOf(details)', 'undefined'),
+    bug('unseen: starting over marks it as read', 'server/store/jobs/editing.ts', ': details.unseen', ': undefined'),
   ]),
   ...inStoreTest('unseen', 'reports nothing', [
     bug('unseen: reported after a saved step', unseen, 'savesStep(patch)', 'false'),
-    bug('unseen: reported without a hold', unseen, 'unseen?.wasHeld ?', 'unseen ?'),
+    bug('unseen: reported after its handler has failed', unseen, ': asSeen(details)\n}', ': details\n}'),
   ]),
 
   ...inStoreTest('shelving', 'no child starts after its parent has failed', [
-    bug('shelving: children run beside the failure job', shelving, 'hasFailureJob === true || ', ''),
+    bug('shelving: children run beside the failure job', shelving, 'addsFailureJob || ', ''),
     bug('shelving: child starts before the pass', 'server/store/jobs/queue.ts', "if (doom === 'shelve') return", ''),
   ]),
   ...inStoreTest('shelving', 'a failed child takes its descendants with it', [

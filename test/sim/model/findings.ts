@@ -112,7 +112,7 @@ export const sessionSituations = [
   'one of several messages won',
   'wait for several messages timed out',
   'unread message added a job',
-  'message of a held job reported',
+  'message reported after its wait',
   'children ended the sleep of their parent',
   'grandchild shelved',
   'job expired',

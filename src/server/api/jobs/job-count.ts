@@ -8,7 +8,7 @@ export const JobCount = Type.Object(
     skipped: Type.Optional(
       Type.Integer({
         description:
-          'Jobs that matched and were left alone: they have stopped matching or kept changing, another job has their unique key, or their parent no longer waits for them',
+          'Jobs that matched and were left alone: they have stopped matching or kept changing, another job has their unique key, their parent no longer waits for them, or a retry of their parent would continue them',
       }),
     ),
     withFailureJob: Type.Optional(

@@ -99,7 +99,12 @@ export const JobResponse = Type.Object(
     ),
     progress: Type.Optional(Type.Unknown({ description: 'The entry `progress` of its meta' })),
     meta: Type.Optional(MetaResponse),
-    data: Type.Optional(Type.Unknown({ description: 'Missing when it is cancelled, or done and beyond `keepData`' })),
+    data: Type.Optional(
+      Type.Unknown({
+        description:
+          'Missing when it is done and beyond `keepData`, or cancelled. A child that a retry of its parent would continue keeps it',
+      }),
+    ),
     result: Type.Optional(Type.Unknown({ description: 'When the job is done' })),
   },
   { $id: 'Job' },

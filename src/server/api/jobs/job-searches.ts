@@ -5,7 +5,7 @@ import type { Ordered } from '../../../common/ordered.ts'
 import type { Node } from '../../node/contract.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
 import { isHeld } from '../../store/jobs/holds.ts'
-import type { Job } from '../../store/jobs/job.ts'
+import { isShelved, type Job } from '../../store/jobs/job.ts'
 import { jobErrorOf } from '../../store/jobs/job-error.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
 import { waitsForMessage } from '../../store/jobs/waits.ts'
@@ -187,6 +187,6 @@ function* piecesOf({ keptData }: JobTable, job: Job, search: TextSearch): Genera
   const error = job.runs.history.length === 0 ? null : jobErrorOf(job)
   if (error !== null) yield* search.within(error, false)
   if (job.details.waits !== undefined) for (const text of backoffErrorsOf(job)) yield* search.within(text, false)
-  if (job.state !== 'cancelled') yield* search.within(job.json, true)
+  if (job.state !== 'cancelled' || isShelved(job)) yield* search.within(job.json, true)
   if (data !== undefined) yield* search.within(data, true)
 }

@@ -12,7 +12,7 @@ import { limits } from '../../store/commands/limits.ts'
 import { versionOf } from '../../store/commands/table-command.ts'
 import type { TransactionChange } from '../../store/commands/transaction.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
-import { hasEnded, isAwaitedResult, type Job, jobVersion } from '../../store/jobs/job.ts'
+import { hasEnded, isAwaitedResult, isShelved, type Job, jobVersion } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import { waitsForMessage } from '../../store/jobs/waits.ts'
 import { refuseBody } from '../bodies/body.ts'
@@ -50,8 +50,12 @@ const run: ChangeOf = (queue, job) => ({
   countsAs: waitsForMessage(job) ? 'messageWaits' : undefined,
 })
 const cancel: ChangeOf = (queue, { id }) => ({ change: { op: 'cancel-job', queue, id } })
-const remove: ChangeOf = (queue, job) =>
-  isAwaitedResult(job) ? null : { change: { op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id } }
+const remove: ChangeOf = (queue, job) => {
+  const change = { op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id } as const
+  // Without its saved steps, a retry of the parent would repeat them.
+  if (isShelved(job)) return { change, conditions: null }
+  return isAwaitedResult(job) ? null : { change }
+}
 
 /** Running jobs come last. Otherwise their slots would start the waiting jobs that are about to be cancelled. */
 const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
@@ -125,7 +129,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       id: 'removeJobs',
       summary: 'Cancel the jobs that match a filter, or delete them if they have ended',
       description:
-        'It needs a filter. More than `state` needs cluster version 9. With only `state=done`, the ids that have outlasted their jobs are free again, too.',
+        'It needs a filter. More than `state` needs cluster version 9. With only `state=done`, the ids that have outlasted their jobs are free again, too. A cancelled child that a retry of its parent would continue is skipped: delete it by its id.',
     },
     handler('remove-jobs', (change, query) =>
       query.state !== undefined && givenFilters(query).length === 1
@@ -192,6 +196,14 @@ class ManyJobs {
     const jobs = queue?.jobs.byState[state].size ?? 0
     const ids = state === 'done' ? (queue?.keptIds.size ?? 0) : 0
     this.#total = jobs + ids
+    if (queue !== undefined && state === 'cancelled')
+      await this.#context.jobSearches.visit(
+        () => queue.jobs.byState.cancelled.copy(),
+        this.#ended,
+        (job) => {
+          if (isShelved(job)) this.#skipped++
+        },
+      )
     await this.#oldest({ op: 'remove-jobs', state }, jobs)
     await this.#oldest({ op: 'free-ids' }, ids)
   }

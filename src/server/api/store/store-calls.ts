@@ -339,7 +339,7 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
   'schedule-not-found': 'no schedule has this name',
   'job-not-found': 'the queue has no job with this id',
   'job-not-failed':
-    'the job has not failed, and only failed jobs can be tried again. An update also retries a done job whose data is kept or given',
+    'the job has not failed, and only failed jobs can be tried again. An update also retries a done job whose data is kept or given. If the failure of its parent has cancelled the job, retry the parent, which continues it',
   'job-not-waiting': 'the job is neither waiting nor delayed, so it has no due time',
   'job-running': 'the job is running with its present data: cancel it, or wait for the end of the attempt',
   'job-ended': 'the job is done or cancelled: add a new one, or retry a done job without `keepSteps`',

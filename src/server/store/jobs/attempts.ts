@@ -19,7 +19,7 @@ import { hasSignals, patched } from './meta.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
 import { withRequestedPlace } from './places.ts'
 import { stopWithinMs } from './stopping.ts'
-import { asSeen, seenByFinish } from './unseen.ts'
+import { seenByFinish } from './unseen.ts'
 import { suspends, wakeMsOf, withWaits } from './waits.ts'
 import { doubled, maxPauseMs } from './workers.ts'
 
@@ -82,7 +82,7 @@ export class Attempts {
   }
 
   timeOut(job: Job): void {
-    this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts), asSeen(job.details))
+    this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts), job.details)
   }
 
   /** The attempt gives way to the lead. See room.ts. */

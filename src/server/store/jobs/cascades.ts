@@ -4,7 +4,7 @@
 import type { Budget } from '../entry-context.ts'
 import { type Family, type FamilyLink, type Pass, retryTaskOf } from './families.ts'
 import { forgetFailure } from './fixed-outcomes.ts'
-import { hasEnded, isShelved, type Parent } from './job.ts'
+import { hasEnded, isShelved, type Job, type Parent } from './job.ts'
 import { phaseOf } from './life.ts'
 import type { Queues } from './queues.ts'
 import { newPass } from './shelving.ts'
@@ -20,7 +20,8 @@ function advanceFamily(queues: Queues, family: Family): void {
   const { number, task, pass } = family
   // A retry comes before the pass, which must also reach the children that the retry opens. A cancel needs no pass.
   if (pass !== undefined && (task.kind === 'none' || task.kind === 'release')) {
-    advancePass(queues, family, pass)
+    if (pass.kind === 'continue') continueChild(queues, family, pass)
+    else shelveChild(queues, family, pass)
     return
   }
   if (task.kind === 'none') {
@@ -51,10 +52,9 @@ function advanceFamily(queues: Queues, family: Family): void {
   }
 }
 
-function advancePass(queues: Queues, family: Family, { kind, step, position }: Pass): void {
+function shelveChild(queues: Queues, family: Family, { kind, step, position }: Pass): void {
   const { families } = queues
-  const shelved = families.shelvedIn(family.number)
-  const left = kind === 'continue' ? shelved : families.openIn(family.number) - shelved
+  const left = families.openIn(family.number) - families.shelvedIn(family.number)
   const [link] = left === 0 ? [] : families.linksFrom({ family: family.number, step, position })
   if (link === undefined) {
     families.set({ ...family, pass: kind === 'shelve-and-continue' ? newPass('continue') : undefined })
@@ -62,9 +62,17 @@ function advancePass(queues: Queues, family: Family, { kind, step, position }: P
   }
   families.set({ ...family, pass: { kind, step: link.step, position: link.position + 1 } })
   const child = queues.childOf(link)
-  if (child === undefined) return
-  if (kind !== 'continue' && !hasEnded(child)) queues.change(link.queue).life.shelve(child)
-  else if (kind === 'continue' && isShelved(child)) queues.change(link.queue).life.continue(child)
+  if (child !== undefined && !hasEnded(child)) queues.change(link.queue).life.shelve(child)
+}
+
+/** Each goes to the end of its group. The oldest goes first, so the children of all steps keep their order there. */
+function continueChild(queues: Queues, family: Family, pass: Pass): void {
+  const { families } = queues
+  const child = families.firstShelvedChildOf(family.number, pass.position)
+  families.set({ ...family, pass: child && { ...pass, position: child.sequence + 1 } })
+  const link = child && families.linkAt(child.details.parent as Parent)
+  // The queue of the child may be being deleted.
+  if (link !== undefined && queues.childOf(link) === child) queues.change(link.queue).life.continue(child as Job)
 }
 
 /** Only its children would wake the retried parent. One with other open waits runs now, and is suspended for all. */

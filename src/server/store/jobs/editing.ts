@@ -8,14 +8,15 @@ import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
 import { isHeld, withoutHold } from './holds.ts'
 import { withReadMarks } from './inbox.ts'
-import { hasEnded, isPausing, type Job, jobVersion, lastEndOf, type Wait } from './job.ts'
+import { hasEnded, isPausing, isShelved, type Job, jobVersion, lastEndOf, type Wait } from './job.ts'
 import { type Edit, phaseOf } from './life.ts'
 import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
+import { withShelvedSignal } from './shelving.ts'
 import { addsSignal, awaitingAfter } from './signals.ts'
-import { seenByPatch, unreadFromOf } from './unseen.ts'
+import { seenByPatch } from './unseen.ts'
 import { wakeMsOf, withEnd, withEndedBackoffs } from './waits.ts'
 
 export function holds(queues: Queues, condition: JobCondition): boolean {
@@ -108,6 +109,7 @@ export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit 
     !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, edit.details)
   if (phaseOf(job) === 'awaiting-signals' || (blocks && job.state !== 'running' && !hasEnded(job)))
     followSignals(queue, job, change, edit)
+  else if (blocks && isShelved(job)) queue.life.edit(job, { ...edit, details: withShelvedSignal(edit.details) })
   else if (endsWait(job, change)) {
     const dueMs = dueMsOf(change, now)
     const runsNow = dueMs === now.timestampMs
@@ -149,8 +151,10 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
   return (delayMs ?? atMs) !== undefined
 }
 
-export function metaAfter({ details }: Job, change: UpdateJob, version: number): Meta | null {
+export function metaAfter({ state, details }: Job, change: UpdateJob, version: number): Meta | null {
   if (!restarts(change)) return patched(details.meta, change.meta)
-  const meta = version >= since.unreadMessages ? withReadMarks(details.meta, unreadFromOf(details)) : details.meta
+  // Only its own handler can give new data to a running job, so that handler has acted.
+  const unseen = state === 'running' ? undefined : details.unseen
+  const meta = version >= since.unreadMessages ? withReadMarks(details.meta, unseen) : details.meta
   return patched(withoutSteps(meta, version), change.meta)
 }

@@ -4,7 +4,7 @@
 import type { FailureTarget } from '../../../common/failure-target.ts'
 import type { Details, Job } from './job.ts'
 
-interface SettingsOfQueue {
+export interface SettingsOfQueue {
   readonly onFailure: FailureTarget | null
 }
 

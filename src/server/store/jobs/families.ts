@@ -10,7 +10,7 @@ import { either, listOf, object, oneOf, optional, type ValueOf } from '../shape.
 import { memoryOf, type Size } from '../size.ts'
 import { isOpenOrShelved, isShelved, type Job, type Parent } from './job.ts'
 
-/** It has reached the children before this step and position. See shelving.ts. */
+/** It has reached the children before this step and position. For `continue`, the position is a sequence number. */
 const Pass = object({
   kind: oneOf('shelve', 'shelve-and-continue', 'continue'),
   step: either(oneOf(''), name),
@@ -76,6 +76,7 @@ export class Families {
   readonly #openByStep = new Ordered<OpenChildren, Omit<OpenChildren, 'count'>>(byStep)
   /** Children that wait for their own children. */
   readonly #blockedChildren = new Ordered<Job, ChildPlace>(byParent)
+  readonly #shelvedChildren = new Ordered<Job, ChildPlace>(byParent)
   readonly #total: Size
 
   constructor(total: Size) {
@@ -160,6 +161,8 @@ export class Families {
   follow(old: Job | null, next: Job | null): void {
     if (isBlockedChild(old)) this.#blockedChildren.remove(old as Job)
     if (isBlockedChild(next)) this.#blockedChildren.add(next as Job)
+    if (isShelvedChild(old)) this.#shelvedChildren.remove(old as Job)
+    if (isShelvedChild(next)) this.#shelvedChildren.add(next as Job)
     if (this.#all.size === 0) return
     if (old?.details.parent?.isPinned) this.#countLink(old.details.parent.step, 1)
     if (next?.details.parent?.isPinned) this.#countLink(next.details.parent.step, -1)
@@ -184,6 +187,12 @@ export class Families {
   /** The oldest child that waits for its own children. */
   firstBlockedChildOf(family: number | undefined): Job | undefined {
     const child = family === undefined ? undefined : this.#blockedChildren.firstFrom({ family, sequence: 0 })
+    return child?.details.parent?.family === family ? child : undefined
+  }
+
+  /** The oldest shelved child from this sequence number on. */
+  firstShelvedChildOf(family: number, sequence: number): Job | undefined {
+    const child = this.#shelvedChildren.firstFrom({ family, sequence })
     return child?.details.parent?.family === family ? child : undefined
   }
 

@@ -141,7 +141,7 @@ export const SavedDetails = object({
   place: optional(either(oneOf('front', 'back'), isIndex)),
   waits: optional(Waits),
   /** No run is known to have seen the outcomes from this number on, of which one is a message. See unseen.ts. */
-  unseen: optional(object({ from: isIndex, wasHeld: flag })),
+  unseen: optional(isIndex),
 })
 type Saved = ValueOf<typeof SavedDetails>
 
@@ -204,9 +204,9 @@ export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
 
 const noChanges: Partial<Job> = {}
 
-/** Undefined when it is done or cancelled. The queue may still have the data of a done job: see kept-data.ts. */
-export function dataOf({ state, json }: Job): string | undefined {
-  return state === 'done' || state === 'cancelled' ? undefined : json
+/** Undefined when it is done, or cancelled for good. The queue may still have the data of a done job: see kept-data.ts. */
+export function dataOf(job: Job): string | undefined {
+  return isOpenOrShelved(job) || job.state === 'failed' ? job.json : undefined
 }
 
 export function resultOf({ state, json }: Job): string | undefined {

@@ -9,11 +9,12 @@ import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
 import { applyEdit, growthOfMeta } from './editing.ts'
 import { logOrderOf, messageJson } from './inbox.ts'
-import type { Details, Job, Wait } from './job.ts'
+import { type Details, isShelved, type Job, type Wait } from './job.ts'
 import { type Meta, patched } from './meta.ts'
 import type { Queue } from './queue.ts'
 import type { Queues } from './queues.ts'
-import { unreadTestOf } from './unread.ts'
+import { withShelvedWake } from './shelving.ts'
+import { canRead, unreadTestOf } from './unread.ts'
 import { awaitedNamesOf, firstMessageFor, lacksMessage, wakeMsOf, winnerOf, withEachWait, wonBy } from './waits.ts'
 
 export interface SendResult {
@@ -50,14 +51,15 @@ export function send(queues: Queues, message: SendMessage, now: Now): SendResult
   const ended = new Set(waitsFor(job, name).filter((wait) => isInTime(queue, wait)))
   const details = ended.size === 0 ? told : withWon(told, ended, arrivalMsOf(queue, job))
   const atMs = ended.size === 0 ? undefined : wakeMsOf(details)
-  applyEdit(queues.change(message.queue), job, { op: 'update-job', queue: message.queue, id, atMs }, { details })
+  const edit = { details: atMs !== undefined && isShelved(job) ? withShelvedWake(details, atMs) : details }
+  applyEdit(queues.change(message.queue), job, { op: 'update-job', queue: message.queue, id, atMs }, edit)
   return { id, status }
 }
 
 export function statusOf(queue: Receiver, job: Job, name: string): MessageStatus {
   const entries = job.details.meta?.entries
   if (entries?.has(prefixes.message + name)) return 'duplicate'
-  if (job.state === 'done' || job.state === 'cancelled' || entries?.has(prefixes.waitEnd + name)) return 'late'
+  if (!canRead(job) || entries?.has(prefixes.waitEnd + name)) return 'late'
   const own = job.details.waits?.open.find(
     (wait) => wait.kind === 'message' && wait.name === name && wait.anyOf === undefined,
   )

@@ -126,7 +126,11 @@ export class Queues implements Shared {
 
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
-    if (old !== null && next?.details.family !== undefined) followParent(this.families, old, next, this.#store.version)
+    if (old !== null && next?.details.family !== undefined)
+      followParent(this.families, old, next, {
+        version: this.#store.version,
+        settings: (this.get(queue) as Queue).settings,
+      })
     this.names.follow(old, next)
     this.room.follow(queue, old, next)
     const parent = old?.details.parent

@@ -8,21 +8,27 @@
 // parent, which therefore never reads it as cancelled.
 
 import { since } from '../../../common/cluster-version.ts'
+import { failureTargetOf, type SettingsOfQueue } from './failure-mark.ts'
 import type { Families, Pass } from './families.ts'
-import { hasEnded, isShelved, type Job, type Parent } from './job.ts'
+import { type Awaiting, type Details, hasEnded, isShelved, type Job, type Parent } from './job.ts'
 
 export function newPass(kind: Pass['kind']): Pass {
   return { kind, step: '', position: 0 }
 }
 
 /** Begins the pass that this change of a parent calls for. */
-export function followParent(families: Families, old: Job, next: Job, version: number): void {
+export function followParent(
+  families: Families,
+  old: Job,
+  next: Job,
+  { version, settings }: { readonly version: number; readonly settings: SettingsOfQueue },
+): void {
   if (!hasEnded(old) && !hasEnded(next)) return
   const family = families.get(next.details.family)
   if (family === undefined || family.task.kind === 'cancel' || version < since.shelvedChildren) return
   const { pass } = family
   // One transaction may fail a job and then add its first child.
-  if (shelvesChildren(next) && (old.state !== next.state || old.details.family !== next.details.family))
+  if (shelvesChildren(next, settings) && (old.state !== next.state || old.details.family !== next.details.family))
     families.set({ ...family, pass: newPass('shelve') })
   else if (!hasEnded(next) && pass?.kind === 'shelve')
     // The pass ends first. Otherwise the children that it has not reached would overtake the others in their groups.
@@ -31,13 +37,29 @@ export function followParent(families: Families, old: Job, next: Job, version: n
     families.set({ ...family, pass: newPass('continue') })
 }
 
-function shelvesChildren(job: Job): boolean {
-  const { hasFailureJob, parent } = job.details
-  return isShelved(job) || (job.state === 'failed' && (hasFailureJob === true || parent?.isPinned === true))
+function shelvesChildren(job: Job, settings: SettingsOfQueue): boolean {
+  // The mark `hasFailureJob` would not do, because it may be from an earlier failure.
+  const addsFailureJob = failureTargetOf(job.details, settings) !== null
+  return isShelved(job) || (job.state === 'failed' && (addsFailureJob || job.details.parent?.isPinned === true))
 }
 
 /** It names each field, because a new field after a spread would give each object its own hidden class in V8. */
-export function withShelved({ details }: Job, shelved: Parent['shelved']): Job['details'] {
+export function withShelved({ details }: Pick<Job, 'details'>, shelved: Parent['shelved']): Details {
   const { root, queue, id, family, step, position, isPinned } = details.parent as Parent
   return { ...details, parent: { root, queue, id, family, step, position, isPinned, shelved } }
+}
+
+/** A message has ended a wait of the shelved job at this time. */
+export function withShelvedWake(details: Details, atMs: number): Details {
+  const shelved = details.parent?.shelved
+  if (typeof shelved === 'number') return withShelved({ details }, Math.min(shelved, atMs))
+  return { ...details, awaiting: { atMs } }
+}
+
+/** The shelved job has got a signal, so it continues as a blocked one. */
+export function withShelvedSignal(details: Details): Details {
+  const shelved = details.parent?.shelved
+  const awaiting: Awaiting =
+    typeof shelved === 'number' ? { atMs: shelved } : (details.awaiting ?? { forChildren: true })
+  return { ...withShelved({ details }, 'blocked'), isAway: true, awaiting }
 }

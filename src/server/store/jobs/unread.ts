@@ -9,7 +9,6 @@ import { hasMoved, type KeptMessage, unreceivedOf } from './inbox.ts'
 import { type Details, isOpenOrShelved, type Job } from './job.ts'
 import { isLarge, type Meta } from './meta.ts'
 import type { SomeQueueSettings } from './settings.ts'
-import { unreadFromOf } from './unseen.ts'
 
 /** A failed or shelved job still can, after a retry. */
 export function canRead(job: Job): boolean {
@@ -18,7 +17,7 @@ export function canRead(job: Job): boolean {
 
 /** The messages that are unread if the job ends now. */
 export function unreadOf(details: Details): readonly KeptMessage[] {
-  return unreceivedOf(details.meta, unreadFromOf(details))
+  return unreceivedOf(details.meta, details.unseen)
 }
 
 /** The names of the unread messages of large metas. One transaction may repeat a message 128 times. */

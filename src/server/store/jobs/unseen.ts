@@ -1,20 +1,15 @@
 // Messages whose waits have ended, but on which no handler has acted. The store ends a wait when it starts the job, and
 // the worker may then hold the job without running its handler that far. Such a message is still unread.
 //
-// A run has seen the message once it saves a step, or ends in its own way. A run that is lost or released proves
-// nothing, so a crash or a deployment between two holds does not lose the message.
+// A run has seen the message once it saves a step, or ends in its own way. A run that is held, lost, released,
+// timed out or cancelled proves nothing. To report a message that such a run had got is better than to lose one.
 
 import type { FinishJob, MetaPatch } from '../commands/job-changes.ts'
 import type { Details } from './job.ts'
 import { savesStep } from './meta.ts'
 import { suspends } from './waits.ts'
 
-/** The number of the first outcome that does not count as received. */
-export function unreadFromOf({ unseen }: Details): number | undefined {
-  return unseen?.wasHeld ? unseen.from : undefined
-}
-
-export function asSeen(details: Details): Details {
+function asSeen(details: Details): Details {
   return details.unseen === undefined ? details : { ...details, unseen: undefined }
 }
 
@@ -27,5 +22,5 @@ export function seenByFinish(given: Details, finish: FinishJob): Details {
   const { outcome, held } = finish
   if (details.unseen === undefined || outcome === 'lost' || outcome === 'released') return details
   const holds = outcome === 'snoozed' && held !== undefined && !suspends(finish)
-  return holds ? { ...details, unseen: { from: details.unseen.from, wasHeld: true } } : asSeen(details)
+  return holds ? details : asSeen(details)
 }

@@ -123,7 +123,7 @@ export function withEndedWaits(
   const gone = new Set(ended)
   const open = waits.open.filter((wait) => !gone.has(wait))
   const hasMessage = store.version >= since.unseenMessages && ended.some((wait) => winnerOf(wait, meta) !== undefined)
-  const unseen = hasMessage ? { from: first, wasHeld: false } : undefined
+  const unseen = hasMessage ? first : undefined
   return { ...details, meta: patched(meta, records), waits: open.length === 0 ? undefined : { open }, unseen }
 }
 

@@ -62,3 +62,22 @@ test('a hold needs a plain snooze, a valid step and cluster version 12', async (
       ...fields,
     })
 })
+
+test('a child that a retry of its parent would continue shows its data, and a deletion reports it', async (t) => {
+  const { ok, open, call } = await startStoreApi(t)
+  const worker = await open()
+  await ok('PUT /v1/queues/q', { attempts: 1, onFailure: { queue: 'refunds' } })
+  await ok(`POST /v1/jobs/q/work?session=${worker.id}`)
+  await ok('POST /v1/transactions', { then: [{ addJob: 'q', id: 'p', data: 1 }] })
+  const { token } = await worker.next('job')
+  const parent = { queue: 'q', job: 'p', token, step: 'parts', position: 0 }
+  await ok('POST /v1/transactions', { then: [{ addJob: 'c', data: 'ann@example.com', parent }] })
+  await ok('POST /v1/jobs/finish', { id: 'p', token, error: 'no' })
+  const [child] = (await ok('GET /v1/jobs/c?search=ann@example.com')).jobs
+  assert.deepEqual([child?.state, child?.data], ['cancelled', 'ann@example.com'])
+  for (const filter of ['state=cancelled', 'search=ann@example.com'])
+    assert.deepEqual(await ok(`DELETE /v1/jobs/c?${filter}`), { count: 0, skipped: 1 })
+  assert.match(JSON.stringify(await call(`POST /v1/jobs/c/${child.id}/retry`)), /retry the parent, which continues it/)
+  await ok(`DELETE /v1/jobs/c/${child.id}`)
+  assert.deepEqual((await ok('GET /v1/jobs/c')).jobs, [])
+})

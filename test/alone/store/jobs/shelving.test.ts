@@ -262,3 +262,61 @@ for (const failedStep of ['a', 'invoice']) {
     }
   })
 }
+
+for (const hasSignal of [false, true]) {
+  test(`a shelved child${hasSignal ? ' with a signal' : ''} accepts a message, and wakes for it when it continues`, async () => {
+    const kit = order()
+    const id = addChild(kit, 'p')
+    kit.finish(id, 'snoozed', waitFor('message', 'paid'))
+    if (hasSignal) change(kit, { op: 'update-job', queue: 'q', id, meta: [['awaits:go', '1']] })
+    kit.finish('p', 'failed')
+    assert.deepEqual(kit.transact([{ op: 'send', queue: 'q', id, name: 'paid', json: '1' }]), [
+      { id, status: 'accepted' },
+    ])
+    if (hasSignal) change(kit, { op: 'update-job', queue: 'q', id, meta: [['awaits:go', null]] })
+    assert.deepEqual([statesOf(kit, id), sizeOf(kit, 'unread')], ['cancelled', 0])
+    const compare = await withSnapshot(kit)
+    retry(kit)
+    assert.equal(statesOf(kit, id), 'running')
+    assert.match(kit.job(id).details.meta?.entries.get('wait!paid') ?? '', /"received":true/)
+    await compare()
+  })
+}
+
+test('a signal that a shelved child gets blocks it when it continues, and it keeps its due time', async () => {
+  const kit = order()
+  const ids = [addChild(kit, 'p'), addChild(kit, 'p', 1, { delayMs: hourMs })]
+  const signal = (json: string | null) =>
+    change(kit, ...ids.map((id) => ({ op: 'update-job', queue: 'q', id, meta: [['awaits:go', json]] }) as const))
+  kit.finish('p', 'failed')
+  signal('1')
+  const compare = await withSnapshot(kit)
+  kit.pass(10_000)
+  retry(kit)
+  assert.equal(statesOf(kit, ...ids), 'blocked blocked')
+  signal(null)
+  assert.equal(statesOf(kit, ...ids), 'running delayed')
+  await compare()
+})
+
+test('the children of several steps keep their order in a group', () => {
+  const kit = order(1)
+  const ids = ['reserve', 'charge', 'ship'].map((step) => addChildOfStep(kit, step, { group: 'g' }))
+  kit.finish('p', 'failed', forGood)
+  retry(kit)
+  kit.finish('p')
+  for (const id of ids) {
+    assert.deepEqual(kit.ids('running'), [id])
+    kit.finish(id)
+  }
+})
+
+test('a second failure that adds no job lets the children go on', () => {
+  const kit = order()
+  kit.finish('p', 'failed')
+  kit.configure({ onFailure: null })
+  retry(kit)
+  const child = addChild(kit, 'p')
+  kit.finish('p', 'failed')
+  assert.equal(statesOf(kit, 'p', child), 'failed running')
+})

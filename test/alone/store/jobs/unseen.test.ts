@@ -1,4 +1,4 @@
-// A message is unread if only held runs have followed its wait.
+// A message is unread until a run after its wait has saved a step, or has ended in its own way.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -41,12 +41,20 @@ const events = {
   step: (kit) => kit.transact([{ op: 'update-job', ...w, meta: [['step:ship', '{"n":2}']] }]),
   failed: (kit) => kit.finish('w', 'failed'),
   'timed-out': (kit) => kit.pass(hourMs),
+  snoozed: (kit) => kit.finish('w', 'snoozed', { retryInMs: 30_000 }),
+  'restarts-itself': (kit) =>
+    kit.transact([{ op: 'update-job', ...w, json: '2' }], [{ op: 'job', ...w, token: kit.job('w').runs.token }]),
   done: (kit) => kit.finish('w'),
   restarted: (kit) => kit.transact([{ op: 'update-job', ...w, json: '2' }]),
 } satisfies Record<string, (kit: DrivenStore) => unknown>
 
 const unread = [
+  'progress',
+  'lost',
+  'released',
+  'timed-out',
   'held',
+  'held running timed-out',
   'held running',
   'held running held',
   'lost held',
@@ -55,12 +63,12 @@ const unread = [
   'held restarted',
 ]
 const read = [
-  'progress',
-  'lost',
+  'step',
+  'snoozed',
+  'restarts-itself done',
   'step held',
   'held running step',
   'held running failed',
-  'held running timed-out',
   'held running done',
 ]
 
@@ -103,4 +111,13 @@ test('an earlier cluster version counts the message as received', () => {
   events.held(paid(kit))
   kit.transact([cancel])
   assert.deepEqual(reported(kit), [])
+})
+
+test('a job that lost runs have failed keeps its message for a retry, and its deletion reports it', () => {
+  const kit = paid()
+  kit.configure({ attempts: 1 })
+  events.lost(kit)
+  assert.deepEqual([kit.job('w').state, reported(kit)], ['failed', []])
+  kit.transact([remove])
+  assert.deepEqual(reported(kit), ['paid'])
 })

@@ -166,6 +166,11 @@ function followReturns(queue: ModelQueue, { isSweep }: Occasion): void {
     }
   }
   const returned = queue.where(({ place }) => place === Number.POSITIVE_INFINITY)
+  for (const job of returned) {
+    const isAhead = (id: string) => (queue.jobs.get(id)?.seen?.sequence ?? 0) < (job.seen?.sequence ?? job.place)
+    queue.demand(job.ahead?.every(isAhead) ?? true, 'continued children keep their order in a group', job)
+    job.ahead = undefined
+  }
   for (const job of returned.sort((a, b) => (a.seen?.sequence ?? 0) - (b.seen?.sequence ?? 0)))
     job.place = queue.nextPlace()
   queue.placedBefore = queue.nextPlace()

@@ -7,7 +7,7 @@ import type { ModelFamilies } from './families.ts'
 import { type Job, type Meta, metaBytes, patched, wishOf } from './job.ts'
 import type { ModelQueue } from './queue.ts'
 import { isMessage, isStep, restarts } from './records.ts'
-import { awaitingOf, block, followUpdate, signalsOf } from './signals.ts'
+import { awaitingOf, block, blockShelved, followUpdate, signalsOf } from './signals.ts'
 import { changeFates, savesStep, see } from './unread.ts'
 import { moveWait, wakeMsOf } from './waits.ts'
 
@@ -53,13 +53,13 @@ export function update(queue: ModelQueue, families: ModelFamilies, given: Update
   if (blocks && (job.state === 'queued' || job.state === 'blocked')) {
     queue.findings.reached('signal blocked a job')
     block(job)
-  }
+  } else if (blocks && job.shelvedAs !== undefined) blockShelved(job)
   Object.assign(job, { meta, json: json ?? job.json, priority: priority ?? job.priority }, wishOf(change, job.group))
   const endsHold = job.hold !== undefined && job.state === 'queued' && job.isDelayed
   // With new data, the job begins again: without its children, and without the rest of its waits.
   if (restarts(change)) {
     families.disown(job)
-    changeFates(job, { handed: 'received', withheld: 'kept' })
+    changeFates(job, { handed: job.state === 'running' ? 'received' : 'kept' })
     // Earlier versions forget with the records that a message was received.
     if (queue.around.version < since.unreadMessages)
       job.fates = Object.fromEntries(Object.keys(job.fates ?? {}).map((name) => [name, 'kept']))
@@ -97,10 +97,10 @@ function withMovedWait({ around, findings }: ModelQueue, job: Job, change: Updat
   return { ...change, delayMs: undefined, atMs: wakeMs }
 }
 
-export function metaAfter({ meta: before, fates = {} }: Job, change: UpdateJob, version: number): Meta {
+export function metaAfter({ meta: before, fates = {}, state }: Job, change: UpdateJob, version: number): Meta {
   const meta = { ...before }
   for (const name in restarts(change) && version >= since.unreadMessages ? fates : {})
-    if (fates[name] === 'received' || fates[name] === 'handed')
+    if (fates[name] === 'received' || (fates[name] === 'handed' && state === 'running'))
       meta[`sent!${name}`] = String(meta[`sent!${name}`]).replace(/(?<=\d),"value"/, ',"wasRead":true,"value"')
   const kept = Object.entries(meta).filter(([name]) => !restarts(change) || !isStep(name))
   return patched(Object.fromEntries(kept), change.meta)

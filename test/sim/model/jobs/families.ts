@@ -167,8 +167,9 @@ export class ModelFamilies {
   }
 
   noteFailure(job: Job): void {
-    if (this.#queue(job.queue).around.version >= since.shelvedChildren && (job.hasFailureJob || job.isPinned))
-      this.shelve(job)
+    const { around, settings } = this.#queue(job.queue)
+    const { onFailure = settings.onFailure } = job.settings ?? {}
+    if (around.version >= since.shelvedChildren && (onFailure !== null || job.isPinned)) this.shelve(job)
   }
 
   shelve(parent: Job): void {
@@ -198,6 +199,14 @@ export class ModelFamilies {
   #shelveAndContinue(family: Family): void {
     const { shelves, continues, children, parent } = family
     family.shelves = family.continues = false
+    const inGroups = (continues ? [...children.values()] : []).filter(
+      ({ shelvedAs, group, away, place }) =>
+        shelvedAs === 'queued' && group !== null && away === null && place !== undecided,
+    )
+    for (const job of inGroups)
+      job.ahead = inGroups.flatMap(({ id, queue, group, place }) =>
+        queue === job.queue && group === job.group && place < job.place ? id : [],
+      )
     for (const child of children.values()) {
       const queue = this.#queue(child.queue)
       if (shelves && isOpen(child) && parent.shelvedAs !== undefined) this.#findings.reached('grandchild shelved')

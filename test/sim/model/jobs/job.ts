@@ -45,8 +45,8 @@ export interface Wait extends Pick<AskedWait, 'kind' | 'name' | 'messages'> {
   readonly untilMs: number | null
 }
 
-/** `handed`: its wait has ended, and no run has shown yet that it has seen it. `withheld`: a run was held since. */
-export type Fate = 'kept' | 'handed' | 'withheld' | 'received' | 'reported'
+/** `handed`: its wait has ended, and no run has shown yet that it has seen it. */
+export type Fate = 'kept' | 'handed' | 'received' | 'reported'
 
 /** How a job continues after its last signal. */
 export interface Awaiting {
@@ -116,6 +116,8 @@ export interface Job extends Extras {
   hold?: AskedHold | undefined
   /** Set while the failure of a job above it keeps it cancelled: the state in which it continues. */
   shelvedAs?: 'queued' | 'blocked' | undefined
+  /** In the entry that continues it: its siblings that were ahead of it in its group. */
+  ahead?: readonly string[] | undefined
   /** One of its failures has added a job. */
   hasFailureJob?: true
   /** Its parent may still read it. */

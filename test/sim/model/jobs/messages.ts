@@ -36,6 +36,7 @@ export function send(queue: ModelQueue, message: SendMessage): object {
   receive(job, waits, name, around.now.timestampMs)
   const wakeMs = wakeMsOf(job)
   if (wakeMs !== null && job.awaiting !== null) job.awaiting = awaitingOf({ atMs: wakeMs })
+  else if (wakeMs !== null && job.shelvedAs !== undefined) job.dueSinceMs = Math.min(job.dueSinceMs, wakeMs)
   else if (wakeMs !== null) queue.reschedule(job, around.now.timestampMs)
   return { id, status }
 }
@@ -43,7 +44,8 @@ export function send(queue: ModelQueue, message: SendMessage): object {
 function statusOf({ around, findings }: ModelQueue, job: Job, name: string): 'accepted' | 'duplicate' | 'late' {
   const { state, meta } = job
   if (`sent!${name}` in meta) return 'duplicate'
-  if (state === 'done' || state === 'cancelled' || `wait!${name}` in meta) return 'late'
+  if (state === 'done' || (state === 'cancelled' && job.shelvedAs === undefined) || `wait!${name}` in meta)
+    return 'late'
   if ((waitFor(job, name)?.untilMs ?? Number.POSITIVE_INFINITY) > around.now.timestampMs) return 'accepted'
   findings.reached('message late before a worker has run')
   return 'late'

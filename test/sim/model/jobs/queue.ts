@@ -13,7 +13,7 @@ import { ModelKeptIds } from './kept-ids.ts'
 import { withoutFailures } from './records.ts'
 import { awaitingOf, followUpdate, signalsOf } from './signals.ts'
 import { ModelTakes } from './takes.ts'
-import { changeFates, savesStep, see } from './unread.ts'
+import { savesStep, see } from './unread.ts'
 import { asPlainFinish, waitsAfter } from './waits.ts'
 
 /** What a queue needs to know of the rest of the model. */
@@ -469,9 +469,8 @@ export class ModelQueue {
     else if (hold === undefined) job.history = [...job.history, trace].slice(-10)
     else job.history = afterHold(job, trace)
     if (hold !== undefined) this.hasHeld = true
-    const isBrokenOff = outcome === 'lost' || outcome === 'released' || outcome === 'cancelled'
+    const isBrokenOff = ['lost', 'released', 'timed-out', 'cancelled'].includes(outcome)
     if (savesStep(finish.meta) || (hold === undefined && !isBrokenOff)) see(job)
-    else if (hold !== undefined) changeFates(job, { handed: 'withheld' })
     job.hold = hold
     job.run = null
     Object.assign(job, { sinceMs: clusterTimeMs, endedMs: timestampMs }, isLast || outcome === 'done' ? noPlace : wish)

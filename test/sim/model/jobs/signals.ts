@@ -21,6 +21,14 @@ export function block(job: Job): void {
   job.state = 'blocked'
 }
 
+export function blockShelved(job: Job): void {
+  // The store has chosen the end of a pause.
+  const chosen = job.seen?.details.parent?.shelved
+  const atMs = job.nextOutcome === null && typeof chosen === 'number' ? chosen : job.dueSinceMs
+  job.awaiting ??= job.shelvedAs === 'blocked' ? { delayMs: 0, atMs: 0, forChildren: true } : awaitingOf({ atMs })
+  job.shelvedAs = 'blocked'
+}
+
 /** For a job that signals block, after the update has changed its meta. */
 export function followUpdate(queue: ModelQueue, job: Job, change: UpdateJob): void {
   const { findings, around } = queue

@@ -18,7 +18,7 @@ export function receivableOf({ fates = {} }: Job): readonly string[] {
 
 export function isUnread({ state, fates, shelvedAs }: Job, name: string): boolean {
   const isClosed = state === 'done' || (state === 'cancelled' && shelvedAs === undefined)
-  return fates?.[name] === 'reported' || (isClosed && (fates?.[name] === 'kept' || fates?.[name] === 'withheld'))
+  return fates?.[name] === 'reported' || (isClosed && (fates?.[name] === 'kept' || fates?.[name] === 'handed'))
 }
 
 export function changeFates(job: Job, changes: Partial<Record<Fate, Fate>>): void {
@@ -27,7 +27,7 @@ export function changeFates(job: Job, changes: Partial<Record<Fate, Fate>>): voi
 
 /** A handler has come past the waits that have ended. */
 export function see(job: Job): void {
-  changeFates(job, { handed: 'received', withheld: 'received' })
+  changeFates(job, { handed: 'received' })
 }
 
 export function savesStep(patch: MetaPatch = []): boolean {
@@ -41,7 +41,7 @@ export function reportUnread(model: Model, job: Job, stored: StoredQueue | undef
   if (target === null || from.isDeleted) return
   const queue = model.queue(unreadQueue)
   for (const [message, fate] of Object.entries(job.fates ?? {})) {
-    if (fate !== 'kept' && fate !== 'withheld') continue
+    if (fate !== 'kept' && fate !== 'handed') continue
     const { sentMs, value } = JSON.parse(job.meta[`sent!${message}`] as string)
     const sentAt = new Date(sentMs).toISOString()
     const json = JSON.stringify({ queue: job.queue, id: job.id, name: job.name ?? null, message, sentAt, value })
@@ -49,7 +49,7 @@ export function reportUnread(model: Model, job: Job, stored: StoredQueue | undef
     from.demand(found !== undefined, onceRule, job)
     if (found === undefined) return
     model.findings.reached('unread message added a job')
-    if (fate === 'withheld') model.findings.reached('message of a held job reported')
+    if (fate === 'handed') model.findings.reached('message reported after its wait')
     job.fates = { ...job.fates, [message]: 'reported' }
     job.meta = { ...job.meta, [`sent!${message}`]: JSON.stringify({ sentMs, movedToOnUnread: true }) }
     add(queue, model.families, { queue: unreadQueue, name: target.name, json }, found.id)

@@ -20,11 +20,7 @@ interface Tracked extends Saga {
   retriesAfterRefund: number
   readonly accepted: Set<string>
   readonly reported: Set<string>
-  /** An attempt may have ended between the end of a wait and its delivery. The store counts that message as read. */
-  mayMissMessage: boolean
 }
-
-const interrupted = ['lost', 'released', 'timed-out']
 
 export class Sagas implements Workload {
   readonly #setting: Setting
@@ -74,8 +70,7 @@ export class Sagas implements Workload {
       if (saga.hasOutdatedEffect) world.excuse('outdated attempt')
       if (phase === 'open') return `${id} (${shape}) has not ended`
       const lost = [...accepted].find((name) => !received.has(name) && !reported.has(name))
-      if (lost === undefined || (saga.mayMissMessage && world.excuse('interrupted receiver'))) continue
-      return `the message ${lost} of ${id} is neither received nor reported`
+      if (lost !== undefined) return `the message ${lost} of ${id} is neither received nor reported`
     }
     return null
   }
@@ -91,7 +86,6 @@ export class Sagas implements Workload {
       retriesAfterRefund: 0,
       accepted: new Set(),
       reported: new Set(),
-      mayMissMessage: false,
     }
     const { id } = saga
     this.#sagas.set(id, saga)
@@ -142,21 +136,15 @@ export class Sagas implements Workload {
     else if (job.state === 'failed') {
       // No field names a refund in a `catch`, so that retry must be harmless.
       const isRefunded = saga.compensatedBy !== Number.POSITIVE_INFINITY
-      if (job.hasFailureJob || (isRefunded && saga.retriesAfterRefund++ > 0))
-        await this.#end(operator, saga, job, remove)
+      if (job.hasFailureJob || (isRefunded && saga.retriesAfterRefund++ > 0)) await change(operator, [job], remove)
       else await retry(operator, saga, job)
     } else if (isFaulty && random.chance(0.3)) {
       saga.faultyRelease = 'corrected'
       await change(operator, [job], { ...named, updateJob: id, delay: 0 })
     } else if (isFaulty || (!this.#setting.site.isHealed && random.chance(0.02))) {
       const refund = { addJob: 'compensations', data: { id } }
-      await this.#end(operator, saga, job, random.pick([remove, { ...named, cancelJob: id }]), refund)
+      await change(operator, [job], random.pick([remove, { ...named, cancelJob: id }]), refund)
     }
-  }
-
-  async #end(operator: Program, saga: Tracked, job: JobInfo, ...changes: TransactionChange[]): Promise<void> {
-    saga.mayMissMessage ||= job.state === 'running' || job.history.some(({ outcome }) => interrupted.includes(outcome))
-    await change(operator, [job], ...changes)
   }
 
   /** The model of the store allows no worker for this queue. */
