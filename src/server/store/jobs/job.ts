@@ -204,7 +204,7 @@ export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
 
 const noChanges: Partial<Job> = {}
 
-/** Undefined when it is done, or cancelled for good. The queue may still have the data of a done job: see kept-data.ts. */
+/** Undefined when it is done, or cancelled for good. The queue may keep the data of a done job: see kept-data.ts. */
 export function dataOf(job: Job): string | undefined {
   return isOpenOrShelved(job) || job.state === 'failed' ? job.json : undefined
 }
