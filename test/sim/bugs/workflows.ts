@@ -23,7 +23,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('waits: steps deleted in spite of keepSteps', 'server/store/commands/transaction.ts', ' && !keepsSteps', ''),
   ]),
   ...inStoreTest('waits', 'a retry runs the failed step again', [
-    bug('waits: retry keeps the failed step', meta, 'prefixes.failure + failedStep, ', ''),
+    bug('waits: retry keeps the failed step', meta, 'prefixes.failure + step, ', ''),
   ]),
 
   ...inStoreTest('waits', 'survives new data, and ends its wait at once', [
@@ -95,7 +95,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
     bug('shelving: child starts before the pass', 'server/store/jobs/queue.ts', "if (doom === 'shelve') return", ''),
   ]),
   ...inStoreTest('shelving', 'a failed child takes its descendants with it', [
-    bug('shelving: children of a failed child run on', shelving, ' || parent?.isPinned === true', ''),
+    bug('shelving: children of a failed child run on', shelving, ' || job.details.parent?.isPinned === true', ''),
     bug('shelving: grandchildren run on', shelving, 'isShelved(job) || ', ''),
   ]),
   ...inStoreTest('shelving', 'a retry continues each child where it was', [
