@@ -108,6 +108,7 @@ export type MessageStatus = (typeof messageStatuses)[number]
  * receive the message. A failed job keeps its messages for a retry. Deleting a failed or open job makes them unread,
  * but deleting its whole queue does not. A message that has ended a wait stays unread until the job saves a step, or
  * its handler returns, throws or waits again. So it may be reported although a cancelled handler had just got it.
+ * Without a `version`, it counts as received if the job is cancelled during its first run after the wait.
  *
  * An `onUnread` that leads back to its own queue is refused, also if it does so through `onFailure`.
  */

@@ -202,11 +202,12 @@ export async function cancel(client: Client, name: string, id: string | undefine
   }
   const keptIds = state === 'done' && !hasMoreThanState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
   const answer = await queue.removeAll(filter)
+  const left = skippedOf(answer, state === 'cancelled' ? keptForRetry : undefined)
   const jobs = counted(answer.count, `${state} job`)
   // The count includes the ids that have outlasted their jobs.
   const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
   const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
-  return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}${skippedOf(answer)}` }
+  return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}${left}` }
 }
 
 /** The events of one job end with the job. */
@@ -245,6 +246,8 @@ function requireOneChoice(id: string | undefined, options: AllOptions, flag: str
 function hasMoreThanState(filter: JobFilter): boolean {
   return Object.keys(givenFilter(filter)).some((name) => name !== 'state')
 }
+
+const keptForRetry = 'changed meanwhile, or a child that the retry of its failed parent would continue'
 
 function skippedOf({ skipped }: JobCount, cause = 'changed meanwhile'): string {
   return skipped === undefined ? '' : `. Left alone: ${counted(skipped, 'job')} (${cause})`

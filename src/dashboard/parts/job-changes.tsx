@@ -230,7 +230,9 @@ export async function changeMatching(change: JobAction, queue: string, filter: Q
         change,
         answer.count,
         answer.skipped ?? 0,
-        'They have changed meanwhile, their unique key is in use, or their parent no longer waits for them.',
+        filter.state === 'cancelled'
+          ? 'They have changed meanwhile, or the retry of their failed parent would continue them.'
+          : 'They have changed meanwhile, their unique key is in use, or their parent no longer waits for them.',
       )
     },
   )

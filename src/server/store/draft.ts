@@ -30,7 +30,7 @@ import { metaWith, statusOf } from './jobs/messages.ts'
 import { patched } from './jobs/meta.ts'
 import { holdsId, numberAfter } from './jobs/queue.ts'
 import { unreadOf } from './jobs/unread.ts'
-import { seenByFinish, seenByPatch } from './jobs/unseen.ts'
+import { seenByCancel, seenByFinish, seenByPatch } from './jobs/unseen.ts'
 import { suspends, withWaits } from './jobs/waits.ts'
 import { growthOfSuccess, lastingBytesOfSuccess } from './reserve.ts'
 import { memoryOf } from './size.ts'
@@ -216,9 +216,9 @@ export class TransactionDraft {
   #close(drafted: Drafted, state: 'done' | 'cancelled', json: string): void {
     const { queues, now } = this.#tables
     const job = drafted.job as Job
-    const { meta } = job.details
+    const last = state === 'cancelled' ? seenByCancel(job) : job.details
     const moves = queues.get(drafted.queue)?.settings.onUnread
-    const details = moves ? { ...job.details, meta: withMoved(meta, unreadOf(job.details)) } : job.details
+    const details = moves ? { ...last, meta: withMoved(last.meta, unreadOf(last)) } : last
     drafted.job = jobWith(job, { state, json, details, runs: { ...job.runs, clusterTimeMs: now.clusterTimeMs } })
     drafted.isClosed = true
   }

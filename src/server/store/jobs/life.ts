@@ -18,6 +18,7 @@ import { placed } from './places.ts'
 import type { QueueNames } from './queue-names.ts'
 import { withShelved } from './shelving.ts'
 import { canRead, unreadOf } from './unread.ts'
+import { seenByCancel } from './unseen.ts'
 import { withEndedWaits } from './waits.ts'
 
 /** A phase says more than the state that users see. It is derived from the job, and never stored. */
@@ -325,7 +326,7 @@ export class Life {
 
   cancel(job: Job): Job {
     const runs = job.state === 'running' ? this.#queue.attempts.stop(job, 'cancelled') : this.#endedRuns(job)
-    const details = isShelved(job) ? withShelved(job, undefined) : job.details
+    const details = isShelved(job) ? withShelved(job, undefined) : seenByCancel(job)
     return this.#close('cancel', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null', details })
   }
 

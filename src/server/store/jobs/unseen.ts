@@ -3,9 +3,10 @@
 //
 // A run has seen the message once it saves a step, or ends in its own way. A run that is held, lost, released,
 // timed out or cancelled proves nothing. To report a message that such a run had got is better than to lose one.
+// `seenByCancel` has the one exception.
 
 import type { FinishJob, MetaPatch } from '../commands/job-changes.ts'
-import type { Details } from './job.ts'
+import type { Details, Job } from './job.ts'
 import { savesStep } from './meta.ts'
 import { suspends } from './waits.ts'
 
@@ -23,4 +24,11 @@ export function seenByFinish(given: Details, finish: FinishJob): Details {
   if (details.unseen === undefined || outcome === 'lost' || outcome === 'released') return details
   const holds = outcome === 'snoozed' && held !== undefined && !suspends(finish)
   return holds ? details : asSeen(details)
+}
+
+/** A worker without a version holds no job, so its handler gets the message in the first run after the wait. */
+export function seenByCancel({ state, runs, details }: Job): Details {
+  if (state !== 'running' || details.meta?.pinnedVersion !== undefined || runs.held !== undefined) return details
+  const before = runs.history.at(-1)?.outcome
+  return before === 'snoozed' || before === 'blocked' ? asSeen(details) : details
 }

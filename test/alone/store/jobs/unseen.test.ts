@@ -33,6 +33,7 @@ function reported(kit: DrivenStore): readonly string[] {
 }
 
 const events = {
+  pinned: (kit) => kit.transact([{ op: 'update-job', ...w, meta: [['path!', '{"version":1}']] }]),
   held: (kit) => kit.finish('w', 'snoozed', { retryInMs: 30_000, held: { reason: 'another path' } }),
   running: (kit) => kit.pass(30_000),
   lost: (kit) => kit.finish('w', 'lost'),
@@ -49,7 +50,8 @@ const events = {
 } satisfies Record<string, (kit: DrivenStore) => unknown>
 
 const unread = [
-  'progress',
+  'pinned',
+  'pinned progress',
   'lost',
   'released',
   'timed-out',
@@ -63,6 +65,7 @@ const unread = [
   'held restarted',
 ]
 const read = [
+  'progress',
   'step',
   'snoozed',
   'restarts-itself done',

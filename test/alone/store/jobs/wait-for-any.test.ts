@@ -116,14 +116,9 @@ for (const [end, act] of Object.entries({
     send(kit, 'paid')
     act(kit)
     const sentAt = new Date(kit.timestampMs).toISOString()
-    // A run that is broken off may not have got the winner.
-    const unread = end === 'cancelled' || end === 'deleted while it runs' ? ['cancel', 'paid'] : ['paid']
-    assert.deepEqual(
-      refunds(kit),
-      unread.map((message) => ({ ...w, name: null, message, sentAt, value: 990 })),
-    )
+    assert.deepEqual(refunds(kit), [{ ...w, name: null, message: 'paid', sentAt, value: 990 }])
     kit.pass(48 * hourMs)
-    assert.equal(refunds(kit).length, unread.length)
+    assert.equal(refunds(kit).length, 1)
   })
 }
 
