@@ -81,10 +81,8 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 		}
 	}
 	if len(failure.Failed) > 0 {
-		// As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
-		if own.attempt.worker.version > 0 {
-			own.noteUndoable(name)
-		}
+		// With a version, no retry undoes a failure that a later call relies on. So the later calls are sure.
+		own.noteUndoable(name)
 		return results, failure
 	}
 	return results, nil
@@ -103,17 +101,17 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		return c.mistaken(c.noteUnsaved(step, invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice)))
 	}
 	earlier, waiting := a.recordOf(childListPrefix, step), wait{Kind: WaitChildren, Name: step}
-	// A raised version ends the hold for another list: an older job keeps the children that it has.
-	keepsChildren, count := earlier != nil && a.version < a.worker.version, len(jobs)
-	otherCount := func() error { return otherList(fmt.Sprint(earlier.Count, ", and this one has ", list.Count)) }
+	count, difference := len(jobs), ""
 	switch {
 	case earlier == nil:
-	case keepsChildren:
-		count = earlier.Count
 	case earlier.Count != list.Count:
-		return nil, otherCount()
+		count, difference = earlier.Count, fmt.Sprint(earlier.Count, ", and this one has ", list.Count)
 	case !isSameList(earlier.List, list.List, jobs):
-		return nil, otherList("another list, or another order")
+		difference = "another list, or another order"
+	}
+	// A raised version ends the hold for another list: an older job keeps the children that it has.
+	if difference != "" && a.version >= a.worker.version {
+		return nil, otherList(difference)
 	}
 	c.made("children", step)
 	if earlier != nil && a.isOpen(waiting) {
@@ -129,11 +127,11 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if err != nil {
 		return nil, err
 	}
-	if count != len(jobs) {
-		// A list of another length does not say which children are missing.
+	if difference != "" {
+		// Another list does not say which children are missing.
 		if len(found) < count {
 			advice = "Some children are missing, so keep the old list for the job's version"
-			return nil, otherCount()
+			return nil, otherList(difference)
 		}
 		jobs = nil
 	}

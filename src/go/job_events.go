@@ -23,6 +23,8 @@ type JobEvent[Result any] struct {
 	Error    string          `json:"error"`
 	Progress json.RawMessage `json:"progress,omitempty"`
 	Result   Result          `json:"result"`
+	// Held is set while the job's last attempt has ended with a hold.
+	Held *Hold `json:"held,omitempty"`
 	// TooLarge says that the progress or the result was left out. Get has it.
 	TooLarge bool `json:"tooLarge,omitempty"`
 	// WrongType says that the result was left out, because it does not fit the type of the queue.

@@ -23,6 +23,8 @@ type JobFilter struct {
 	WaitsForMessage *bool
 	// HasFailureJob chooses the failed jobs for which OnFailure has added a job, or all others.
 	HasFailureJob *bool
+	// Held chooses the held jobs, also while they try again, or all others.
+	Held *bool
 }
 
 // JobListing chooses and sorts jobs.
@@ -65,6 +67,9 @@ func (f JobFilter) requestOf(method, path, queue string) *request {
 	}
 	if f.HasFailureJob != nil {
 		r.with("hasFailureJob", strconv.FormatBool(*f.HasFailureJob))
+	}
+	if f.Held != nil {
+		r.with("held", strconv.FormatBool(*f.Held))
 	}
 	return r
 }

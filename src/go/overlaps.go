@@ -19,7 +19,8 @@ func (c *stepCall) overlaps() bool {
 func (a *attempt) warnOfOverlap() {
 	if _, isKnown := overlappedQueues.LoadOrStore(a.key.Queue, true); !isKnown {
 		const message = "The handler runs steps or waits in parallel without Together. " +
-			"One may continue after the handler has dealt with the failure of another: run them as branches of Together"
+			"One may continue after the handler has dealt with the failure of another: run them as branches of Together. " +
+			"If that can change the path of an open job, raise the worker's `Version`"
 		a.report(newError(ErrCallsOverlap, message))
 	}
 }

@@ -75,6 +75,8 @@ type JobInfo[Data, Result any] struct {
 	Expired bool `json:"expired,omitempty"`
 	// HasFailureJob says that the job has failed, and OnFailure has added a job for it.
 	HasFailureJob bool `json:"hasFailureJob,omitempty"`
+	// IsFailureUsed says that the job is a failed child whose parent has ended, or has used its failure.
+	IsFailureUsed bool `json:"isFailureUsed,omitempty"`
 	// Error says why the last failed attempt has failed.
 	Error string `json:"error"`
 	// FailedStep is the step of that error.

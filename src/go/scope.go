@@ -84,6 +84,8 @@ type steps struct {
 	// undoable has the entries of the saved failures that no later call relies on. Its key is the step whose work got
 	// them, or empty for the handler.
 	undoable map[string][]string
+	// futile has the failed steps that a retry must not run again, because another branch would fail nonetheless.
+	futile []string
 	// unsavable refuses later calls. The work of a step has happened, and they must not undo it as if it had failed.
 	unsavable error
 	// interruption is an error that is not saved, and has ended a branch of Together. It fails the attempt.

@@ -120,7 +120,7 @@ func (s *scope) noteUndoable(step string) {
 	s.addUndoable(failurePrefix + step)
 }
 
-// addUndoable needs the mutex, as do the three methods below.
+// addUndoable needs the mutex, as do the four methods below.
 func (s *scope) addUndoable(entry string) {
 	all := s.attempt.steps.undoable
 	if len(all[s.step]) < maxUndone && !contains(all[s.step], entry) {
@@ -134,6 +134,11 @@ func (s *scope) addUndoable(entry string) {
 // relyOnFailures is for when the scope begins a step or a wait.
 func (s *scope) relyOnFailures() {
 	s.claims++
+	s.keepFailures()
+}
+
+// keepFailures keeps a retry from undoing the saved failures so far.
+func (s *scope) keepFailures() {
 	delete(s.attempt.steps.undoable, s.step)
 	for ; s != nil; s = s.outer {
 		s.undoable = nil
@@ -237,8 +242,15 @@ func (a *attempt) failureOf(err error) *outcome {
 		}
 	}
 	step := failure.failedStep
+	if contains(a.steps.futile, step) {
+		final, step, failure.failedStep = &StepError{Step: step}, "", ""
+	}
 	if step == "" && final != nil {
-		note := fmt.Sprintf("\nA retry does not run the step %q again, because later steps rely on its failure.", final.Step)
+		reason := "later steps rely on its failure"
+		if contains(a.steps.futile, final.Step) {
+			reason = "another branch has failed in a way that no retry undoes"
+		}
+		note := fmt.Sprintf("\nA retry does not run the step %q again, because %s.", final.Step, reason)
 		step, failure.error = final.Step, cut(failure.error, maxErrorBytes-len(note))+note
 	}
 	if step == "" {

@@ -45,9 +45,13 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 	mutex.Lock()
 	own.setActive(own.branchID(), true)
 	// A call with an outer context may rely on the failure in any branch.
-	if own.claimsAround() == claims {
-		own.keepUndoable(scopes)
+	if own.claimsAround() != claims {
+		for _, inner := range scopes {
+			inner.undoable = nil
+		}
 	}
+	own.keepUndoable(scopes)
+	own.undoAllOrNone(scopes, errs)
 	awaited, err := own.join(scopes, errs)
 	mutex.Unlock()
 	if awaited != "" && own.branch == nil {
@@ -56,6 +60,36 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 		}
 	}
 	return err
+}
+
+// undoAllOrNone keeps a retry from shipping an order that another branch has refunded. A branch's own error may follow
+// a refund too, so it counts as a failure that no retry undoes. It needs the mutex.
+func (c *stepCall) undoAllOrNone(branches []*scope, errs []error) {
+	a, isFutile := c.attempt, false
+	var causes []string
+	for at, inner := range branches {
+		err := errs[at]
+		if allowsWait(err) || inner.waiting != nil || inner.mayNotRepeat(err) || is(err, *c.interruption()) {
+			continue
+		}
+		final := a.finalFailureIn(err)
+		if children, _ := as[*ChildrenError](err); final == nil && children != nil && children.ownStep != "" && !contains(a.steps.futile, children.ownStep) {
+			causes = append(causes, children.ownStep)
+		} else if final != nil && (contains(inner.undoable, failurePrefix+final.Step) || contains(a.steps.undoable[c.step], failurePrefix+final.Step)) {
+			causes = append(causes, final.Step)
+		} else {
+			isFutile = true
+		}
+	}
+	if isFutile {
+		a.steps.futile = append(a.steps.futile, causes...)
+		c.keepFailures()
+	}
+}
+
+// mayNotRepeat is for the error that has ended this branch. It needs the mutex.
+func (s *scope) mayNotRepeat(err error) bool {
+	return s.unsavedStep != "" || s.attempt.unsavedStepOf(err) != "" || isMistake(err)
 }
 
 // join returns the outcome of Together, and the name of a wait if that is the outcome. It needs the mutex.
@@ -106,8 +140,7 @@ func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope
 	if allowsWait(err) || inner.waiting != nil || *interruption != nil {
 		return
 	}
-	isUnsaved := inner.unsavedStep != "" || a.unsavedStepOf(err) != "" || isMistake(err)
-	if !isUnsaved || a.hasPassed(inner, branches) {
+	if !inner.mayNotRepeat(err) || a.hasPassed(inner, branches) {
 		return
 	}
 	if *interruption = err; c.work == nil {

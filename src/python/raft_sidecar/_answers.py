@@ -61,6 +61,7 @@ class JobInfo(Answer):
     timeline: list[Answer] | None
     expired: bool | None
     has_failure_job: bool | None
+    is_failure_used: bool | None
     history: list[Answer]
     progress: Any
     meta: dict[str, Any] | None

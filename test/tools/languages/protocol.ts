@@ -32,7 +32,7 @@
 //   configure     queue settings                 settings: [attempts minBackoff maxBackoff maxRun concurrency paused]
 //                                                [expires onFailure onUnread]
 //   info          queue                          → {waiting delayed}
-//   events        queue                          streams {type}
+//   events        queue                          streams {type data}
 //   work          queue [slots grace names]      Returns when the worker has stopped. With `names`, it has one handler
 //                 [version]                      for each. Scope: {id name data attempt version handler}, where
 //                                                `handler` is the name under which the handler was registered.
@@ -59,7 +59,7 @@
 //
 //   options    [id name delay at group priority unique replace maxDelay meta]
 //              [attempts minBackoff maxBackoff maxRun keep expires onFailure]
-//   filter     [state name group search]
+//   filter     [state name group search hasFailureJob held]
 //   JOB        {id name state data result error attempts progress}
 //   condition  {key modifiedIndex}, {lock fencingToken} or {job queue state}
 //   change     {set value [ttl]}, {delete}, {addJob data [id delay]}, {cancelJob queue}

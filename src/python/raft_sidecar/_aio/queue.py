@@ -44,13 +44,14 @@ _FILTERS = {
     "search": "search",
     "waits_for_message": "waitsForMessage",
     "has_failure_job": "hasFailureJob",
+    "held": "held",
 }
 _UNCHANGED: Any = object()
 
 
 class AsyncQueue(Generic[Data, Result]):
-    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `since` and
-    `before`.
+    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `held`,
+    `since` and `before`.
     """
 
     def __init__(self, cores: Cores, name: str, data_type: object, result_type: object) -> None:
@@ -398,7 +399,7 @@ def _id_of(id: Name) -> str:
 
 def _query_of(call: str, filters: Fields) -> dict[str, Any]:
     refuse_unknown(call, filters, _FILTERS)
-    for name in ("waits_for_message", "has_failure_job"):
+    for name in ("waits_for_message", "has_failure_job", "held"):
         if isinstance(flag := filters.get(name), bool):
             filters = {**filters, name: dumps(flag)}
     return api_fields({_FILTERS[name]: value for name, value in filters.items()})

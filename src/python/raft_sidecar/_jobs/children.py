@@ -20,6 +20,8 @@ from .records import CHILD_LIST, Record, now_ms
 from .writes import Owner, Writes
 
 MAX_CHILDREN = 100_000
+ADVICE_FOR_MISSING = "Some children are missing, so keep the old list for the job's version"
+_ADVICE = "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `version`"
 _PARTS_AT_ONCE = 7
 """About as many children as one entry of the log takes."""
 
@@ -48,7 +50,7 @@ def list_of(adds: list[dict[str, Any]]) -> dict[str, Any]:
     return {"count": len(adds), "list": f"py:{digest[:32]}"}
 
 
-def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any]) -> None:
+def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any], advice: str = _ADVICE) -> None:
     """Each language has its own hash, because each writes JSON in its own way."""
     if earlier.get("count") != own["count"]:
         difference = f"an earlier attempt had {earlier.get('count')}, and this one has {own['count']}"
@@ -56,17 +58,7 @@ def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any]) -
         difference = "an earlier attempt had another list, or another order"
     else:
         return
-    advice = "Make the list from the job's data or from a step"
-    advice += ". If a release has changed it, raise the worker's `version`"
     raise ValueError(f'Cannot wait for the children "{step}": {difference}. {advice}')
-
-
-def refuse_other_count(step: str, earlier: int, own: int) -> None:
-    """A list of another length does not say which children an older job lacks."""
-    if own != earlier:
-        difference = f"an earlier attempt had {earlier}, and this one has {own}"
-        advice = "Some children are missing, so keep the old list for the job's version"
-        raise ValueError(f'Cannot wait for the children "{step}": {difference}. {advice}')
 
 
 async def read(attempt: Owner, step: str, count: int) -> list[dict[str, Any]]:

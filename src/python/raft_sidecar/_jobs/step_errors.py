@@ -75,6 +75,8 @@ class StepErrors:
         self.handler = Scope()
         self._report, self._warned = report, warned
         self._origins: dict[int, _Origin] = {}
+        self._futile: set[str | None] = set()
+        """Failed steps that a retry must not run again, because another branch would fail nonetheless."""
         self.kinds: set[Kind] = set()
         """The kinds of errors that the handler has met."""
 
@@ -115,6 +117,16 @@ class StepErrors:
             relying.undoable, relying = [], relying.outer
         self.warn_of_unsaved(scope)
 
+    def undo_all_or_none(self, errors: list[BaseException], scope: Scope) -> None:
+        """Keeps a retry from shipping an order that another branch has refunded. The errors have ended the branches.
+
+        A branch's own error may follow a refund too, so it counts as a failure that no retry undoes.
+        """
+        causes = [self._undoable_origins_of(error, scope) for error in errors]
+        if not all(causes):
+            self._futile.update(origin.step for origins in causes for origin in origins)
+            scope.undoable = []
+
     def warn_of_unsaved(self, scope: Scope) -> None:
         step, scope.unsaved = scope.unsaved, None
         # Every job would repeat the warning, and the steps of a loop differ only in their numbers.
@@ -133,20 +145,27 @@ class StepErrors:
         if any(origin.kind not in ("unsaved", "inner") for origin in origins):
             fields["retryIn"] = "never"
         step = origins[0].step if origins else None
-        if repeatable := [one for one in origins if one.kind == "children" or one.step in self.handler.undoable]:
+        if repeatable := self._undoable_origins_of(error, self.handler):
             step = fields["failedStep"] = repeatable[0].step
             # The neighbours in a `gather` often fail for the same reason. Each would otherwise need its own retry.
             if undone := [entry for entry in self.handler.undoable_entries() if entry != f"{FAILURE}{step}"]:
                 fields["deleteMeta"] = undone
-        elif finals := [origin for origin in origins if origin.kind == "final"]:
+        elif finals := [origin for origin in origins if origin.kind in ("final", "children")]:
             step = finals[0].step
-            note = f'\nA retry does not run the step "{step}" again, because later steps rely on its failure.'
+            reason = "later steps rely on its failure"
+            if step in self._futile:
+                reason = "another branch has failed in a way that no retry undoes"
+            note = f'\nA retry does not run the step "{step}" again, because {reason}.'
             fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
         if step is None:
             return Outcome("failed", fields)
         # The retry of such a cluster does not delete the saved failure.
         older = {**fields, "deleteMeta": self.handler.undoable_entries()} if repeatable else fields
         return Outcome("failed", {**fields, "step": step}, for_older_cluster=Outcome("failed", older))
+
+    def _undoable_origins_of(self, error: BaseException, scope: Scope) -> list[_Origin]:
+        origins = [origin for origin in self._origins_of(error) if origin.step not in self._futile]
+        return [origin for origin in origins if origin.kind == "children" or origin.step in scope.undoable]
 
     def _origins_of(self, error: BaseException) -> list[_Origin]:
         return [self._origins[id(cause)] for cause in causes_of(error, False) if id(cause) in self._origins]

@@ -351,7 +351,9 @@ class Steps:
         advice = (
             "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. "
             "If some have taken the new path meanwhile, recognise them with `saved`. "
-            "If the steps are the same, move the code whose result differs between runs into a step, or cancel the job"
+            "If the steps are the same, move the code whose result differs between runs into a step, "
+            "or cancel the job. "
+            "Cancelling undoes no finished step, and unread messages then go to `on_unread` if that is set"
         )
         self.ending.hold(reason, stop.step or self._missing.first, advice)
 
@@ -381,8 +383,9 @@ class Steps:
                 ended = await self._delivery.deliver(number_of(saved), reading)
             else:
                 if len(found := await reading) < count:
+                    # Another list does not say which children an older job lacks.
                     async with self._checking(name, "unsaved"):
-                        children.refuse_other_count(name, count, len(adds))
+                        children.refuse_other_list(name, earlier or own, own, children.ADVICE_FOR_MISSING)
                     await self._admit(name)
                 if (mark := self.branches.confirmed(mark)) is not None and self._attempt.worker_version is not None:
                     own[mark] = True
@@ -395,8 +398,8 @@ class Steps:
             return children.results_of(name, ended)
         except ChildrenError as error:
             # As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
-            if is_final := self._attempt.worker_version is not None:
-                scope.undoable.append(name)
+            is_final = self._attempt.worker_version is not None
+            scope.undoable.append(name)
             self.errors.note(error, "final" if is_final else "children", name)
             raise
 

@@ -90,9 +90,9 @@ class Together:
     def results_of(self, branches: Sequence[Branch]) -> list[Any]:
         for branch in branches:
             branch.scope.pass_on_undoable()
-        for branch in branches:
-            if branch.error is not None:
-                raise branch.error
+        if errors := [branch.error for branch in branches if branch.error is not None]:
+            self._errors.undo_all_or_none(errors, branches[0].scope.outer or self.scope)
+            raise errors[0]
         return [branch.result for branch in branches]
 
     def _may_not_repeat(self, branch: Branch, error: BaseException) -> bool:
@@ -151,6 +151,7 @@ class Together:
             problem = "The handler has begun a step or wait while another is open"
             risk = "If one fails, the other continues, even after an `except` has undone the work"
             advice = "run parallel calls with `job.together`"
+            advice += ". If that can change the path of an open job, raise the worker's `version`"
             self._attempt.report(SidecarError(f"{problem}. {risk}: {advice}", "calls-overlap"))
 
 

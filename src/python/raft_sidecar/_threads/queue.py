@@ -74,8 +74,8 @@ class Worker:
 
 
 class Queue(Generic[Data, Result]):
-    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `since` and
-    `before`.
+    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `held`,
+    `since` and `before`.
     """
 
     def __init__(self, inner: AsyncQueue[Data, Result]) -> None:

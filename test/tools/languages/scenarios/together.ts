@@ -1,6 +1,7 @@
 // `together` ends only when every branch has ended, so no branch outlives a `catch` around it.
 
 import assert from 'node:assert/strict'
+import { until } from '../../../../scripts/harness/until.ts'
 import type { Call, Fields, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
 import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'
@@ -130,6 +131,56 @@ export const together: Scenarios = {
     }
   },
 
+  async 'a retry undoes no failure of together if another branch has compensated, also nested or with its own error'(
+    s,
+  ) {
+    const worker = s.work({ version: 1 })
+    for (const id of ['rethrown', 'own', 'nested']) {
+      const refunding: Steering = async (branch) => {
+        await failStep(branch, 'invoice')
+        await runStep(branch, 'refund', 1)
+        if (id === 'own') branch.end('fail', { message: 'refunded' })
+        else branch.end('rethrow')
+      }
+      const nested = passingOn((branch) =>
+        assert.rejects(inBranches(s, branch, inTurn(failing('mail'), refunding)), /no mail/),
+      )
+      await s.add(id)
+      const run = await worker.next()
+      await assert.rejects(inBranches(s, run, inTurn(failing('ship'), id === 'nested' ? nested : refunding)), /no ship/)
+      run.end('rethrow')
+      assert.match(String((await s.jobWhen(id, 'failed')).error), /"ship" again, because another branch has failed/)
+      await s.queue('retry', { id })
+      const second = await worker.next()
+      for (const name of ['ship', 'invoice', ...(id === 'nested' ? ['mail'] : [])])
+        assert.equal(await second.call('saved', { name }), true, `${id}: ${name}`)
+      second.end('return')
+    }
+  },
+
+  async 'a retry does not run failed children again if another branch has compensated, even without a version'(s) {
+    const { worker, attempt } = await s.running()
+    const queue = `${s.name}-children`
+    const parts = { name: 'parts', jobs: [{ queue, data: 1 }] }
+    await suspend(attempt, 'children', parts)
+    ;(await s.work({ queue }).next()).end('fail', { message: 'sold out', retryIn: 'never' })
+    const run = await worker.next()
+    const refunding: Steering = async (branch) => {
+      await failStep(branch, 'invoice')
+      await runStep(branch, 'refund', 1)
+      branch.end('rethrow')
+    }
+    await assert.rejects(inBranches(s, run, inTurn(calling('children', parts), refunding)), /sold out/)
+    run.end('rethrow')
+    assert.match(String((await s.jobWhen('a', 'failed')).error), /"parts" again, because another branch has failed/)
+    await s.queue('retry', { id: 'a' })
+    const last = await worker.next()
+    await assert.rejects(last.call('children', parts), { failed: [0] })
+    last.end('return')
+    await s.jobWhen('a', 'done')
+    assertHas(await s.queue('list', { queue, filter: {} }), [{ isFailureUsed: true }])
+  },
+
   async 'an error that is not saved ends together and the attempt, although the handler catches it'(s) {
     const { worker, attempt } = await s.running({ attempts: 2, minBackoff: 0 })
     // The running step keeps the wait of the other branch from ending the attempt.
@@ -171,6 +222,9 @@ export const together: Scenarios = {
   },
 
   async 'a step that is added to a branch holds the job, and the hold names it'(s) {
+    const driver = await s.start()
+    const events = driver.begin('events', { queue: s.name })
+    await events.item('synced')
     const { worker, attempt } = await s.running({}, { version: 1 })
     await assert.rejects(inBranches(s, attempt, inTurn(running('ship'), calling('sleep', nap))), suspended)
     attempt.end('rethrow')
@@ -180,6 +234,68 @@ export const together: Scenarios = {
     await assert.rejects(inBranches(s, second, [calling('step', { name: 'check' }), calling('sleep', nap)]), suspended)
     await suspend(second, 'step', { name: 'refund' })
     assertHas((await s.jobWhen('a', 'delayed')).held, { step: 'check' })
+    const advice = await driver.until('the report', () => driver.reports.find((text) => /is held/.test(text)))
+    assert.match(advice, /cancel the job\. Cancelling undoes no finished step, .* `on_?unread`/i)
+    const held = await driver.until('the event', () => events.items.map(({ data }) => Object(data).held).find(Boolean))
+    assertHas(held, { step: 'check' })
+    await s.add('b', { delay: hour })
+    assertHas(await s.queue('list', { filter: { held: true } }), [{ id: 'a' }])
+    assertHas(await s.queue('list', { filter: { held: false } }), [{ id: 'b' }])
+  },
+
+  async 'one retry runs the failed children of all branches again, with and without a version'(s) {
+    const queue = `${s.name}-children`
+    const children = s.work({ queue })
+    const branches = ['x', 'y'].map((name) => ({ name, jobs: [{ queue, data: name }] }))
+    const call = (run: Scope) => inBranches(s, run, branches.map((args) => calling('children', args)))
+    for (const [id, options] of Object.entries({ a: { version: 1 }, b: {} })) {
+      await s.add(id)
+      const worker = s.work(options)
+      const first = await worker.next()
+      await assert.rejects(call(first), suspended)
+      first.end('rethrow')
+      await s.jobWhen(id, 'blocked')
+      await s.queue('stop')
+      await s.hasSlots(0)
+      for (const _ of branches) (await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
+      await until('both failures', async () => (await s.queue<number>('count', { queue, filter: { state: 'failed' } })) === 2)
+      const second = await s.work(options).next()
+      await assert.rejects(call(second), /sold out/)
+      second.end('rethrow')
+      await s.jobWhen(id, 'failed')
+      await s.queue('stop')
+      await s.hasSlots(0)
+      await s.queue('retry', { id })
+      for (const _ of branches) (await children.next()).end('return')
+      await s.jobWhen(id, 'waiting')
+      await s.queue('remove', { id })
+    }
+  },
+
+  async 'an older job that lacks a child is held if the list has another order'(s) {
+    const queue = `${s.name}-children`
+    const pay = (...all: string[]) => ({ name: 'pay', jobs: all.map((data) => ({ queue, data })) })
+    const { worker, attempt } = await s.running({}, { version: 1 })
+    await suspend(attempt, 'children', pay('A', 'B'))
+    await s.jobWhen('a', 'blocked')
+    const [first] = (await s.ask(`jobs/${s.name}/a/children`)).children as Fields[]
+    await s.queue('remove', { queue, id: first?.id })
+    const children = s.work({ queue })
+    ;(await children.next()).end('return')
+    const second = await worker.next()
+    await assert.rejects(second.call('children', pay('A', 'B')), { failed: [0] })
+    second.end('rethrow')
+    await s.jobWhen('a', 'failed')
+    await s.queue('stop')
+    await s.hasSlots(0)
+    const newer = s.work({ version: 2 })
+    await s.queue('retry', { id: 'a' })
+    await suspend(await newer.next(), 'children', pay('B', 'A'))
+    const { held } = await s.jobWhen('a', 'delayed')
+    assert.match(String(Object(held).reason), /another order.* missing/)
+    await s.queue('update', { id: 'a', delay: 0 })
+    await suspend(await newer.next(), 'children', pay('A', 'B'))
+    assertHas((await children.next()).given, { data: 'A' })
   },
 
   async 'typescript, python: calls that overlap outside together give one warning, and their jobs continue'(s) {
@@ -202,6 +318,6 @@ export const together: Scenarios = {
     }
     await driver.until('the warning', () => driver.reports[0])
     assert.equal(driver.reports.length, 1)
-    assert.match(String(driver.reports[0]), /together/)
+    assert.match(String(driver.reports[0]), /together.* raise the worker's `version`/)
   },
 }

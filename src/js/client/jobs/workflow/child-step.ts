@@ -55,16 +55,23 @@ function sortedJsonOf(value: unknown): string {
   return `{${keys.map((key) => `${JSON.stringify(key)}:${sortedJsonOf(Reflect.get(value, key))}`)}}`
 }
 
-export function refuseOtherList(run: HandlerRun, { name, jobs, list }: ChildrenCall): void {
-  const announced = run.records.get('childList', name)
+export function refuseOtherList(run: HandlerRun, call: ChildrenCall): void {
   // Raising the version is the way out of this hold: an older job keeps the children that it has.
-  if (announced === undefined || run.owner.version < (run.parts.version ?? 1)) return
-  if (Number(announced.count) !== jobs.length) throw otherList(run, name, otherCount(announced.count, jobs))
+  if (run.owner.version < (run.parts.version ?? 1)) return
+  const difference = differenceOf(run, call)
+  if (difference !== undefined) throw otherList(run, call.name, difference)
+}
+
+/** Compares the list with the one that an earlier run has announced. */
+function differenceOf(run: HandlerRun, { name, jobs, list }: ChildrenCall): string | undefined {
+  const announced = run.records.get('childList', name)
+  if (announced === undefined) return undefined
+  if (Number(announced.count) !== jobs.length) return otherCount(announced.count, jobs)
   const saved = String(announced.list)
   const isOther = saved.startsWith(unsortedTag)
     ? saved !== unsortedTag + hashOf(jobs, (data) => jsonOf(run.parts.caller.json, data))
     : saved.startsWith(tag) && saved !== list
-  if (isOther) throw otherList(run, name, 'an earlier attempt has added other children, or the same in another order')
+  return isOther ? 'an earlier attempt has added other children, or the same in another order' : undefined
 }
 
 export async function children(run: HandlerRun, call: ChildrenCall): Promise<Next<unknown[]>> {
@@ -83,14 +90,10 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
-  // A list of another length does not say which children an older job lacks.
-  if (found.length < count && jobs.length !== count)
-    throw otherList(
-      run,
-      name,
-      `${otherCount(count, jobs)}, but some are missing`,
-      "Keep the old list for the job's version",
-    )
+  // Another list does not say which children an older job lacks.
+  const difference = found.length < count ? differenceOf(run, call) : undefined
+  if (difference !== undefined)
+    throw otherList(run, name, `${difference}, but some are missing`, "Keep the old list for the job's version")
   if (found.length < count)
     await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
   // A cluster before version 10 sends no `waits`, and never writes the end.
@@ -137,9 +140,9 @@ function outcomeOf(
   try {
     return { value: resultsOf(step, ended) }
   } catch (error) {
+    scope.undoable.add(step)
     if (parts.version === undefined) throw errors.note(error, { kind: 'children', step })
     // As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
-    scope.undoable.add(step)
     throw errors.note(error, { kind: 'final', step, scope, stack: errorTextOf(error).stack })
   }
 }

@@ -46,6 +46,8 @@ const maxUndone = 1000
 export class Errors {
   /** For each error that `together` has thrown, the undoable steps of all its failed branches. */
   readonly stepsBeside = new Map<unknown, readonly string[]>()
+  /** Failed steps that a retry must not run again, because another branch of `together` would fail nonetheless. */
+  readonly futileSteps = new Set<string>()
   readonly #origins = new Map<unknown, ErrorOrigin>()
   #areAllFinal = true
 
@@ -66,25 +68,33 @@ export class Errors {
     return causesOf(error).flatMap((cause) => this.#origins.get(cause) ?? [])
   }
 
+  /** The step that has caused the error, if a retry may undo its failure. */
+  undoableStepOf(error: unknown, scope: Scope): string | undefined {
+    return this.originsOf(error).find(({ kind, step = '' }) =>
+      kind === 'children' ? !this.futileSteps.has(step) : kind === 'final' && scope.undoable.has(step),
+    )?.step
+  }
+
   /** For an error that has ended the handler, whose scope is given. */
   failureOf(error: unknown, handler: Scope): FailedOutcome {
     const origins = this.originsOf(error)
     const own = this.#origins.get(error)
     const plain = failureOf(error)
     const failure = own?.kind === 'final' ? { ...plain, stack: own.stack } : plain
-    const step = origins.find(
-      ({ kind, step = '' }) => kind === 'children' || (kind === 'final' && handler.undoable.has(step)),
-    )?.step
+    const step = this.undoableStepOf(error, handler)
     // The neighbours in a `Promise.all` often fail for the same reason. Each would otherwise need its own retry.
     if (step !== undefined) {
       const undone = handler.undoableEntries.filter((entry) => entry !== prefixes.failure + step)
       return { ...failure, retryIn: 'never', step, failedStep: step, undone }
     }
-    const final = origins.find(({ kind }) => kind === 'final')
+    const final = origins.find(({ kind }) => kind === 'final' || kind === 'children')?.step
     if (final !== undefined) {
-      const note = `\nA retry does not run the step ${JSON.stringify(final.step)} again, because later steps rely on its failure.`
+      const reason = this.futileSteps.has(final)
+        ? 'another branch has failed in a way that no retry undoes'
+        : 'later steps rely on its failure'
+      const note = `\nA retry does not run the step ${JSON.stringify(final)} again, because ${reason}.`
       const text = failure.error.slice(0, maxErrorLength - note.length) + note
-      return { ...failure, error: text, retryIn: 'never', step: final.step }
+      return { ...failure, error: text, retryIn: 'never', step: final }
     }
     const isMistake = origins.some(({ kind }) => kind === 'mistake')
     return { ...failure, retryIn: isMistake ? 'never' : failure.retryIn, step: origins[0]?.step }

@@ -4,6 +4,9 @@
 // That does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So such an
 // error interrupts the scope. All its further calls are refused, and it fails even if it catches the error.
 //
+// A retry undoes the failures of all failed branches, or of none. Otherwise it would ship an order that another branch
+// has refunded. A branch's own error may follow a refund too, so it counts as a failure that no retry undoes.
+//
 // The branches share the scope of their caller. Each turn delivers one outcome (see order.ts), so the errors that the
 // scope knows when a branch ends are those of that branch.
 
@@ -35,6 +38,8 @@ export function refuseWrongBranches(branches: readonly unknown[]): void {
 export async function together(run: HandlerRun, { branches, scope, interrupt }: TogetherCall): Promise<unknown[]> {
   /** The saved failures that have ended a branch. The later calls of other branches do not rely on them. */
   const undoable: string[] = []
+  /** For each branch whose error comes again in each run, the step that a retry would have to undo. */
+  const causes: (string | undefined)[] = []
   let running = 0
 
   async function runBranch(branch: Branch): Promise<unknown> {
@@ -47,6 +52,7 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
     } catch (error) {
       if (mayNotRepeat(run, scope, error))
         interrupt(Object(error) === error ? (error as Error) : new Error(String(error), { cause: error }))
+      else if (error !== scope.interruption) causes.push(run.errors.undoableStepOf(error, scope))
       for (const step of failedStepsOf(run, error)) if (scope.undoable.has(step)) undoable.push(step)
       throw error
     } finally {
@@ -60,6 +66,10 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
   return ends.map((end) => {
     if (end.status === 'fulfilled') return end.value
     for (const step of undoable) scope.undoable.add(step)
+    if (causes.includes(undefined)) {
+      for (const step of causes) if (step !== undefined) run.errors.futileSteps.add(step)
+      scope.undoable.clear()
+    }
     run.errors.stepsBeside.set(end.reason, undoable)
     throw end.reason
   })

@@ -38,7 +38,9 @@ export function warnOfOverlap({ owner: { job }, parts }: Reporter, scope: Scope)
   queuesWithOverlap.add(job.queue)
   const problem = `The handler has called ${JSON.stringify(scope.lastCall)} while another step or wait is open`
   const risk = 'If one fails, the other continues, even after a `catch` has undone the work'
-  parts.report(ownError('calls-overlap', `${problem}. ${risk}: run parallel calls with \`together\``), job)
+  const advice =
+    "run parallel calls with `together`. If that can change the path of an open job, raise the worker's `version`"
+  parts.report(ownError('calls-overlap', `${problem}. ${risk}: ${advice}`), job)
 }
 
 function warn(

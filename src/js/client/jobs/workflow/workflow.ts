@@ -56,7 +56,7 @@ const adviceForPath =
   "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
   'If some have taken the new path meanwhile, recognise them with `saved`. ' +
   'If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. ' +
-  'Its unread messages then go to `onUnread`, if the queue has that setting'
+  'Cancelling undoes no finished step, and unread messages then go to `onUnread` if that is set'
 
 export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */

@@ -69,7 +69,7 @@ func call(ctx context.Context, r request) (any, error) {
 		return queue.Info(ctx)
 	case "events":
 		return nil, queue.Events(ctx, func(event raftsidecar.JobEvent[any]) error {
-			send(fields{"id": r.ID, "item": fields{"type": event.Type}})
+			send(fields{"id": r.ID, "item": fields{"type": event.Type, "data": event}})
 			return nil
 		})
 	case "work":

@@ -278,7 +278,10 @@ for (const [where, handler] of Object.entries(overlapping)) {
       await worker.stop()
     }
     assert.deepEqual([errors, overlaps.length], [[], 1])
-    assert.match(String(overlaps[0]?.message), /^The handler has called "b" while .*`together`$/)
+    assert.match(
+      String(overlaps[0]?.message),
+      /^The handler has called "b" while .*`together`\. .* raise the worker's `version`$/,
+    )
   })
 }
 
