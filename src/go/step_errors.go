@@ -235,6 +235,9 @@ func (a *attempt) failureOf(err error) *outcome {
 	if a.worker.version > 0 && !contains(undoable, failurePrefix+failure.failedStep) {
 		failure.failedStep = ""
 	}
+	if contains(a.steps.futile, failure.failedStep) {
+		final, failure.failedStep = &StepError{Step: failure.failedStep}, ""
+	}
 	if final != nil {
 		failure.retryIn = retryInText(Never)
 		if failure.failedStep == "" && contains(undoable, failurePrefix+final.Step) {
@@ -242,9 +245,6 @@ func (a *attempt) failureOf(err error) *outcome {
 		}
 	}
 	step := failure.failedStep
-	if contains(a.steps.futile, step) {
-		final, step, failure.failedStep = &StepError{Step: step}, "", ""
-	}
 	if step == "" && final != nil {
 		reason := "later steps rely on its failure"
 		if contains(a.steps.futile, final.Step) {

@@ -72,11 +72,8 @@ func (c *stepCall) undoAllOrNone(branches []*scope, errs []error) {
 		if allowsWait(err) || inner.waiting != nil || inner.mayNotRepeat(err) || is(err, *c.interruption()) {
 			continue
 		}
-		final := a.finalFailureIn(err)
-		if children, _ := as[*ChildrenError](err); final == nil && children != nil && children.ownStep != "" && !contains(a.steps.futile, children.ownStep) {
-			causes = append(causes, children.ownStep)
-		} else if final != nil && (contains(inner.undoable, failurePrefix+final.Step) || contains(a.steps.undoable[c.step], failurePrefix+final.Step)) {
-			causes = append(causes, final.Step)
+		if step := inner.undoableStepOf(err); step != "" {
+			causes = append(causes, step)
 		} else {
 			isFutile = true
 		}
@@ -85,6 +82,19 @@ func (c *stepCall) undoAllOrNone(branches []*scope, errs []error) {
 		a.steps.futile = append(a.steps.futile, causes...)
 		c.keepFailures()
 	}
+}
+
+// undoableStepOf returns the step that has ended this branch, if a retry may undo its failure. It needs the mutex.
+func (s *scope) undoableStepOf(err error) string {
+	steps := &s.attempt.steps
+	if final := s.attempt.finalFailureIn(err); final != nil {
+		if entry := failurePrefix + final.Step; contains(s.undoable, entry) || contains(steps.undoable[s.step], entry) {
+			return final.Step
+		}
+	} else if children, _ := as[*ChildrenError](err); children != nil && !contains(steps.futile, children.ownStep) {
+		return children.ownStep
+	}
+	return ""
 }
 
 // mayNotRepeat is for the error that has ended this branch. It needs the mutex.

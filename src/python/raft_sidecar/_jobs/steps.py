@@ -383,9 +383,7 @@ class Steps:
                 ended = await self._delivery.deliver(number_of(saved), reading)
             else:
                 if len(found := await reading) < count:
-                    # Another list does not say which children an older job lacks.
-                    async with self._checking(name, "unsaved"):
-                        children.refuse_other_list(name, earlier or own, own, children.ADVICE_FOR_MISSING)
+                    await self._require_same_list(name, earlier or own, own)
                     await self._admit(name)
                 if (mark := self.branches.confirmed(mark)) is not None and self._attempt.worker_version is not None:
                     own[mark] = True
@@ -402,6 +400,17 @@ class Steps:
             scope.undoable.append(name)
             self.errors.note(error, "final" if is_final else "children", name)
             raise
+
+    async def _require_same_list(self, name: str, earlier: Record, own: Record) -> None:
+        """Another list does not say which children an older job lacks. The caller is in progress."""
+        try:
+            children.refuse_other_list(name, earlier, own, children.ADVICE_FOR_MISSING)
+        except ValueError as error:
+            self._leave()  # The hold waits for all calls in progress.
+            try:
+                await self.ending.mistaken(name, self.errors.note(error, "unsaved", name))
+            finally:
+                self._enter()
 
     # Progress
 

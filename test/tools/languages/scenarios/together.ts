@@ -247,7 +247,12 @@ export const together: Scenarios = {
     const queue = `${s.name}-children`
     const children = s.work({ queue })
     const branches = ['x', 'y'].map((name) => ({ name, jobs: [{ queue, data: name }] }))
-    const call = (run: Scope) => inBranches(s, run, branches.map((args) => calling('children', args)))
+    const call = (run: Scope) =>
+      inBranches(
+        s,
+        run,
+        branches.map((args) => calling('children', args)),
+      )
     for (const [id, options] of Object.entries({ a: { version: 1 }, b: {} })) {
       await s.add(id)
       const worker = s.work(options)
@@ -258,7 +263,10 @@ export const together: Scenarios = {
       await s.queue('stop')
       await s.hasSlots(0)
       for (const _ of branches) (await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
-      await until('both failures', async () => (await s.queue<number>('count', { queue, filter: { state: 'failed' } })) === 2)
+      await until(
+        'both failures',
+        async () => (await s.queue<number>('count', { queue, filter: { state: 'failed' } })) === 2,
+      )
       const second = await s.work(options).next()
       await assert.rejects(call(second), /sold out/)
       second.end('rethrow')
