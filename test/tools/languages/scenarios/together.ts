@@ -1,7 +1,6 @@
 // `together` ends only when every branch has ended, so no branch outlives a `catch` around it.
 
 import assert from 'node:assert/strict'
-import { until } from '../../../../scripts/harness/until.ts'
 import type { Call, Fields, Scope } from '../protocol.ts'
 import { assertHas, type Scenarios, type Scene } from '../scene.ts'
 import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'
@@ -62,6 +61,10 @@ export function inTurn(first: Steering, second: Steering): [Steering, Steering] 
 
 function running(name: string): Steering {
   return (branch) => runStep(branch, name, name).then(() => branch.end('return', { value: name }))
+}
+
+function soldOut(children: Fields): Steering {
+  return passingOn((branch) => assert.rejects(branch.call('children', children), /sold out/))
 }
 
 const nap = { name: 'nap', duration: hour }
@@ -170,7 +173,7 @@ export const together: Scenarios = {
       await runStep(branch, 'refund', 1)
       branch.end('rethrow')
     }
-    await assert.rejects(inBranches(s, run, inTurn(calling('children', parts), refunding)), /sold out/)
+    await assert.rejects(inBranches(s, run, inTurn(soldOut(parts), refunding)), /sold out/)
     run.end('rethrow')
     assert.match(String((await s.jobWhen('a', 'failed')).error), /"parts" again, because another branch has failed/)
     await s.queue('retry', { id: 'a' })
@@ -246,35 +249,31 @@ export const together: Scenarios = {
   async 'one retry runs the failed children of all branches again, with and without a version'(s) {
     const queue = `${s.name}-children`
     const children = s.work({ queue })
-    const branches = ['x', 'y'].map((name) => ({ name, jobs: [{ queue, data: name }] }))
-    const call = (run: Scope) =>
-      inBranches(
-        s,
-        run,
-        branches.map((args) => calling('children', args)),
-      )
+    const list = (name: string) => ({ name, jobs: [{ queue, data: name }] })
     for (const [id, options] of Object.entries({ a: { version: 1 }, b: {} })) {
       await s.add(id)
       const worker = s.work(options)
-      const first = await worker.next()
-      await assert.rejects(call(first), suspended)
-      first.end('rethrow')
-      await s.jobWhen(id, 'blocked')
-      await s.queue('stop')
-      await s.hasSlots(0)
-      for (const _ of branches) (await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
-      await until(
-        'both failures',
-        async () => (await s.queue<number>('count', { queue, filter: { state: 'failed' } })) === 2,
-      )
-      const second = await s.work(options).next()
-      await assert.rejects(call(second), /sold out/)
-      second.end('rethrow')
+      const attempt = await worker.next()
+      // The steering of a branch could come too late for a wait, so the first runs add the lists one after the other.
+      await suspend(attempt, 'children', list('x'))
+      ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
+      const second = await worker.next()
+      await assert.rejects(second.call('children', list('x')), /sold out/)
+      await suspend(second, 'children', list('y'))
+      ;(await children.next()).end('fail', { message: 'sold out', retryIn: 'never' })
+      const third = await worker.next()
+      const branches = inTurn(soldOut(list('x')), soldOut(list('y')))
+      await assert.rejects(inBranches(s, third, branches), /sold out/)
+      third.end('rethrow')
       await s.jobWhen(id, 'failed')
       await s.queue('stop')
       await s.hasSlots(0)
       await s.queue('retry', { id })
-      for (const _ of branches) (await children.next()).end('return')
+      for (const data of ['x', 'y']) {
+        const child = await children.next()
+        assertHas(child.given, { data })
+        child.end('return')
+      }
       await s.jobWhen(id, 'waiting')
       await s.queue('remove', { id })
     }
