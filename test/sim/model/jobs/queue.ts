@@ -2,7 +2,6 @@
 // chooses when jobs start, time out and are deleted: choices.ts checks each such choice, and then follows it.
 
 import { since } from '../../../../src/common/cluster-version.ts'
-import { pinnedVersionOf } from '../../../../src/common/workflow.ts'
 import type { FinishJob } from '../../../../src/server/store/commands/job-changes.ts'
 import type { Now } from '../../../../src/server/store/entry-context.ts'
 import type { Attempt } from '../../../../src/server/store/jobs/job.ts'
@@ -289,9 +288,8 @@ export class ModelQueue {
   }
 
   cancel(job: Job): void {
-    const hasVersion = pinnedVersionOf(JSON.parse(job.meta['path!'] ?? 'null')) !== undefined
     const isFirstRun = job.hold === undefined && ['snoozed', 'blocked'].includes(job.history.at(-1)?.outcome ?? '')
-    if (job.run !== null && isFirstRun && !hasVersion) see(job)
+    if (job.run !== null && isFirstRun && !('path!' in job.meta)) see(job)
     if (job.run !== null) this.endAttempt(job, 'cancelled', null)
     Object.assign(job, { state: 'cancelled', json: 'null', sinceMs: this.around.now.clusterTimeMs }, noPlace)
     if (job.shelvedAs !== undefined) this.findings.reached('shelved child cancelled for good')
