@@ -31,7 +31,7 @@ export const allChecks: readonly Check[] = [
 
 const ofMachine: ReadonlySet<Check> = new Set([...versions, ...digests, ...exactResults])
 
-/** Only an application that answers with `machine` gets the checks of what that field promises. */
+/** Only an application that answers with `machine` gets the checks of what that field guarantees. */
 export function checksFor({ machine }: Description): readonly Check[] {
   return machine === null ? allChecks.filter((check) => !ofMachine.has(check)) : allChecks
 }

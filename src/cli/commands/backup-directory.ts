@@ -111,7 +111,7 @@ export class BackupDirectory {
     }
   }
 
-  /** Tells the cluster which backups are left, so that its status promises no restore from a deleted one. */
+  /** Tells the cluster which backups are left, so that its status offers no restore from a deleted one. */
   async describe(): Promise<Pick<BackupReport, 'kept'>> {
     const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
     const { readSnapshotHead } = await import('../../server/storage/snapshots/stored-snapshot.ts')

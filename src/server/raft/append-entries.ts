@@ -5,7 +5,7 @@ import { assert } from './assert.ts'
 import { noteLeaderCommit } from './confirmation.ts'
 import { commitEarly } from './early-commit.ts'
 import type { EntryId, NodeId } from './entry.ts'
-import { promiseLease } from './lease.ts'
+import { guaranteeLease } from './lease.ts'
 import type { AppendEntries, InstallSnapshot } from './messages.ts'
 import { extendQuietTime } from './quiet-time.ts'
 import { becomeFollower, isHardStateDurable, leaderTimeoutMs, type RaftState } from './state.ts'
@@ -15,7 +15,7 @@ export function handleAppendEntries(s: RaftState, message: AppendEntries): void 
   followSender(s, message)
   const { toldIndex = 0 } = message
   noteLeaderCommit(s, Math.max(message.leaderCommit, toldIndex))
-  const leaseMs = promiseLease(s)
+  const leaseMs = guaranteeLease(s)
   // Committed entries are in every later leader's log (§5.4.3). So entries up to the commit index need no check.
   // `validation.ts` has refused a message that would replace them.
   const { commitIndex } = s
@@ -53,19 +53,19 @@ export function followSender(s: RaftState, message: AppendEntries | InstallSnaps
 /** Acknowledges durable entries immediately, and other entries once they are durable. */
 function acknowledge(s: RaftState, message: AppendEntries, matchIndex: number, leaseMs: number): void {
   if (message.entries.length > 0) {
-    s.outbox.promises.push(success(s, message.from, message.round, matchIndex, leaseMs))
+    s.outbox.sendAfterSave.push(success(s, message.from, message.round, matchIndex, leaseMs))
     return
   }
   // A heartbeat is answered without waiting for the entries to be durable. Otherwise this node would look dead while
   // its disk is slow.
   const durable = success(s, message.from, message.round, Math.min(matchIndex, s.log.durableIndex), leaseMs)
   if (isHardStateDurable(s)) s.outbox.send.push(durable)
-  else s.outbox.promises.push(durable)
+  else s.outbox.sendAfterSave.push(durable)
 }
 
 /**
  * Says that this log is durable and equal to the leader's through `matchIndex`. If this is true only after the pending
- * saves, send it as a promise.
+ * saves, send it after the save.
  */
 export function success(s: RaftState, to: NodeId, round: number, matchIndex: number, leaseMs: number) {
   // A literal that begins with a spread would give each answer its own layout, which slows down all that reads it.
@@ -75,20 +75,20 @@ export function success(s: RaftState, to: NodeId, round: number, matchIndex: num
 
 /**
  * The leader puts off its notices while it takes this node for patient, so it gets another answer. That answer
- * names only committed entries, and confirms no round. As a promise, it overtakes no earlier answer.
+ * names only committed entries, and confirms no round. It waits in `sendAfterSave`, so it overtakes no earlier answer.
  */
 export function handlePatience(s: RaftState, isPatient: boolean): void {
   const { role, commitIndex } = s
   s.isPatient = isPatient
   if (isPatient || role.name !== 'follower' || role.leader === null) return
-  s.outbox.promises.push(success(s, role.leader, 0, commitIndex, 0))
+  s.outbox.sendAfterSave.push(success(s, role.leader, 0, commitIndex, 0))
 }
 
 function refuse(s: RaftState, message: AppendEntries, hint: EntryId, leaseMs: number): void {
   const answer = answerTo(s, message.from, message.round, leaseMs)
   const response = { ...answer, success: false, rejectedIndex: message.prev.index, hint } as const
   if (isHardStateDurable(s)) s.outbox.send.push(response)
-  else s.outbox.promises.push(response)
+  else s.outbox.sendAfterSave.push(response)
 }
 
 /** The fields that both forms of the answer have. */
@@ -119,8 +119,8 @@ function conflictHint(s: RaftState, prev: EntryId): EntryId {
 
 /**
  * Answers a leader of an older term with the current term, so that it steps down. Until then, the old leader ignores
- * the vote requests of candidates. The answer makes no promise and confirms no round, because the sender may already
- * lead the current term, with its own round numbers.
+ * the vote requests of candidates. The answer gives no lease guarantee and confirms no round, because the sender may
+ * already lead the current term, with its own round numbers.
  */
 export function refuseStaleLeader(s: RaftState, message: AppendEntries): void {
   const nowhere: EntryId = { term: 0, index: 0 }

@@ -143,8 +143,9 @@ function startElection(s: RaftState, leadershipTransfer: boolean, reason: string
   )
   for (const to of voters(s)) {
     if (to === s.options.id) continue
-    // RequestVote is a promise: the last entry that it names must survive a crash, like the vote for this node itself.
-    s.outbox.promises.push({
+    // RequestVote waits for the save: the last entry that it names must survive a crash, like the vote for this node
+    // itself.
+    s.outbox.sendAfterSave.push({
       type: 'RequestVote',
       from: s.options.id,
       to,
@@ -199,7 +200,7 @@ function voteIn({ voteGranted, isUnconfirmed }: RequestPreVoteResponse | Request
   return isUnconfirmed ? 'unconfirmed' : 'granted'
 }
 
-/** A granted pre-vote is not a promise: a node may grant it to several nodes. */
+/** A granted pre-vote does not bind: a node may grant it to several nodes. */
 export function handleRequestPreVote(s: RaftState, message: RequestPreVote): void {
   const isFree = !hearsLeader(s) && !isBound(s)
   const voteGranted = message.term > s.currentTerm && isFree && isUpToDate(message.lastEntry, s.log.lastEntry)
@@ -249,8 +250,8 @@ function deferFor(s: RaftState, role: Follower, other: NodeId): void {
 }
 
 /**
- * Answers refused pre-votes again when the leader is lost and the promise has ended. Otherwise those nodes would wait
- * for their next election timeout.
+ * Answers refused pre-votes again when the leader is lost and the lease guarantee has ended. Otherwise those nodes
+ * would wait for their next election timeout.
  */
 function answerAgain(s: RaftState, role: Follower): void {
   if (role.refusedPreVotes.size === 0 || isBound(s) || hearsLeader(s)) return
@@ -273,7 +274,7 @@ export function handleRequestVote(s: RaftState, message: RequestVote): void {
   // This node votes even if it is a learner in its own configuration. The candidate's configuration may already contain
   // its promotion to voter.
   const mayVote = s.votedFor === message.from || (s.votedFor === null && leaderOf(s) === null)
-  // Another message may already have brought the candidate's term to this node. A promise to the leader still holds
+  // Another message may already have brought the candidate's term to this node. A lease guarantee still holds
   // then.
   const isFree = message.leadershipTransfer || !isBound(s)
   const isWanted = message.term === s.currentTerm && mayVote && isFree
@@ -293,7 +294,7 @@ export function handleRequestVote(s: RaftState, message: RequestVote): void {
   s.votedFor = message.from
   if (s.role.name === 'precandidate') becomeFollower(s, s.currentTerm, null, `it voted for ${message.from}`)
   if (s.role.name === 'follower') deferFor(s, s.role, message.from)
-  s.outbox.promises.push(response)
+  s.outbox.sendAfterSave.push(response)
 }
 
 export function handleRequestVoteResponse(s: RaftState, message: RequestVoteResponse): void {
@@ -301,8 +302,8 @@ export function handleRequestVoteResponse(s: RaftState, message: RequestVoteResp
 }
 
 /**
- * Promises do not forbid this election. A promise to the current leader is void, because that leader has given up its
- * lease. A promise to an earlier leader is void, because the current leader has replaced it.
+ * Lease guarantees do not forbid this election. A guarantee to the current leader is void, because that leader has
+ * given up its lease. A guarantee to an earlier leader is void, because the current leader has replaced it.
  */
 export function handleTimeoutNow(s: RaftState, message: TimeoutNow): void {
   if (s.role.name !== 'follower' || !isSelfVoter(s) || isDiskBusy(s) || s.standsBack) return
@@ -319,7 +320,7 @@ export function hearsLeader(s: RaftState): boolean {
 /**
  * A connection was closed or refused. This usually means that the other process has died, but does not prove it. So a
  * node that has lost the leader only asks for pre-votes, and voters grant them only if they have lost the leader too.
- * Promises to the leader remain valid.
+ * Lease guarantees to the leader remain valid.
  */
 export function handlePeerDown(s: RaftState, role: Follower, id: NodeId): void {
   if (role.leader !== id && role.deferredFor !== id) return

@@ -24,7 +24,7 @@ export interface EntryTimes {
   readonly timestampMs: number
   /**
    * Cluster time: how long leaders have led so far, by their monotonic clocks. The cluster uses it for the durations
-   * that it promises.
+   * that it guarantees.
    */
   readonly clusterTimeMs: number
 }

@@ -11,9 +11,9 @@ export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): v
   followSender(s, message)
   const { snapshot, from } = message
   adoptSnapshot(s, snapshot)
-  // The answer is a promise: it depends on the save of the snapshot, or of the entries that made the snapshot
+  // The answer waits for the save of the snapshot, or of the entries that made the snapshot
   // unnecessary. It does not confirm a round.
-  s.outbox.promises.push(success(s, from, 0, s.commitIndex, 0))
+  s.outbox.sendAfterSave.push(success(s, from, 0, s.commitIndex, 0))
 }
 
 export function adoptSnapshot(s: RaftState, snapshot: SnapshotMetadata): void {

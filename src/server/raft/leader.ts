@@ -3,7 +3,7 @@
 import { assert } from './assert.ts'
 import { majorityReached } from './configuration.ts'
 import { tellDurable } from './early-commit.ts'
-import { countPromise } from './lease.ts'
+import { countGuarantee } from './lease.ts'
 import { dropExpiredProgress, promoteJoining, trackMembers, transferIfNotVoter } from './membership.ts'
 import type { AppendEntriesResponse } from './messages.ts'
 import { announceCommit } from './notices.ts'
@@ -156,7 +156,7 @@ export function handleAppendEntriesResponse(s: RaftState, role: Leading, message
   if (recordAnswer(s, progress, message)) handleDurableEntries(s, role)
   if (message.round > progress.answeredRound) {
     progress.answeredRound = message.round
-    countPromise(s, role, progress, message)
+    countGuarantee(s, role, progress, message)
     confirmRounds(s, role)
   }
   replicateTo(s, role, message.from, progress)

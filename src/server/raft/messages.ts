@@ -64,7 +64,7 @@ export type AppendEntriesResponse = Envelope & {
   readonly round: number
   /**
    * For this many milliseconds, the follower does not help another node to become leader. The time starts when the
-   * request arrives, by the follower's clock. 0 when the follower promises nothing. See lease.ts.
+   * request arrives, by the follower's clock. 0 when the follower guarantees nothing. See lease.ts.
    */
   readonly leaseMs: number
   /** The follower's disk is full, so it should not become leader. */

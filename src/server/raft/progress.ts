@@ -24,7 +24,7 @@ export class Progress {
    * Until this time, the follower does not help another node to become leader. By the leader's clock, with the drift
    * subtracted.
    */
-  promisedUntilMs = Number.NEGATIVE_INFINITY
+  guaranteedUntilMs = Number.NEGATIVE_INFINITY
   /** Time of the follower's last answer, whatever it said. */
   lastContactMs: number
   /** Whether the follower's connection was closed and no answer has arrived since. */

@@ -1,6 +1,6 @@
 // The Raft algorithm as a function of its inputs. `step` takes one input, and `takeWork` returns the resulting work. It
-// does no I/O, and has no clock and no randomness of its own. Promises (votes, acknowledgements) are separate, because
-// they may leave only after what they promise is on disk.
+// does no I/O, and has no clock and no randomness of its own. Votes and acknowledgements are returned separately,
+// because they may leave only after the state that they report is on disk.
 
 import { handleAppendEntries, handlePatience, refuseStaleLeader } from './append-entries.ts'
 import { assert } from './assert.ts'
@@ -225,7 +225,7 @@ export class Raft {
     }
     confirmIfDue(s)
     const saves = this.#takeSaves()
-    const { send, promises, reads, loads, snapshots, impossible, compactThrough } = s.outbox
+    const { send, sendAfterSave, reads, loads, snapshots, impossible, compactThrough } = s.outbox
     s.outbox = emptyOutbox()
     const configuration = s.log.configuration
     const isNewConfiguration = configuration !== this.#announcedConfiguration
@@ -234,9 +234,9 @@ export class Raft {
     return {
       send,
       saves,
-      promises,
-      // Even if there is nothing to save now, a promise may depend on a save in progress.
-      promisesAfter: this.#lastSaveId,
+      sendAfterSave,
+      // Even if there is nothing to save now, a message may depend on a save in progress.
+      requiredSaveId: this.#lastSaveId,
       commitIndex: s.commitIndex,
       reads,
       loads,
@@ -362,8 +362,8 @@ export class Raft {
     if (message.type === 'RequestPreVote') return true
     if (message.type === 'RequestPreVoteResponse' && message.voteGranted) return true
     if (message.term > s.currentTerm) {
-      // Leader stickiness: while this node hears the leader or is bound by a promise, a RequestVote does not even
-      // change the term.
+      // Leader stickiness: while this node hears the leader or is bound by a lease guarantee, a RequestVote does not
+      // even change the term.
       const isUnwanted = message.type === 'RequestVote' && !message.leadershipTransfer
       if (isUnwanted && (hearsLeader(s) || isBound(s))) return false
       const isOfLeader = message.type === 'AppendEntries' || (message.type === 'InstallSnapshot' && !message.isRelayed)

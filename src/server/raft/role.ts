@@ -13,8 +13,8 @@ export interface Follower {
   lastLeaderContactMs: number
   electionDeadlineMs: number
   /**
-   * Pre-votes that were refused because of the leader or a promise. They are answered again when the leader is lost and
-   * the promise has ended.
+   * Pre-votes that were refused because of the leader or a lease guarantee. They are answered again when the leader is
+   * lost and the guarantee has ended.
    */
   refusedPreVotes: Map<NodeId, RequestPreVote>
   /** The node for which this node has deferred its own election since it last heard the leader. */
@@ -65,7 +65,7 @@ export interface Leading {
   quorumConfirmedMs: number
   /**
    * True for the rest of the term after the leader has asked another node to take over. Votes for that node do not
-   * break a promise.
+   * break a lease guarantee.
    */
   isLeaseGivenUp: boolean
   reads: PendingRead[]

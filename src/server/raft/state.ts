@@ -30,13 +30,13 @@ export interface RaftOptions {
   readonly electionTimeoutMinMs: number
   readonly electionTimeoutMaxMs: number
   readonly heartbeatIntervalMs: number
-  /** Whether reads may use a lease: this node makes promises, and counts the promises of other nodes (lease.ts). */
+  /** Whether reads may use a lease: this node gives lease guarantees, and counts those of other nodes (lease.ts). */
   readonly leaseReads: boolean
   /** By how many millionths the clock of any node may run faster or slower than true time. */
   readonly maxClockDriftPpm: number
   /**
-   * The longest time for which an earlier process of this node may have promised not to vote, as far as it is known
-   * (lease.ts). Null: none promised anything.
+   * The longest time for which an earlier process of this node may have guaranteed not to vote, as far as it is known
+   * (lease.ts). Null: no earlier process gave a guarantee.
    */
   readonly promisedMs: number | null
   /**
@@ -99,7 +99,7 @@ export interface RaftState {
 /** See Work for the fields. */
 export interface PendingWork {
   send: Message[]
-  promises: Message[]
+  sendAfterSave: Message[]
   reads: ReadOutcome[]
   loads: Load[]
   snapshots: SnapshotToSend[]
@@ -112,7 +112,7 @@ export interface PendingWork {
 export function emptyOutbox(): PendingWork {
   return {
     send: [],
-    promises: [],
+    sendAfterSave: [],
     reads: [],
     loads: [],
     snapshots: [],
@@ -176,8 +176,8 @@ export function leaderTimeoutMs(options: RaftOptions): number {
 }
 
 /**
- * Followers lose a leader together, and their promises end together. So their elections are spread over a tenth of the
- * timeout.
+ * Followers lose a leader together, and their lease guarantees end together. So their elections are spread over a tenth
+ * of the timeout.
  */
 export function spreadMs({ electionTimeoutMinMs, random }: RaftOptions): number {
   return electionTimeoutMinMs * (0.01 + 0.09 * random())

@@ -145,9 +145,11 @@ export interface Work {
    * shows progress.
    */
   readonly saves: readonly Save[]
-  /** Promises (votes, acknowledgements): they may leave only after the save numbered `promisesAfter` is durable. */
-  readonly promises: readonly Message[]
-  readonly promisesAfter: number
+  /**
+   * Votes, vote requests and acknowledgements. They may leave only after the save numbered `requiredSaveId` is durable.
+   */
+  readonly sendAfterSave: readonly Message[]
+  readonly requiredSaveId: number
   /** Everything up to here is committed. */
   readonly commitIndex: number
   readonly reads: readonly ReadOutcome[]

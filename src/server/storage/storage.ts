@@ -135,7 +135,7 @@ export class DurableStorage implements Storage {
   readonly found: CommitState
   /** The run that began when the storage was opened. */
   readonly run: Run
-  /** How long an earlier run may have promised not to vote (small-files/metafile.ts). */
+  /** How long an earlier run may have guaranteed not to vote (small-files/metafile.ts). */
   readonly promisedMs: number | null
   /** Whether the directory was founded when the storage was opened. */
   readonly isNew: boolean

@@ -3,8 +3,8 @@
 //
 //   ~CLIENT.NUMBER.FLOOR
 //
-// The client promises never to repeat a request whose number is below FLOOR. So its record holds only the last few
-// requests, however many it sends. A late copy of an older request is refused. A record is kept for as long as an
+// The client guarantees that it never repeats a request whose number is below FLOOR. So its record holds only the last
+// few requests, however many it sends. A late copy of an older request is refused. A record is kept for as long as an
 // ordinary key, counted from its last request.
 
 import { type KeyedCommand, keyLifetimeMs, minKeyLifetimeMs, weightOf } from './idempotency-table.ts'

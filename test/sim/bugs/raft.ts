@@ -13,7 +13,7 @@ export const raftBugs: readonly PlantedBug[] = [
     ...bug(
       'vote before it is saved',
       'server/raft/election.ts',
-      's.outbox.promises.push(response)',
+      's.outbox.sendAfterSave.push(response)',
       's.outbox.send.push(response)',
     ),
     directed: 'test/alone/raft/elections/election.test.ts: every node can win',
@@ -22,7 +22,7 @@ export const raftBugs: readonly PlantedBug[] = [
     ...bug(
       'candidacy before it is saved',
       'server/raft/election.ts',
-      's.outbox.promises.push({',
+      's.outbox.sendAfterSave.push({',
       's.outbox.send.push({',
     ),
     directed: 'test/alone/raft/elections/election.test.ts: every node can win',
@@ -196,7 +196,7 @@ export const raftBugs: readonly PlantedBug[] = [
     ...bug(
       'ack before it is synced',
       'server/raft/append-entries.ts',
-      's.outbox.promises.push(success(s, message.from, message.round, matchIndex, leaseMs))',
+      's.outbox.sendAfterSave.push(success(s, message.from, message.round, matchIndex, leaseMs))',
       's.outbox.send.push(success(s, message.from, message.round, matchIndex, leaseMs))',
     ),
     directed: 'test/alone/raft/append-entries.test.ts: Figure 7: the leader of term 8 repairs every follower’s log',
@@ -439,7 +439,7 @@ export const raftBugs: readonly PlantedBug[] = [
     ...bug(
       'install acknowledged before it is durable',
       'server/raft/install-snapshot.ts',
-      's.outbox.promises.push(success(s, from, 0, s.commitIndex, 0))',
+      's.outbox.sendAfterSave.push(success(s, from, 0, s.commitIndex, 0))',
       's.outbox.send.push(success(s, from, 0, s.commitIndex, 0))',
     ),
     directed:

@@ -1,4 +1,4 @@
-// `wait=delivered` needs a listener or hooks. Without them, an answer would promise a delivery that never happens.
+// `wait=delivered` needs a listener or hooks. Without them, an answer would claim a delivery that never happens.
 
 import type { Node } from '../../node/contract.ts'
 import { Refusal } from '../http/problem.ts'

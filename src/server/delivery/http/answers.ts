@@ -143,8 +143,8 @@ export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs:
     return malformed(`${describe(answer)} to a snapshot before all of it was sent`)
   }
   if (isTransient(status)) return unavailable(answer, unixMs, ' to a snapshot')
-  // 202 only promises to restore the state later. 409 and 422 depend on the content of the snapshot, so the next
-  // snapshot may succeed.
+  // 202 only says that the application will restore the state later. 409 and 422 depend on the content of the snapshot,
+  // so the next snapshot may succeed.
   if ((status >= 200 && status < 300) || status === 409 || status === 422) {
     return malformed(`${describe(answer)} to a snapshot: answer 204 after the state is restored`)
   }
@@ -179,7 +179,7 @@ export function parseRetryAfter(value: string | null, unixMs: number): number | 
 
 function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
   const { status, body } = answer
-  // 202 promises to apply the commands later, which is not enough.
+  // 202 says that the application will apply the commands later, which is not enough.
   if (body === '' && (status === 200 || status === 204)) return { type: 'applied', results: commands.map(() => 'null') }
   if (body === null) return unfit(answer, 'send shorter results')
   const results = textsOfResults(body)

@@ -29,7 +29,7 @@ export function judgeCapabilities(value: unknown): Description {
     return wrong('machine.version', `a whole number from 1 to ${maxVersion}`)
   if (typeof deterministic !== 'boolean') return wrong('machine.deterministic', 'true or false')
   if (typeof digest !== 'boolean') return wrong('machine.digest', 'true or false')
-  // A later library may add fields, so the others count. But a misspelled promise must not be dropped in silence.
+  // A later library may add fields, so the others count. But a misspelled guarantee must not be dropped in silence.
   const [name] = Object.keys(unknown)
   const field = `The field ${JSON.stringify(name?.slice(0, 50))} in the application's answer to GET /position`
   const problem = name === undefined ? null : `${field} is not a part of \`machine\`, so it is ignored. ${example}`
@@ -50,7 +50,7 @@ export function outdated(machine: Capabilities | null, version: number): FailedA
   return failed('outdated', reason, pollMs)
 }
 
-/** The application has broken its promise to be deterministic. */
+/** The application has broken its guarantee to be deterministic. */
 export function differs(index: number): FailedAttempt {
   const reason = `On a replay, the application answered command ${index} differently than before. Run "raft-sidecar why"`
   return failed('differs', reason, pollMs)

@@ -208,7 +208,7 @@ function disputeMajority(records: Records, id: NodeId, by: { id: NodeId; dissent
 function record(records: Records, id: NodeId, finding: Finding, facts: Facts): void {
   const before = records.of(id).finding
   const machine = facts.members.find((member) => member.id === id)?.report?.machine
-  // This never falls, because a rollback to a release that promises nothing does not heal the state.
+  // This never falls, because a rollback to a release that guarantees nothing does not heal the state.
   const isDeterministic = finding.isDeterministic || machine?.deterministic === true
   const isNews = before === null && finding.others.some((other) => !records.of(other).finding?.isOutvoted)
   records.change(id, { finding: { ...finding, isDeterministic }, ...(isNews && { changedIndex: facts.index }) })

@@ -1,5 +1,5 @@
-// Saves in progress, and the promises that depend on them: votes and acknowledgements leave only when what they promise
-// is durable.
+// Saves in progress, and the messages that wait for them. A vote or an acknowledgement leaves only when the state that
+// it reports is durable.
 
 import { exitCodes, FatalError } from '../../base/errors.ts'
 import type { Message } from '../../raft/messages.ts'
@@ -20,7 +20,7 @@ export class Saves {
   #durableTerm = 0
   #durableIndex = 0
   /** Messages that depend on a save in progress, oldest first. */
-  #promises: { readonly after: number; readonly messages: readonly Message[] }[] = []
+  #waiting: { readonly after: number; readonly messages: readonly Message[] }[] = []
 
   constructor(core: Uses, diskWatch: DiskWatch, installation: Installation) {
     this.#core = core
@@ -29,8 +29,9 @@ export class Saves {
   }
 
   /**
-   * The term and the end of the log that saves of this process have made durable, or 0. Promises leave as soon as their
-   * save ends, but the algorithm learns of that only in the next turn. So its values may be less than was promised.
+   * The term and the end of the log that saves of this process have made durable, or 0. Messages leave as soon as their
+   * save ends, but the algorithm learns of that only in the next turn. So its values may be lower than those that were
+   * sent.
    */
   get durable(): { readonly term: number; readonly lastIndex: number } {
     return { term: this.#durableTerm, lastIndex: this.#durableIndex }
@@ -52,8 +53,8 @@ export class Saves {
   }
 
   /** Sends the messages when the save `after` is durable, which may be now. */
-  promise(after: number, messages: readonly Message[]): void {
-    if (after > this.#savedId) this.#promises.push({ after, messages })
+  sendAfter(after: number, messages: readonly Message[]): void {
+    if (after > this.#savedId) this.#waiting.push({ after, messages })
     else for (const message of messages) this.#core.options.transport.send(message)
   }
 
@@ -80,11 +81,11 @@ export class Saves {
       this.#hasChanged = true
       this.#durableTerm = save.hardState?.currentTerm ?? this.#durableTerm
       this.#durableIndex = save.entries.at(-1)?.index ?? save.snapshot?.lastIncluded.index ?? this.#durableIndex
-      let oldest = this.#promises[0]
+      let oldest = this.#waiting[0]
       while (oldest !== undefined && oldest.after <= save.id) {
         for (const message of oldest.messages) transport.send(message)
-        this.#promises.shift()
-        oldest = this.#promises[0]
+        this.#waiting.shift()
+        oldest = this.#waiting[0]
       }
       this.#diskWatch.saved(durationMs)
       if (save.snapshot !== null) this.#installation.end()

@@ -39,7 +39,7 @@ export interface KnownPeersOptions {
 
 /**
  * Beyond this number, the node that has not reported for the longest time is forgotten, unless it votes. The cluster
- * relies only on what voters have promised.
+ * relies only on what voters have reported as durable.
  */
 export const maxKnownPeers = 64
 

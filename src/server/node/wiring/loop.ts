@@ -120,7 +120,7 @@ export class Loop implements Turns {
     return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)
   }
 
-  /** Does what the algorithm has decided. Promises leave only after the save that they depend on. */
+  /** Does what the algorithm has decided. Votes and acknowledgements leave only after their save. */
   #perform(work: Work, nowMs: number): void {
     const { transport, storage, observer } = this.#options
     const { raft } = this.core
@@ -137,7 +137,7 @@ export class Loop implements Turns {
     installation.dropDeclined()
     const { commitState } = raft
     if (commitState !== null) storage.note(commitState, this.core.voters.length === 1)
-    if (work.promises.length > 0) saves.promise(work.promisesAfter, work.promises)
+    if (work.sendAfterSave.length > 0) saves.sendAfter(work.requiredSaveId, work.sendAfterSave)
     if (work.compactThrough !== null) {
       storage.compact(work.compactThrough)
       observer.event({ type: 'compacted', firstIndex: work.compactThrough.index + 1 })

@@ -131,7 +131,10 @@ export class PeerEvents implements TransportEvents {
     this.#neighbours.rivals.called(peerAddress)
   }
 
-  /** Never less than this node has promised. Otherwise a peer that has restarted would accuse it of lost data. */
+  /**
+   * Never less than this node has reported as durable. Otherwise a peer that has restarted would accuse it of lost
+   * data.
+   */
   standing(): Standing {
     const { raft, options } = this.#core
     const { incarnation, run } = options
@@ -192,7 +195,7 @@ export class PeerEvents implements TransportEvents {
     if (this.#core.isLeaving) this.#core.leaving = 'confirmed'
   }
 
-  /** Remembers what the sender has promised (members/known-peers.ts). */
+  /** Remembers what the sender has reported as durable (members/known-peers.ts). */
   #remember(message: Message): void {
     if (message.type !== 'AppendEntriesResponse' && message.type !== 'RequestVoteResponse') return
     const { raft } = this.#core

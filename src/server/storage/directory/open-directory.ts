@@ -58,7 +58,7 @@ export interface DirectoryOptions {
   readonly identity: WantedIdentity
   /** 64 random bits in hexadecimal, drawn for this process. */
   readonly newRunId: string
-  /** How long this process promises not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
+  /** How long this process guarantees not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
   readonly leaseMs?: number
   /** Changes with each boot of the machine. Default: the system has none. */
   readonly bootId?: string | null

@@ -173,8 +173,9 @@ export interface MetafileContent extends CommitState {
   /** The newest run, or null before the first. */
   readonly run: Run | null
   /**
-   * The longest promise that any run may have given, which may still last when the node starts again (raft/lease.ts). 0
-   * when a run of 0.4 had LEASE_READS on, because 0.4 did not store the duration. Null when LEASE_READS was never on.
+   * The longest lease guarantee that any run may have given, which may still last when the node starts again
+   * (raft/lease.ts). 0 when a run of 0.4 had LEASE_READS on, because 0.4 did not store the duration. Null when
+   * LEASE_READS was never on.
    */
   readonly promisedMs: number | null
 }

@@ -168,7 +168,7 @@ export class TestNode {
     this.disk.pending.push(...work.saves)
     if (work.compactThrough !== null) this.#compact(work.compactThrough)
     for (const message of work.send) this.#leave(message)
-    for (const message of work.promises) this.#promises.push({ after: work.promisesAfter, message })
+    for (const message of work.sendAfterSave) this.#promises.push({ after: work.requiredSaveId, message })
     for (const outcome of work.reads) this.#setup.watcher?.readAnswered(this, outcome)
     this.reads.push(...work.reads)
     this.loads.push(...work.loads)

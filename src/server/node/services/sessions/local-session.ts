@@ -255,7 +255,7 @@ export class LocalSession {
 
   /**
    * The client releases the lock when its work has stopped. If it does not, the lock is freed after all that it was
-   * promised.
+   * guaranteed.
    */
   #lose(stream: Stream, held: GrantedLock, reason: LostReason): void {
     const name = pair(held.lock, held.claim)

@@ -88,7 +88,7 @@ function failedComparison({ members }: NodeStatus): readonly FoundProblem[] {
 
 type PastOfMember = PastDifference & { readonly member: string }
 
-/** An application that does not promise equal results may rightly put a time or a host name into them. */
+/** An application that does not guarantee equal results may rightly put a time or a host name into them. */
 function mayDiffer(findings: readonly FindingStatus[], pasts: readonly PastOfMember[]): readonly FoundProblem[] {
   const next = `${showAnswers} If the results may differ, set COMPARE_APPLICATIONS=false. Otherwise fix the application, and run \`raft-sidecar repair NODE\`.`
   const all = [

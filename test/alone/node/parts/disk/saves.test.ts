@@ -75,8 +75,8 @@ test('promises leave in order when their save is durable, and before the save is
   const b = new Bench()
   b.begin(1)
   b.begin(2)
-  b.saves.promise(2, [promise(21), promise(22)])
-  b.saves.promise(2, [promise(23)])
+  b.saves.sendAfter(2, [promise(21), promise(22)])
+  b.saves.sendAfter(2, [promise(23)])
   await settle()
   await b.durable()
   assert.deepEqual(b.journal, ['took 0 ms', 'saved 1'])
@@ -86,12 +86,12 @@ test('promises leave in order when their save is durable, and before the save is
 
 test('a promise that depends on a durable save leaves immediately', async () => {
   const b = new Bench()
-  b.saves.promise(0, [promise(1)])
+  b.saves.sendAfter(0, [promise(1)])
   b.begin(1)
   await settle()
   await b.durable()
   b.journal.length = 0
-  b.saves.promise(1, [promise(2)])
+  b.saves.sendAfter(1, [promise(2)])
   assert.deepEqual(b.journal, ['send 2'])
 })
 
@@ -126,7 +126,7 @@ test('a save that ends before an older one is reported as a failure, and release
   const b = new Bench()
   b.begin(1)
   b.begin(2)
-  b.saves.promise(2, [promise(2)])
+  b.saves.sendAfter(2, [promise(2)])
   await settle()
   b.storage.held.reverse()
   await b.durable()
@@ -139,7 +139,7 @@ test('a save that ends before an older one is reported as a failure, and release
 test('saves that become durable after a stop send and report nothing', async () => {
   const b = new Bench()
   b.begin(1)
-  b.saves.promise(1, [promise(1)])
+  b.saves.sendAfter(1, [promise(1)])
   await settle()
   b.core.state = 'stopped'
   await b.durable()
