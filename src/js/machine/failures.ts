@@ -39,9 +39,9 @@ export class FailureLog {
   note({ command, timer, error, isAtomic }: Throw, { index, timestampMs: atMs, key }: CommandMeta): void {
     const message = thrownText(error).slice(0, reportLimits.messageLength)
     const failed = { value: { index, command: command.slice(0, reportLimits.nameLength), message }, atMs }
-    if (!isAtomic) this.#unsafe = counted(this.#unsafe, failed)
+    if (!isAtomic) this.#unsafe = addFailure(this.#unsafe, failed)
     if (timer !== null) {
-      this.#timers = counted(this.#timers, failed)
+      this.#timers = addFailure(this.#timers, failed)
       this.#report(timerError(command, timer, error))
       return
     }
@@ -104,7 +104,7 @@ function labelsOf(error: unknown): SavedError['error'] {
   }
 }
 
-function counted(before: Dated<Failures> | null, { value: last, atMs }: Dated<FailedCommand>): Dated<Failures> {
+function addFailure(before: Dated<Failures> | null, { value: last, atMs }: Dated<FailedCommand>): Dated<Failures> {
   const count = before !== null && atMs - before.atMs < reportForMs ? before.value.count : 0
   return { value: { count: count + 1, last }, atMs }
 }
