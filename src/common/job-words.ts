@@ -5,7 +5,10 @@ interface Failure {
   readonly isFailureUsed?: true | undefined
 }
 
-/** Why a retry of this job could ship a refunded order. Null if the job shows no such risk. */
+/**
+ * Warns that the job's failure may have been compensated, such as by a refund, which a retry does not undo. Null if the
+ * job shows no such risk.
+ */
 export function retryRiskOf({ hasFailureJob, isFailureUsed }: Failure): string | null {
   const causes = [
     isFailureUsed && 'The parent of this job has ended or has used its failure, for example to refund an order.',

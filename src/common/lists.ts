@@ -1,5 +1,5 @@
-// What a spread into arguments would do, for lists of any length. Such a spread overflows the stack from about 120,000
-// items on, so `npm run check` refuses it.
+// Replacements for calls such as `Math.max(...list)`, for lists of any length. A spread into arguments overflows the
+// stack from about 120,000 items on, so `npm run check` refuses it.
 
 /** Like `Math.max(least, ...values)`. */
 export function largestOf(values: readonly number[], least = Number.NEGATIVE_INFINITY): number {

@@ -1,6 +1,6 @@
-// The directory of `snapshot --keep`: which backups go, and when. On the file system of the node's data, backups leave
-// room for the node. On any other, a backup goes only after a newer one was saved. Names decide what is older, and
-// never indexes: after an undo, the abandoned history has the highest.
+// Manages the directory of `snapshot --keep`, and decides which backups to delete. On the file system of the node's
+// data, backups leave free space for the node. Elsewhere, a backup is deleted only after a newer one is saved. Age is
+// judged by file name, not by index: after an undo, the abandoned history has the highest indexes.
 
 import type { Stats } from 'node:fs'
 import { lstat, readdir, rm } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import { size } from './status-screen.ts'
 const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z(\.unconfirmed)?\.snapshot(\.part|\.\d+\.invalid)?$/
 /** A download fails after a minute without data, so it never leaves its file unchanged for this long. */
 const abandonedMs = 5 * 60_000
-/** Backups leave the wanted share free if they can, because the node keeps its past log only with that much room. */
+/** Share of the disk that backups leave free. Below `wanted`, the node deletes old segments of its past log. */
 const freeShare = { wanted: 0.2, least: 0.1 }
 const alwaysKept = 2
 /** The node closes a download that reads nothing for a minute. */
@@ -44,7 +44,10 @@ export class BackupDirectory {
     this.file = join(path, `${nameOf(new Date())}.snapshot`)
   }
 
-  /** An unconfirmed backup has the time of its last write. So it sorts by what it holds, and a repeat replaces it. */
+  /**
+   * Chooses the file name. An unconfirmed backup is named after its last write, so it sorts by the age of its data, and
+   * a repeat replaces it.
+   */
   targetOf({ unconfirmedAfter }: Backup): BackupTarget {
     if (unconfirmedAfter === null) return { path: this.file, force: false }
     const path = join(this.#path, `${nameOf(new Date(unconfirmedAfter))}.unconfirmed.snapshot`)
@@ -96,8 +99,9 @@ export class BackupDirectory {
   }
 
   /**
-   * Call it after a confirmed backup is saved. That one stays, even if the clock went back. Unconfirmed and invalid
-   * files do not count, and go when they are older than all backups that stay.
+   * Deletes all but the newest `count` confirmed backups. Call it after a confirmed backup is saved. That backup stays,
+   * even if the clock went back. Unconfirmed and invalid files are deleted once they are older than all backups that
+   * stay.
    */
   async keepNewest(count: number): Promise<void> {
     const others = await this.#others()
@@ -118,7 +122,8 @@ export class BackupDirectory {
     const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
     const others = (await this.#others().catch(() => [])).filter(({ kind }) => kind === 'confirmed')
     let oldestIndex = Number.POSITIVE_INFINITY
-    // The oldest file may be from a history that an undo has abandoned. Its index would disown all later backups.
+    // Use the lowest index of all files. The oldest file may be from a history that an undo has abandoned, and its high
+    // index would make all later backups look deleted.
     for (const path of [...others.map((other) => other.path), this.file]) {
       const head = await readSnapshotHead(nodeDisk, path).catch(() => null)
       if (head !== null) oldestIndex = Math.min(oldestIndex, head.metadata.lastIncluded.index)
@@ -166,16 +171,19 @@ function kindOf(name: string): DatedFile['kind'] {
   return name.endsWith('.unconfirmed.snapshot') ? 'unconfirmed' : 'confirmed'
 }
 
-/** The files that may go for room. Invalid ones come first, so that a lasting fault does not cost all good backups. */
+/**
+ * The files that may be deleted to free space. Invalid files come first, so that a lasting fault does not replace all
+ * good backups.
+ */
 function dispensableOf(files: readonly DatedFile[]): readonly DatedFile[] {
   const invalid = files.filter(({ kind }) => kind === 'invalid')
   const valid = files.filter(({ kind }) => kind !== 'invalid')
   const kept = [...valid.filter(({ kind }) => kind === 'confirmed').slice(-alwaysKept), valid.at(-1)]
-  // Deleting a link frees nothing.
+  // Skip links, because deleting one frees no space.
   return [...invalid, ...valid].filter((file) => !kept.includes(file) && file.stats.isFile() && file.stats.nlink === 1)
 }
 
-/** The first files that free this much, and what is lacking after them. */
+/** Picks files from the start of the list until they free `bytes`. Also returns how many bytes are still lacking. */
 function filesFor(bytes: number, files: readonly DatedFile[]): { paths: string[]; lackingBytes: number } {
   const paths: string[] = []
   let lackingBytes = bytes

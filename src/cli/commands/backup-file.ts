@@ -20,7 +20,8 @@ export interface BackupTarget {
 
 export async function saveBackup(backup: Backup, { path, force, part = `${path}.part` }: BackupTarget): Promise<void> {
   let problem: string | null
-  // A node has written this file, so it may be the best that exists, and a later release may read it.
+  // A backup that fails the check is kept under this name. It may be the best copy that exists, and a later release may
+  // be able to read it.
   const invalid = `${path}.${backup.index}.invalid`
   try {
     await writeFile(part, withChecksums(backup, path), { mode: 0o640, flush: true })
@@ -29,7 +30,7 @@ export async function saveBackup(backup: Backup, { path, force, part = `${path}.
     await rename(part, problem === null ? path : invalid)
     await syncDirectory(dirname(path))
   } catch (error) {
-    // A path that cannot be written cannot be removed either. The first error says why.
+    // Ignore a failure of the cleanup, because the original error explains the cause.
     await rm(part, { force: true }).catch(() => {})
     throw error instanceof Error && 'syscall' in error ? cannotWrite(path, error) : error
   }

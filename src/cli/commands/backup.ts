@@ -52,7 +52,7 @@ export async function snapshot(client: Client, file: string | undefined, options
     throw error
   }
   const { index, sizeBytes, warning, unconfirmedAfter } = saved.json
-  // After a failure, systemd would skip the copy to another machine.
+  // With `--keep`, an unconfirmed backup exits with 0. Otherwise systemd would skip the copy to another machine.
   if (unconfirmedAfter !== null) return keep === undefined ? { ...saved, exitCode: cliExitCodes.unknownOutcome } : saved
   const problem = await report(client, {
     saved: { index, sizeBytes, isComplete: warning === null },
@@ -61,7 +61,9 @@ export async function snapshot(client: Client, file: string | undefined, options
   return problem === null ? saved : { ...saved, text: `${saved.text}\nThe status may not show this backup: ${problem}` }
 }
 
-/** Resolves with why the report has failed, or null. The backup is good even if the majority is gone by now. */
+/**
+ * Reports the backup to the cluster. Resolves with the reason if that fails, or null. The backup is valid either way.
+ */
 async function report(client: Client, outcome: BackupReport): Promise<string | null> {
   try {
     await client.reportBackup(outcome)
@@ -84,7 +86,7 @@ async function takeSnapshot(client: Client): Promise<Printed> {
 async function downloadBackup(client: Client, path: string, force: boolean): Promise<Saved> {
   await refuseExisting(path, force)
   const backup = await client.openBackup()
-  // The existing file may hold more.
+  // An unconfirmed backup never replaces an existing file, which may hold newer writes.
   const givesWay = backup.unconfirmedAfter !== null && force && existsSync(path)
   const saved = await save(backup, { path: givesWay ? `${path}.unconfirmed` : path, force })
   return givesWay ? { ...saved, text: `${saved.text}\n${path} was not replaced` } : saved

@@ -65,11 +65,13 @@ const quietMs = 3_000
 /** The node gives this advice while it catches up. A user of `status --wait` has already followed it. */
 const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
 
-/** A node learns only from a delivery that a release fails commands, or that a database has gone back. */
+/**
+ * Warning for a listener that got no command. Only a delivery reveals broken code, or a database that has lost data.
+ */
 const untried = `The listener got no command during this check, so its code and its database are
 untested. To test them, run \`raft-sidecar propose COMMAND --wait delivered\`.`
 
-/** True for a node without a listener. */
+/** Whether the listener has answered within `withinMs`. True for a node without a listener. */
 function hasAnswered({ listener }: Status, withinMs: number): boolean {
   return listener === undefined || (listener.lastAnswer?.agoMs ?? Number.POSITIVE_INFINITY) <= withinMs
 }

@@ -112,7 +112,7 @@ async function retryOne(queue: Queue, id: string, { timeout, json, confirm, stde
   return answer
 }
 
-/** Null unless the job is held or delayed. */
+/** Explains what to do instead of a retry, for a job that is held or delayed. Null for any other job. */
 function insteadOfRetry(job: JobInfo): string | null {
   const command = `\`raft-sidecar run-now ${job.queue} ID\``
   if (job.held)

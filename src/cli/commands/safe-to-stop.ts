@@ -28,7 +28,7 @@ interface Verdict {
   readonly detail: string
 }
 
-/** Other broken parts do not count, because they would block the upgrade that fixes them. */
+/** The parts of the status that the verdict needs. A bug in another part must not block the upgrade that fixes it. */
 const neededParts = ['status', 'status.members', 'status.application', 'report']
 
 export async function showSafeToStop(client: Client): Promise<Printed> {

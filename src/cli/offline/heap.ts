@@ -9,7 +9,7 @@ import { oldSpaceBytes } from '../../server/node/shared/heap.ts'
 import type { NextTurn } from '../../server/store/snapshot.ts'
 
 const MiB = 1024 * 1024
-/** The heap also holds garbage, so it is collected at the first share. The second share counts what is left. */
+/** Shares of the heap limit. From `collect` on, garbage is collected. The command fails if `refuse` is still in use. */
 const shares = { collect: 0.85, refuse: 0.75 }
 
 /** The returned function rejects with FatalError once the heap is nearly full. */

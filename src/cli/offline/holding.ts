@@ -70,7 +70,7 @@ export function replacing(
   })
 }
 
-/** Null unless the command has already run with this `--keep-as`. Only reads. */
+/** The output for a command that has already run with this `--keep-as`, or null if it has not. Changes no file. */
 export async function answerIfRepeated(
   directory: string,
   { command, choice, keepAs }: ReplacingOptions,

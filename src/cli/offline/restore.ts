@@ -23,7 +23,7 @@ export interface RestoreSettings extends UntilSettings {
   readonly paused?: boolean
   /** Whether the data directory may hold a node, whose files are then kept in an old directory. */
   readonly replace?: boolean
-  /** Name of that old directory. */
+  /** Name of the old directory into which `replace` moves the current files. */
   readonly keepAs?: string | undefined
   readonly askNodes: AskNodes
 }
@@ -39,7 +39,8 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
     const plan = await readPlan(path, settings, settings.replace ? dataDir : null)
     return await restoreWith({ ...config, peerAddress }, { plan, replacement }, settings).finally(() => plan.close())
   }
-  // A dry run leaves the directory to its node. But no node runs after an interrupted command, which is rolled back.
+  // A dry run does not lock the directory, because its node may be running. The exception is after an interrupted
+  // command: no node runs then, and that command must be rolled back first.
   const isHeld = settings.replace && (!settings.dryRun || existsSync(`${dataDir}/${replacingName}`))
   const choice = settings.until === undefined ? basename(path) : `--until ${settings.until}`
   const named = { ...settings, command: 'restore', choice } as const

@@ -1,4 +1,4 @@
-// The reading half of `restore`: finds the files, and says what is kept and lost.
+// The read-only first step of `restore`: finds the files, and says which writes would be kept and lost.
 
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'

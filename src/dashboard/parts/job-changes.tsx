@@ -50,9 +50,9 @@ interface Concerned {
   readonly messageWaits?: number
   /** For how many of them `onFailure` has added a job. */
   readonly withFailureJob: number
-  /** How many are children whose failure their parent has used. A retry of all that match skips those. */
+  /** Number of child jobs whose parent has already acted on their failure. A retry of all matching jobs skips them. */
   readonly usedFailures?: number
-  /** How many have either risk. */
+  /** Number of jobs that count for `withFailureJob` or for `usedFailures`. */
   readonly risky?: number
 }
 
@@ -136,10 +136,13 @@ function isRisky(job: ShownJob): boolean {
   return retryRiskOf(job) !== null
 }
 
-/** A parent can use the failure of its child without changing the child, so no condition on the child notices that. */
+/**
+ * Reads the jobs again. A parent can act on a child's failure without changing the child, so a conditional write would
+ * not detect that.
+ */
 async function withPresentRisks(jobs: readonly ShownJob[]): Promise<readonly ShownJob[]> {
   const present: ShownJob[] = []
-  // An answer with large jobs ends early.
+  // The node returns fewer jobs than requested if they are large, so ask again for the rest.
   while (present.length < jobs.length) {
     const rest = jobs.slice(present.length, present.length + maxChecked)
     const body = JSON.stringify({ ids: rest.map(({ id }) => id) })
@@ -150,7 +153,7 @@ async function withPresentRisks(jobs: readonly ShownJob[]): Promise<readonly Sho
   return present
 }
 
-/** A retry may have become risky while its question was open. */
+/** Refuses a retry that has become risky while the confirmation dialog was open. */
 export async function refuseNewRisks(shown: readonly ShownJob[]): Promise<void> {
   if ((await withPresentRisks(shown.filter((job) => !isRisky(job)))).some(isRisky))
     throw new Error(

@@ -46,7 +46,10 @@ function stepAfter(index: number, unixMs: number): number {
   return earliest + (phase < 0 ? phase + step.index : phase)
 }
 
-/** When the cluster began whose log begins after this entry. A week or more too late if its index took a step. */
+/**
+ * The Unix time at which a cluster began, computed from the entry before its log. The result is a week or more too late
+ * if the index came from `stepAfter`.
+ */
 export function timeOfBeginning({ index }: EntryId): number {
   return releaseMs + Math.floor((index - 10 * releaseMs) / entriesPerMs)
 }

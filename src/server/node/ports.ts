@@ -104,7 +104,7 @@ export interface Storage {
   keepPast(rule: PastRule): void
   /** A restore finds all entries after this one on the disk. */
   readonly pastBaseIndex: number
-  /** Whether a lack of room has removed the entries just before those. */
+  /** Whether the entries just before `pastBaseIndex` were removed because the disk was short of space. */
   readonly pastLackedRoom: boolean
   close(): Promise<void>
 }
@@ -175,9 +175,9 @@ export type Visited =
       readonly type: 'member'
       readonly id: NodeId
       readonly founding: {
-        /** Identifies its cluster. */
+        /** Identifies the cluster of the node that answers. */
         readonly digest: string
-        /** The log of that cluster begins after this entry. */
+        /** The log of the answering node's cluster begins after this entry. */
         readonly after: EntryId
         /** Empty when the cluster began with earlier data. See peers/introductions/introduction.ts. */
         readonly founders: Readonly<Record<NodeId, string>>
@@ -585,7 +585,7 @@ export interface ListenerSource
   > {
   /** The last command before `firstIndex`, or 0 when none is known to exist. Null when its index is unknown. */
   readonly commandBeforeLog: number | null
-  /** The last of those commands that is not skipped, if that is known. Otherwise `commandBeforeLog`. */
+  /** The last command before `firstIndex` that is not skipped, if that is known. Otherwise `commandBeforeLog`. */
   readonly unskippedBeforeLog: number | null
   /** Whether it is known that no command lies between this index and `firstIndex`. */
   hasAllCommandsAfter(index: number): boolean

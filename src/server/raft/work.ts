@@ -25,7 +25,9 @@ export type Input =
       readonly isFull: boolean
       /** This entry and all later ones must stay in the log, even if a snapshot holds them. */
       readonly neededFrom: number
-      /** No entry through this one stays for slow followers, because the later ones are too large. */
+      /**
+       * Entries through this index are not kept for slow followers, because later entries already fill the byte limit.
+       */
       readonly excessThrough?: number
       /** Once a snapshot holds this entry, no entry through it stays for slow followers. */
       readonly erasureIndex?: number

@@ -18,9 +18,9 @@ import { type OldWrites, type Replayed, type ReplayOptions, readOldLog } from '.
 export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'> {
   /** The snapshot with which the replay has begun. */
   readonly start: Earlier
-  /** The commands after this entry are kept. It is not after `start`. */
+  /** The commands after this index are kept. It is at most the index of `start`. */
   readonly from: number
-  /** What the store knew of commands at that entry, if a snapshot shows it. */
+  /** The store's record of commands and listeners at the index `from`, if a snapshot has it. */
   readonly atFrom?: ListenerRecord | undefined
 }
 
@@ -28,7 +28,7 @@ export interface Kept {
   readonly application: StoredSnapshot['application']
   /** Whether an empty instance with hooks can get its whole state. */
   readonly hasState: boolean
-  /** Numbers of the commands that are kept, and that are left out of these as skipped. */
+  /** `kept` counts the kept commands, and `skipped` those that are left out because they were skipped. */
   readonly kept: number
   readonly skipped: number
   /** A listener can continue from each position in this range. Null when there is none. */
@@ -54,7 +54,8 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   const before = await earlier()
   const skippedBefore = new Set(before?.skipped)
   const isLeftOut = ({ index }: Entry) => isSkipped(index) || skippedBefore.has(index)
-  // A listener may have a skipped command, and then names it as its position. Hooks of release 0.8 would apply it.
+  // Keep skipped commands for a listener, which may have got one and report it as its position. Leave them out for
+  // hooks, because release 0.8 would apply them.
   const isWritten = (command: Entry) => state === null || !isLeftOut(command)
   const found = { kept: 0, first: 0, through: 0, skipped: [] as number[] }
   const held = new Set(store.skips.held.map(({ index }) => index))
@@ -84,7 +85,7 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
     ({ index }) => index > store.erasureIndex && index <= lastIndex && !isSkipped(index),
   )
   async function* application(): AsyncGenerator<Uint8Array> {
-    // A cluster that has never had a command needs no part.
+    // A cluster that has never had a command needs no application part in its snapshot.
     if (state === null && head.after === 0 && head.through === 0) return
     async function* written() {
       for await (const command of commands('Writing the commands')) if (isWritten(command)) yield command
@@ -131,7 +132,7 @@ function commandBefore(from: number, { log, start, atFrom }: Keeping, { listener
   return lull !== undefined && lull.after <= from && from < (lull.nextCommand ?? 0) ? lull.after : null
 }
 
-/** The indexes that mean the same on every machine of the old cluster. */
+/** The ranges of indexes that hold the same commands on every machine of the old cluster. */
 function sureRanges(
   before: KeptHead['sure'],
   { from, log, lastIndex, hasHooks }: Pick<Keeping, 'from' | 'log' | 'lastIndex'> & { readonly hasHooks: boolean },

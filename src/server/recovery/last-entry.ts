@@ -11,7 +11,7 @@ import { metafileName, readMetafile } from '../storage/small-files/metafile.ts'
 import { snapshotsIn } from '../storage/snapshots/recover-snapshots.ts'
 import { oldDirectoriesIn } from './old-directories.ts'
 
-/** An entry that is not before `known`, nor before any entry in these files. */
+/** The highest index and term among `known`, the data directory and its old directories. */
 export async function lastEntryIn(disk: ReadOnlyDisk, directory: string, known: EntryId): Promise<EntryId> {
   let last = known
   for (const name of ['', ...(await oldDirectoriesIn(disk, directory))]) {
@@ -22,13 +22,14 @@ export async function lastEntryIn(disk: ReadOnlyDisk, directory: string, known: 
       const { identity, hardState, commitIndex, lastAtStop } = await readMetafile(disk, path)
       const index = Math.max(identity.after.index, commitIndex, lastAtStop?.index ?? 0)
       last = latestOf(last, { index, term: hardState.currentTerm })
-      // Reading a log takes long. An orderly stop has saved its end, and a cluster that began earlier stayed below.
+      // Reading a log is slow, so skip it if an orderly stop has saved its last index. Also skip the log of a cluster
+      // that began earlier, whose indexes are all lower.
       if (lastAtStop !== null || last.index > index) continue
       const log = await findLog(disk, path)
       await readLog(disk, path, logIdentity(identity.cluster, identity.incarnation), log)
       last = latestOf(last, { index: log.contents.lastIndex, term: 0 })
     } catch (error) {
-      // Damaged files may be the reason for this command.
+      // Ignore damaged files, because they may be the reason why the operator runs this command.
       if (!(error instanceof FatalError) && !hasCode(error, 'EIO')) throw error
     }
   }

@@ -1,4 +1,4 @@
-// Chooses the files whose log has a point: the data directory itself, or one of its old directories.
+// Chooses the log that contains the point of `restore --until`: that of the data directory, or of an old directory.
 
 import { FatalError } from '../base/errors.ts'
 import { beginningAfter } from '../founding/beginning.ts'
@@ -10,7 +10,7 @@ import type { Point } from './until.ts'
 export async function chooseLog(disk: ReadOnlyDisk, directory: string, point: Point): Promise<string> {
   if ('index' in point) return await logDirectoryFor(disk, directory, point.index)
   const chosen = await logDirectoryFor(disk, directory, beginningAfter({ index: 0, term: 0 }, point.unixMs).index)
-  // The index at which a cluster begins is ahead of the true time if a clock was wrong. Its entries show that.
+  // A wrong clock can make the current cluster seem to begin after the point. So check the times of its entries too.
   return chosen === directory || (await hasEntryBy(disk, directory, point.unixMs)) ? directory : chosen
 }
 

@@ -28,11 +28,11 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
     const message = `Cannot keep the files as ${name}: ${problem}. Nothing was changed. Give a new name, such as ${example}.`
     return new FatalError(exitCodes.dataError, message)
   }
-  // Later names must sort after this one, so it must leave room for them.
+  // Later names must sort after this one, so a year from 9000 on is refused.
   if (!isOldDirectoryName(name) || oldNameAt(timeOfOldName(name)) !== name || name >= 'old-9')
     throw refusal('the name must be "old-" and a time in UTC', oldNameAt(unixMs))
   const names = (await disk.list(directory).catch(unlessMissing)) ?? []
-  // An interrupted command has no result.
+  // An interrupted command is rolled back, so it does not count as having run.
   if (names.length === 0 || names.includes(replacingName)) return false
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
   if (name > newest) return false

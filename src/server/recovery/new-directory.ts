@@ -169,7 +169,7 @@ async function saveDelivered({ disk, directory, delivered }: RestoreOptions): Pr
     await file.save(delivered.place)
     await file.close()
   }
-  // The mere file would say that this node had hooks.
+  // Create no cursor file without a reason, because its existence means that this node had hooks.
   if (!delivered?.position && !delivered?.trustedFrom) return
   const cursor = await Cursor.open(disk, directory)
   await cursor.trust.save(delivered.trustedFrom)

@@ -53,7 +53,7 @@ async function contentsOf(disk: ReadOnlyDisk, path: string): Promise<NodeFiles> 
       timestamp: new Date(lastTimes.timestampMs).toISOString(),
     }
   } catch (error) {
-    // The remedy in the message of a damage is for a node that starts.
+    // Leave out the advice in the message of a DamageError, which is meant for a node that is starting.
     if (error instanceof DamageError) return { type: 'unreadable', problem: `${error.path}: ${error.problem}` }
     const failure = error instanceof FatalError ? error : diskFailure(`read ${path}`, error)
     return { type: 'unreadable', problem: failure.message }

@@ -20,11 +20,11 @@ export interface Earlier {
 export interface OldLog extends Pick<Survivor, 'hadHooks' | 'place' | 'results' | 'close'> {
   /** The log holds the entries after this one. */
   readonly baseIndex: number
-  /** Whether it begins before the first command of a cluster that began without data. */
+  /** Whether the log has every command since the cluster was founded without data. */
   readonly isWhole: boolean
-  /** The snapshot after which it begins, if that is still there. */
+  /** The snapshot after which the log begins, if it still exists. */
   readonly first: Earlier | null
-  /** The time of that snapshot. */
+  /** The time of the snapshot after which the log begins. */
   readonly baseMs: number | null
   /** Later entries may have been replaced by another leader. */
   readonly commitIndex: number

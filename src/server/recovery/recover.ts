@@ -59,7 +59,10 @@ export async function planRecovery(
   }
 }
 
-/** Only the snapshot before the log may know the command before it. Call this while no other store is in memory. */
+/**
+ * Reads the record of listeners from the snapshot before the log. Only that snapshot may know the last command before
+ * the log. This loads a whole store, so call it while no other store is in memory.
+ */
 async function listenersAtFirst({ first, snapshot, hadHooks }: Survivor, nextTurn: NextTurn) {
   if (first === null || first === snapshot || hadHooks) return undefined
   try {
@@ -90,7 +93,7 @@ function deliveredOf({
   hadHooks,
   isUndone,
 }: Survivor): NonNullable<ClusterPlan['delivered']> {
-  // A position beyond a damaged end of the log stays, so that the application is restored.
+  // Keep a position that lies beyond a damaged end of the log, so that the application is restored from a snapshot.
   const hooks = {
     position: cursor.position,
     trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,

@@ -68,7 +68,7 @@ export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promi
     const { base, termRuns, lastIndex, lastTimes } = recovered
     const snapshot = newest && (await open(newest))
     const firstId = stored.slice(0, -1).find(({ index }) => index === base.index)
-    // A start does not need that snapshot either, so its damage must not stop the last remedy.
+    // Ignore damage in this older snapshot. A node can start without it, so it must not block a recovery.
     const older = firstId && (await verifyNamed(disk, directory, identity.cluster, firstId).catch(() => null))
     const snapshotIndex = newest?.file.lastIncluded.index ?? 0
     return {

@@ -123,14 +123,14 @@ async function candidatesOf({ disk, backups }: UntilOptions, log: OldLog): Promi
     const head = await readSnapshotHead(disk, path)
     if (head === null || !log.continues(head)) continue
     const { lastIncluded } = head.metadata
-    // The times of a snapshot may be those of a later entry.
+    // Prefer the times in the log, because a snapshot may record the times of a later entry.
     const { timestampMs, clusterTimeMs } = (await momentAt(log, lastIncluded.index)) ?? head.metadata
     candidates.push({ path, ...lastIncluded, timestampMs, clusterTimeMs })
   }
   return candidates.sort((a, b) => a.index - b.index)
 }
 
-/** Null for the entry before the log. */
+/** The index, term and times of this entry. Null for the entry just before the log. */
 async function momentAt(log: OldLog, index: number): Promise<Moment | null> {
   for await (const entry of log.entries(index - 1, index)) return entry
   return null

@@ -6,7 +6,10 @@ import { readdir, stat } from 'node:fs/promises'
 import { readBootId } from '../storage/directory/directory-lock.ts'
 import { isPastName } from '../storage/log/past-segments.ts'
 
-/** `neededBytes` of the past segments follow the newest backup, so the node does not give them up for another. */
+/**
+ * Identifies the file system, and measures the past segments that the node would delete for a backup. That excludes
+ * `neededBytes`, the segments after the newest backup.
+ */
 export async function describeDataDisk(
   directory: string,
   neededBytes = 0,

@@ -16,7 +16,7 @@ export class ProcessEnding {
   answerClients = async () => {}
 
   constructor() {
-    // Neither comes from a guarded zone, so the node's state can no longer be trusted.
+    // No guard has caught these errors, so the node's state can no longer be trusted.
     process.on('uncaughtException', this.fail)
     process.on('unhandledRejection', this.fail)
     for (const signal of stopSignals) process.on(signal, this.#endStart)
@@ -39,7 +39,7 @@ export class ProcessEnding {
     const { exitCode } = line.fields
     // Exit immediately: nothing this process sends after a fatal error can be trusted.
     if (exitCode !== exitCodes.removed) this.#exit(line)
-    // A removed node is healthy, so its clients get their answers.
+    // A removed node has no fault, so it answers its clients before it exits.
     else void this.answerClients().finally(() => this.#exit(line))
   }
 

@@ -18,7 +18,7 @@ export function lastLineOf(error: unknown): LastLine {
     return lineOfCondition(error)
   const cause = error instanceof FatalError ? error.cause : error
   const entry = error instanceof ApplyError ? error.entry : null
-  // Outside the store, invariants speak only of indexes, terms and members.
+  // Outside the store, the message of an InvariantError is safe to log: it names only indexes, terms and members.
   const { summary, stack } = describeBug(cause, entry === null && cause instanceof InvariantError)
   const fields = { event: 'fatal', exitCode: exitCodes.software, cause: summary, stack } as const
   if (entry === null) return { fields, message: `Stopped because of a bug. Report it with this line. ${summary}` }

@@ -331,7 +331,7 @@ async function drain(config: Config, { node, brokenParts }: Sidecar, logger: Log
   ])
 }
 
-/** Without another voter there is nothing to wait for. */
+/** Whether a transfer of leadership is worth waiting for. That needs another voter. */
 function mayHandOver(node: RaftNode): boolean {
   const { role, members } = node.status()
   return role === 'leader' && members.some(({ role, self, reachable }) => role === 'voter' && !self && reachable)

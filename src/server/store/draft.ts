@@ -42,15 +42,18 @@ interface Drafted {
   readonly before: Details
   /** Undefined when it is deleted. */
   job: Job | undefined
-  /** The last change that has made it grow. */
+  /** Position in the transaction of the last change that made the job grow. */
   at: number
-  /** The transaction has ended it. Its room may count as free already, so later changes free no more. */
+  /** Whether the transaction has ended the job. Its bytes may count as freed already, so later changes free no more. */
   isClosed: boolean
 }
 
 const noGrowth: Growth = { jobs: 0, bytes: 0 }
 
-/** One change needs no draft, unless it can touch a limit of its job, or names two queues. Most transactions are so. */
+/**
+ * Creates a draft, or returns null if none is needed. Most transactions need none: they have one change, which touches
+ * no limit of its job and names only one queue.
+ */
 export function draftFor(tables: Tables, changes: readonly TransactionChange[]): TransactionDraft | null {
   const [only] = changes
   const isSimple = only === undefined || (changes.length === 1 && !touchesJobLimits(only))
@@ -72,7 +75,9 @@ export class TransactionDraft {
   /** By `queue/id`. */
   readonly #byId = new Map<string, Drafted>()
   readonly #queueNames: (string | undefined)[] = []
-  /** The next four are rarely needed. This one has the new jobs by `queue/unique`. */
+  /**
+   * The new jobs by `queue/unique`. This map and the next three are rarely needed, so they are created on first use.
+   */
   #byUnique: Map<string, Drafted> | undefined
   /** The growth of each key so far. */
   #keyBytes: Map<string, number> | undefined
@@ -88,7 +93,7 @@ export class TransactionDraft {
     return this.#jobs.find(({ before, job }) => job !== undefined && outgrowsLimits(before, job.details))?.at
   }
 
-  /** For a finish with the outcome `done`. */
+  /** The result of `lastingBytesOfSuccess` for a finish with the outcome `done`. 0 for any other finish. */
   lastingBytesOf(finish: FinishJob): number {
     const success = this.#successes?.get(finish)
     return success === undefined ? 0 : lastingBytesOfSuccess(success.job, success.growth)
@@ -145,7 +150,7 @@ export class TransactionDraft {
     const details = suspends(finish) ? withWaits(edited, finish, this.#tables.now.timestampMs) : edited
     const ofWaits =
       details === edited ? 0 : detailsBytes({ ...details, meta: job.details.meta }) - detailsBytes(job.details)
-    // Any state will do in which the job keeps its id, and receives messages.
+    // The draft needs only a state in which the job keeps its id and receives messages, so `waiting` stands for all.
     const bytes = this.#change(drafted, { state: 'waiting', details }, ofWaits)
     if (finish.outcome !== 'done') return bytes
     this.#close(drafted, 'done', finish.json ?? 'null')
@@ -181,7 +186,7 @@ export class TransactionDraft {
     if (drafted?.job !== undefined && isOpenOrShelved(drafted.job)) this.#close(drafted, 'cancelled', 'null')
   }
 
-  /** It also frees an id that is only kept. */
+  /** Drafts the deletion of a job. That also frees an id that the queue has kept without its job. */
   delete(queue: string, id: string): void {
     const drafted = this.#find(queue, id) ?? this.#begin(queue, noDetails, undefined)
     drafted.job = undefined
@@ -253,7 +258,7 @@ export class TransactionDraft {
   }
 }
 
-/** A draft reads neither the id nor the place of a job. */
+/** Template for the jobs that a transaction adds. Its id and order are placeholders, which a draft never reads. */
 const newJob: Job = {
   id: '',
   isNamed: false,

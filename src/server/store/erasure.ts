@@ -15,7 +15,7 @@ export function erase(tables: Tables): boolean {
   if (values.firstExpired(now.clusterTimeMs) !== undefined || sessions.firstEnded !== undefined) return false
   if (queues.all().some(({ isBeingDeleted }) => isBeingDeleted)) return false
   if (tables.version >= since.erasedFilters) {
-    // Each later entry of a running action would bring its filter back.
+    // Wait for running actions that quote a filter, because their next entry would write that filter again.
     if (audit.lines.some((line) => line.state === 'running' && quotesText(line))) return false
     audit.eraseFilters()
   }

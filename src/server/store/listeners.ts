@@ -35,7 +35,7 @@ export function noteCommand(table: ListenerTable, index: number): void {
   if (table.lull?.nextCommand === null) table.lull = { after: table.lull.after, nextCommand: index }
 }
 
-/** `after` is the last command before the skipped one that is not skipped itself. */
+/** Records a skip in `skippedEnd`. `after` is the last command before `index` that is not skipped. */
 export function noteSkip(
   table: ListenerTable,
   { index, after }: { readonly index: number; readonly after: number },

@@ -57,7 +57,7 @@ export function keptDigestOf(command: StoreCommand | null): string | null {
   return command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
 }
 
-/** No other digest begins like this. */
+/** First character of a checksum, `~`. No other kind of digest begins with it. */
 const mark = 0x7e
 const digits = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_')
 
@@ -72,7 +72,7 @@ export function isChecksum(digest: string): boolean {
  */
 export function checksumOf(kind: Entry['kind'], bytes: Uint8Array): string {
   const { length } = bytes
-  // The bytes that fill no word go first, which keeps a test out of the loop.
+  // Hash the last 0 to 3 bytes first, so that the loop over whole 32-bit words needs no extra check.
   let rest = kind.charCodeAt(0)
   for (let at = length & ~3; at < length; at++) rest = (rest << 8) | (bytes[at] as number)
   let a = Math.imul(rest, 0x9e3779b1)

@@ -26,9 +26,9 @@ import { ScheduleHead } from './schedules.ts'
 import { Session } from './sessions.ts'
 import { flag, integer, oneOf, orNull, type Shape, text, tuple, withoutLimits } from './shape.ts'
 
-/** A kept id holds its length in one character. */
+/** A name has at most 65,535 characters, because a kept id stores its length in one UTF-16 character. */
 const anyName = text(1, 0xffff)
-/** A later time has no date with a year of four digits. The store's clock stops here too. */
+/** A Unix time up to the end of the year 9999, where the store's clock stops too. */
 const anyDate = integer(0, 253_402_300_799_999)
 
 function needsNoEscape(value: unknown): value is string {

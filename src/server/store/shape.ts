@@ -106,7 +106,7 @@ export function orNull<Value>(shape: Shape<Value>): Shape<Value | null> {
   )
 }
 
-/** Its structure is whether it may be negative or zero. */
+/** An integer in this range. Without its limits, the shape still checks whether the value may be negative or zero. */
 export function integer(least: number, most: number): Shape<number> {
   return withStructure(
     (value): value is number => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
@@ -114,7 +114,7 @@ export function integer(least: number, most: number): Shape<number> {
   )
 }
 
-/** Its structure is whether it may be empty. */
+/** A text with a length in this range. Without its limits, the shape still checks whether the text may be empty. */
 export function text(minLength: number, maxLength: number): Shape<string> {
   return withStructure(
     (value): value is string => typeof value === 'string' && value.length >= minLength && value.length <= maxLength,

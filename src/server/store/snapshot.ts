@@ -176,7 +176,7 @@ class StoreReader {
   readonly #lastClusterTimeMs: number
   readonly #tables: Tables
   readonly #rows: RowReader
-  /** Otherwise the tables get only the head. */
+  /** Whether the rows are loaded into the tables. Otherwise they are only checked, and the tables get only the head. */
   readonly #loads: boolean
   #previousKey: EntryId = { index: 0, term: 0 }
   #lines = 0

@@ -5,7 +5,9 @@ import { readFileSync } from 'node:fs'
 import { type WatchingPart, watchingParts } from '../node/shared/broken-parts.ts'
 import type { Logger } from './logger.ts'
 
-/** Messages of V8. The group is a name, which is data if the code computes it. */
+/**
+ * Error messages of V8. The captured group is a property or variable name, which may be user data if it was computed.
+ */
 const engineMessages = [
   /^(?:Maximum call stack size exceeded|Invalid (?:string length|array length|time value)|(?:Map|Set) maximum size exceeded)$/,
   /^Cannot (?:read|set) properties of (?:undefined|null) \((?:reading|setting) '([\w$#]+)'\)$/,
@@ -39,7 +41,7 @@ export function describeBug(error: unknown, isTrusted = false): BugReport {
 function isOwnText(message: string, frames: readonly string[]): boolean {
   const match = engineMessages.map((pattern) => pattern.exec(message)).find((found) => found !== null)
   const text = match ? (match[1] ?? '') : message
-  // A short key of a user is likely to be a word of some comment, so a property must appear as one.
+  // Search the source for `.name`, because a user's short key could also match a word in a comment.
   const wanted = match && message.startsWith('Cannot') ? `.${text}` : text
   const files = new Set(frames.flatMap((line) => fileOfFrame.exec(line)?.[1] ?? []))
   return text === '' || [...files].some((file) => sourceOf(file).includes(wanted))
@@ -49,7 +51,7 @@ function sourceOf(file: string): string {
   try {
     return readFileSync(decodeURIComponent(file), 'utf8')
   } catch {
-    // An upgrade may have removed it.
+    // An upgrade may have removed the source file.
     return ''
   }
 }

@@ -8,7 +8,7 @@ export type { Logger }
 
 export interface LoggerOptions {
   readonly level: Level | 'silent'
-  /** Both are missing when the settings cannot be read. */
+  /** `cluster` and `node` are missing when the settings cannot be read. */
   readonly cluster?: string
   readonly node?: string
   /**

@@ -13,7 +13,7 @@ const outcomes: Readonly<Record<ShownJob['history'][number]['outcome'], readonly
   'timed-out': ['failed', 'Timed out'],
   released: ['quiet', 'Given back by its worker'],
   cancelled: ['quiet', 'Cancelled'],
-  // The history does not tell an earlier hold from a sleep or a snooze.
+  // The history records a hold, a sleep and a snooze alike, so one label covers all three.
   snoozed: ['delayed', 'Paused'],
   blocked: ['blocked', 'Began to wait for its children or for signals'],
 }

@@ -30,7 +30,7 @@ export const maxCalls = 256
  * session alone stay below it.
  */
 const maxUnsentLength = 4 * 1024 * 1024
-/** The answers of one turn could together be longer than a string can be. */
+/** Limit for one write. Joined together, the answers of one turn could exceed the maximum length of a string. */
 const maxWriteLength = 1024 * 1024
 export const checkEveryMs = 5000
 
@@ -67,7 +67,7 @@ export class Channel implements Carrier {
   /** Functions that make an answer, by the id of the call, oldest first. */
   readonly #waitingForRoom = new Map<number, () => void>()
   #isAnswerPlanned = false
-  /** After a bug outside a call, the next byte in either direction may not begin a message. */
+  /** Ends the channel after a bug outside a call, because a message may have been only partly read or written. */
   readonly #fail = (error: unknown) => {
     this.#context.errors.failed('A channel', error)
     this.socket.destroy()
@@ -140,7 +140,7 @@ export class Channel implements Carrier {
     return this.#earlierLength + this.#text.length + this.socket.writableLength <= maxUnsentLength
   }
 
-  /** Other work gets a turn first, however quickly the client reads. */
+  /** Sends waiting answers in a later turn of the event loop, so that a fast client cannot starve other work. */
   #answerSoon(): void {
     if (this.#waitingForRoom.size === 0 || this.#isAnswerPlanned) return
     this.#isAnswerPlanned = true

@@ -147,7 +147,7 @@ export class NodeEvents {
     for (const stream of this.#listeners) tell(stream, text)
   }
 
-  /** All clients share what has failed, so each may have missed an event. */
+  /** Ends every stream after a bug in code that all streams share, because each may have missed an event. */
   #failAll(error: unknown): void {
     this.#parts.errors.failed('The stream of the events of the node', error)
     for (const stream of this.#listeners) {

@@ -118,7 +118,7 @@ async function batchTexts(results: readonly (AppliedCommand | ProposalError)[], 
   return texts
 }
 
-/** The application's results may together be longer than a string can be. Each piece waits for the one before. */
+/** Writes the answer piece by piece, because all results together may exceed the maximum length of a string. */
 async function answerInPieces(reply: FastifyReply, context: ApiContext, texts: readonly string[]): Promise<void> {
   const response = reply.raw
   addRaftHeaders(reply.header('content-type', 'application/json; charset=utf-8').hijack(), context)

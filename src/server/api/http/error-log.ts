@@ -38,7 +38,7 @@ export class ErrorLog {
     )
   }
 
-  /** A bug has ended something that is not one answer, such as `A stream of events`. */
+  /** Logs a bug that is not tied to a single answer. `what` names what has failed, such as `A stream of events`. */
   failed(what: string, error: unknown): void {
     const code = 'internal-error'
     const count = this.#countOf(what)

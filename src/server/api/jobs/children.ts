@@ -20,7 +20,7 @@ import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls
 import { jobNotFound, queueParams } from './job-response.ts'
 
 const childStates = [...jobStates, 'deleted'] as const
-/** More than a page, so that a page without `state` shows one moment. */
+/** Children read per turn of the event loop. It exceeds a page, so an unfiltered page is a consistent view. */
 const linksPerTurn = 1024
 
 export const ChildResponse = Type.Object(
@@ -76,7 +76,7 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
           const child = childOf(store, parent, link)
           if (child.state === (state ?? child.state)) children.push(child)
         }
-        // One more than fits shows that another page follows.
+        // Read one child more than the page holds, to learn whether another page follows.
         if (children.length > count) break
       }
       const placeOf = ({ link }: { readonly link: FamilyLink }) => `${link.position}.${link.step}`

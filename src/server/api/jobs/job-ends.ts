@@ -5,7 +5,10 @@ import type { Node } from '../../node/contract.ts'
 import { hasEnded, type Job } from '../../store/jobs/job.ts'
 import { guarded } from '../http/guarded.ts'
 
-/** One of the two is called, once. That may be in the node's loop, so they must only take note. */
+/**
+ * Callbacks for the end of a job. One of them is called, once. It may run in the node's loop, so it must only record
+ * the result.
+ */
 interface Waiter {
   /** `job` is undefined when the queue has no such job. */
   readonly ended: (job: Job | undefined) => void

@@ -224,7 +224,9 @@ export class JobFeeds {
     })
   }
 
-  /** A client that connects again gets `reset`, because its position is forgotten. */
+  /**
+   * Ends the streams of these feeds after a bug. A client that reconnects gets `reset`, because its position is lost.
+   */
   #fail(feeds: readonly (Feed | undefined)[], error: unknown): void {
     this.#errors.failed('A feed of job events', error)
     for (const feed of feeds) {

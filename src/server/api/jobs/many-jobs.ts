@@ -52,7 +52,7 @@ const run: ChangeOf = (queue, job) => ({
 const cancel: ChangeOf = (queue, { id }) => ({ change: { op: 'cancel-job', queue, id } })
 const remove: ChangeOf = (queue, job) => {
   const change = { op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id } as const
-  // Without its saved steps, a retry of the parent would repeat them.
+  // Leave a shelved child alone. Deleting it would lose its saved steps, and a retry of its parent would repeat them.
   if (isShelved(job)) return { change, conditions: null }
   return isAwaitedResult(job) ? null : { change }
 }

@@ -60,7 +60,10 @@ export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
   )
 }
 
-/** The command comes from the schedule. If that has changed, the store takes a true repeat for another request. */
+/**
+ * Reports a reused idempotency key as an unknown outcome. If the schedule has changed since the first attempt, a real
+ * retry looks like a different request.
+ */
 function doubtReuse(error: unknown): never {
   if (!(error instanceof ProposalError) || error.code !== 'idempotency-key-reused') throw error
   const detail =

@@ -207,7 +207,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const later = (await readStore(context, request)).schedules.all().filter(({ name }) => name > after)
       later.sort((a, b) => (a.name < b.name ? -1 : 1))
       const texts = new Map<Schedule, string>()
-      // One more than fits shows that another page follows.
+      // Take one schedule more than the page holds, to learn whether another page follows.
       for (const schedule of later.slice(0, count + 1)) {
         texts.set(schedule, scheduleJson(schedule, wordsOf?.(schedule.timing)))
         if (texts.size % schedulesPerTurn === 0) await nextTurn()

@@ -124,8 +124,8 @@ export class SessionStream {
   readonly #mustPing: boolean
   readonly #backlog = new SessionBacklog()
   /**
-   * The node's clock begins with its process, and CLOCK_MONOTONIC with the machine. In this order, an error only makes
-   * locks end earlier.
+   * Offset between the node's clock, which starts with the process, and CLOCK_MONOTONIC, which starts with the machine.
+   * The clocks are read in this order, so that a delay between the readings only makes locks end earlier.
    */
   readonly #clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
   #id = ''

@@ -306,7 +306,10 @@ function fits({ changes }: Transaction, result: TransactionResult): boolean {
   })
 }
 
-/** For a result that does not fit its request. Numbered keys from before `since.comparedMeanings` get here. */
+/**
+ * The refusal for a stored result that belongs to another request. That happens with numbered keys from before
+ * `since.comparedMeanings`.
+ */
 export function keyReused(): Refusal {
   return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
 }

@@ -239,7 +239,8 @@ export class ListenerDelivery implements Listener {
     const isWhole = beginning.isEmpty && start.index === beginning.index
     // Position 0 proves nothing, because the store does not know the commands from before release 0.7.
     if (isWhole || (start.position === position && position > 0)) return this.#place.move(start)
-    // After a recovery, a place before the kept commands is this listener's own.
+    // A place from before this cluster began counts as a first delivery, unless the cluster has kept commands. After a
+    // recovery, that place records real deliveries to this listener.
     const isFirstDelivery = index === 0 || (index < beginning.index && kept === null)
     if (isFirstDelivery || start.position === position) return this.#place.move({ ...start, missed: 1 })
     this.#place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
@@ -252,8 +253,9 @@ export class ListenerDelivery implements Listener {
   async #readKept(kept: KeptCommands, source: ListenerSource): Promise<void> {
     const { maxBatchBytes, maxBatchCommands } = this.#options
     const commands = (await kept.read(this.#place.now.index + 1, maxBatchBytes)).slice(0, maxBatchCommands)
-    // An unsure position counts only if the saved place shows that the listener follows this history. Otherwise a crash
-    // would make this node refuse what it has delivered itself.
+    // Save the place before sending the first command with an unsure index. Such a position is accepted only if the
+    // saved place shows that the listener follows this history. Without the save, a crash would make this node refuse a
+    // position that it has delivered itself.
     const unsureAt = commands.findIndex(({ index }) => isUnsure(index, source))
     if (unsureAt === 0) await this.#place.flush()
     if (commands.length > 0) this.#batches.add(unsureAt > 0 ? commands.slice(0, unsureAt) : commands)

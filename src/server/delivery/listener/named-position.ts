@@ -57,7 +57,10 @@ export async function judgePosition(
   return failed('unreadable', whyGone(position, next, source))
 }
 
-/** After a recovery, the machines that join may have got other commands under the last indexes of the old log. */
+/**
+ * Whether this position may mean another command on another machine. That is so for the end of a recovered log, which
+ * may never have been committed.
+ */
 export function isUnsure(position: number, { kept }: ListenerSource): boolean {
   return (
     kept !== null &&
@@ -106,7 +109,7 @@ function whyForeign(position: number, place: SavedPlace, source: ListenerSource)
   return `${state}, which ${history}. ${copy}${dump}. ${manual}`
 }
 
-/** Which database a restored cluster can continue, as the end of a sentence. */
+/** Advice on which database dump the restored cluster can continue from. It is appended to a sentence. */
 function neededDump({ kept, unskippedBeforeLog }: ListenerSource): string {
   if (kept === null) return unskippedBeforeLog ? `, or load a dump whose position is ${unskippedBeforeLog}` : ''
   const first = kept.after ?? kept.from + 1

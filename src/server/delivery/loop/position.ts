@@ -91,7 +91,7 @@ export class ApplicationPosition {
     this.#events.applied(appliedIndex, commands, results)
   }
 
-  /** The application is on its way through the kept commands. No client waits for those. */
+  /** Records the application's progress through the kept commands. No client waits for those commands. */
   replayed(position: number): void {
     this.#move(position, position)
   }

@@ -100,7 +100,7 @@ export class Replay {
 
   #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
     const { at } = this.#parts
-    // Without GET /position, only this answer shows that a crash has left the saved cursor behind.
+    // A crash may leave the saved cursor too low. Without GET /position, only this answer reveals the true position.
     if (outcome.type === 'elsewhere' && at.usesCursor) at.replayed(outcome.position)
     if (outcome.type === 'elsewhere')
       return failed('unavailable', `The application has moved to ${outcome.position} while it was being restored`)

@@ -85,7 +85,7 @@ export class DeliveryState {
     this.#stage = { type: 'paused', mayBeRestarted: isFailure || isDoubted(this.#stage), untilCommitted }
     if (isFailure) this.#options.gate?.doubt()
     if (isFailure) this.#release.forget()
-    // In these two cases the application answers, so a skip can still learn its position.
+    // The application still answers while a command is held or rejected, so a skip can still ask for its position.
     if (kind !== 'held' && kind !== 'rejected') this.#options.confirmations.refuse('urgent', reason)
     this.block(kind, reason)
     this.obstacle.retry(retryAfterMs, () => this.resume())

@@ -158,17 +158,18 @@ function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart 
   const trustedFrom = options.trust.load()
   if (trustedFrom > 0 && position >= trustedFrom) return false
   const sure = (part?.kept ?? source.kept)?.sure
-  // A first snapshot without kept commands is a backup. A later one no longer says which indexes were sure.
+  // The sure indexes are unknown. A first snapshot without kept commands is a plain backup, so the position is safe. A
+  // later snapshot no longer records them, so the position is in doubt.
   if (sure === undefined) return index > source.beginning.index
   return !sure.some(([first, last]) => first <= position && position <= last)
 }
 
-/** The application follows this cluster's history. If that cannot be saved, a restart only doubts it again. */
+/** Records that the application follows this cluster's history. If the save fails, the next start only checks again. */
 async function trust({ source, trust: saved }: RestorationOptions): Promise<void> {
   if (!source.beginning.isEmpty && saved.load() !== 1) await saved.save(1).catch(() => {})
 }
 
-/** Whether the kept commands of the snapshot continue the application at its position. */
+/** Whether the application can catch up from its position with the snapshot's kept commands alone. */
 async function leadsThrough(
   stored: StoredSnapshot,
   { kept, later, origin, state }: ApplicationPart,
@@ -176,7 +177,7 @@ async function leadsThrough(
 ): Promise<boolean> {
   const { position } = at
   if (kept === undefined || (later === undefined && origin !== 'none')) return false
-  // A cursor of 0 says nothing about the application's state.
+  // With a saved cursor, position 0 does not prove that the application's state is empty.
   if (position === 0 && at.usesCursor && origin === 'instance') return false
   if (origin === 'none' && (position === kept.after || position === kept.from)) return true
   if (origin !== 'none' && position <= state.position) return position === state.position

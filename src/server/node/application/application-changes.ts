@@ -77,7 +77,7 @@ export class ApplicationChanges {
   #requestForDigests(members: readonly ReportedInstance[], nowMs: number): ApplicationCommand | null {
     const { store, options, configurations } = this.#core
     const { instances, digestIndex } = store.application
-    // Only the id of a member that has joined after the founding differs from its name.
+    // A member whose id differs from its name has joined after the cluster was founded.
     const hasNewMembers = configurations.committedIndex > digestIndex && members.some(({ id }) => id !== nodeName(id))
     const isDue =
       (hasNewMembers && members.every(({ isRunning }) => isRunning)) ||
@@ -123,7 +123,10 @@ export class ApplicationChanges {
     })
   }
 
-  /** When all voters agree, related ones count too. Otherwise copies of one founder would never be confirmed. */
+  /**
+   * Whether this instance's agreement is no independent evidence, because its state is a copy. When all voters agree,
+   * copies count too, unless they inherit a finding. Otherwise copies of one founder would never be confirmed.
+   */
   #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {
     const { store, voters } = this.#core
     if (agreeing.length === voters.length) return hasInheritedFinding(store.application, id)

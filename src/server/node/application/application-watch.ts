@@ -1,4 +1,4 @@
-// Judges whether an application is fit to stand beside the leader, where a load balancer sends all requests.
+// Judges whether the leader's application works well enough, because a load balancer sends all requests there.
 
 import type { ApplicationStatus, MemberReport } from '../contract.ts'
 import type { CoreWith } from '../shared/core.ts'
@@ -8,12 +8,15 @@ import type { Listeners } from './listeners.ts'
 
 type Uses = CoreWith<'gate' | 'raft', 'delivery' | 'listener'>
 
-/** An application that restarts quickly keeps its leader. */
+/** The leader's application may fail for this long, so that a quick restart does not move leadership. */
 const maxFailingMs = 3000
 const maxBehindMs = 10_000
 /** An application that has not answered for longer is not known to work. */
 const maxAnswerMs = 1000
-/** These two differ, so that leadership does not move between applications that are about equally slow. */
+/**
+ * Lag limits for an application that is current, and for one that is behind. The gap keeps leadership from moving
+ * between applications that are about equally slow.
+ */
 const currentLagMs = 2000
 const behindLagMs = 3000
 
@@ -25,7 +28,7 @@ export interface Trouble {
 
 interface Onset {
   readonly sinceMs: number
-  /** Everything that the application cannot apply was committed by then. */
+  /** The commit index when the trouble began. It covers every command that the application cannot apply. */
   readonly commitIndex: number
 }
 
@@ -84,7 +87,7 @@ export class ApplicationWatch {
   #trouble(failsTo: Trouble['failsTo'], { commitIndex }: Onset): Trouble {
     // If no caller waits for the listeners, a successor needs only to be healthy.
     if (this.#core.options.delivery === null && !this.#listeners.isStuck) return { failsTo, neededIndex: 0 }
-    // A failure that began as silence may have gone on to a command that was committed later.
+    // The application may have been silent at first, and then rejected a command that was committed later.
     return { failsTo, neededIndex: Math.max(commitIndex, this.#core.options.delivery?.rejected?.index ?? 0) }
   }
 

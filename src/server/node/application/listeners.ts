@@ -99,9 +99,10 @@ export class Listeners {
   }
 
   /**
-   * The snapshot that this member should get. Also one without a listener gets the held one, because it may lead later.
-   * A new machine gets the newest, because it may have to replace a voter soon. But only the first snapshot has the
-   * kept commands, so every machine gets that one, unless the newest has the state of hooks.
+   * Chooses the snapshot to send to this member. A member without a listener also gets the held snapshot, because it
+   * may lead later. A new machine gets the newest, because it may have to replace a voter soon. After a restore, only
+   * the first snapshot has the kept commands. Every machine then gets the first, unless the newest has the
+   * application's state.
    */
   snapshotFor(id: NodeId): 'held' | 'newest' {
     this.#holdSnapshot()
@@ -240,7 +241,10 @@ export class Listeners {
     return Math.max(this.#lull?.after ?? Number.POSITIVE_INFINITY, this.#core.store.listeners.lastCommand)
   }
 
-  /** Even without kept commands, only the first snapshot lets a listener continue from the end of a backup. */
+  /**
+   * Whether the first snapshot of a restored cluster is still needed. It holds the kept commands, and lets a listener
+   * continue from the end of a backup.
+   */
   get #needsFirst(): boolean {
     const { kept, beginning, firstIndex, options } = this.#core
     return kept !== null || (Boolean(options.listener) && !beginning.isEmpty && firstIndex === beginning.index + 1)
@@ -248,7 +252,7 @@ export class Listeners {
 
   #holdSnapshot(): void {
     const { members, firstIndex, beginning, options } = this.#core
-    // A full disk may take the first snapshot back, unless it is the only copy of the application's state.
+    // On a full disk, release the first snapshot, unless it is the only copy of the application's state.
     const isReplaced = options.delivery === null || options.storage.hasApplicationState
     const holdsFirst = this.#needsFirst && !(isReplaced && options.storage.isFull)
     const through = holdsFirst ? beginning.index : (this.#lull?.through ?? 0)

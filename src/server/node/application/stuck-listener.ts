@@ -4,9 +4,11 @@
 import type { Symptoms } from '../shared/symptoms.ts'
 
 const stuckAfterMs = 10_000
-/** The default timeout of a call. A listener that is less far behind has recovered. */
+/** A listener is late from this delay on, which is the default timeout of a call. */
 const lateAfterMs = 5000
-/** After a long election or a restart, every listener looks late for a moment. */
+/**
+ * A listener must be late for this long to be stuck. After an election or a restart, every listener is briefly late.
+ */
 const patienceMs = 3000
 
 interface Observation {
@@ -37,7 +39,7 @@ export class StuckListener {
   /** Runs for each report of this node, and never for a command. */
   observe({ behindMs, isHealthy, isRefused, isAwaited }: Observation, nowMs: number): void {
     const age = (sinceMs: number | null) => nowMs - (sinceMs ?? nowMs)
-    // The errors of these calls advise how to repair the position. After the repair, that advice would lose commands.
+    // The position was repaired, so forget the errors that advise a repair. Following them now would lose commands.
     if (!isRefused && age(this.#refusedSinceMs) >= patienceMs)
       this.#symptoms.forget(['deliveries', 'commands', 'barriers'])
     this.#refusedSinceMs = isRefused ? (this.#refusedSinceMs ?? nowMs) : null

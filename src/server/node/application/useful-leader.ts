@@ -53,7 +53,7 @@ export class UsefulLeader implements Duty {
     this.#zoneFailsSinceMs = this.#isFailing(options.zone) ? (this.#zoneFailsSinceMs ?? nowMs) : null
     if (trouble === null && nowMs - (this.#zoneFailsSinceMs ?? nowMs) < patienceMs) return
     const cause = trouble === null ? 'zone' : 'application'
-    // No successor is set aside, so that reason cannot move leadership in a circle.
+    // A node whose instance is set aside may retry sooner. No successor is set aside, so leadership cannot circle.
     if (nowMs - this.#triedMs[cause] < (this.#core.gate.isClosed ? patienceMs : restMs)) return
     const to = trouble === null ? this.successor() : this.#currentSuccessor(trouble.neededIndex)
     if (to === null || (trouble === null && !this.#isSafer(to))) return

@@ -4,7 +4,7 @@
 import { SnapshotError } from '../../base/errors.ts'
 import type { Node, OpenBackup, TakenSnapshot } from '../contract.ts'
 
-/** Longer than an election. */
+/** How long a backup waits for a majority to confirm it. This is longer than an election. */
 const confirmMs = 10_000
 
 interface Steps extends Pick<Node, 'readBarrier'> {
@@ -22,7 +22,7 @@ export async function takeBackup({ readBarrier, lastWriteMs, take, open }: Steps
   )
   const { warning: lack = null } = await take().catch((error: unknown) => {
     if (unconfirmedAfter === null || !(error instanceof SnapshotError) || error.code !== 'storage-full') throw error
-    // On `storage-full`, callers delete older backups, which may hold more than this one.
+    // Do not report `storage-full`. Callers would delete older backups, which may hold more than an unconfirmed one.
     const message = `Cannot take a backup: the disk is full, and no majority has confirmed this node. ${advice}`
     throw new SnapshotError('snapshot-failed', message, { cause: error })
   })

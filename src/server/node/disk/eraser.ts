@@ -68,7 +68,10 @@ export class Eraser implements Duty {
       )
   }
 
-  /** The first snapshot of a restored cluster must go too if it may keep commands from before the erasure. */
+  /**
+   * The index through which files must be erased. It includes the first snapshot of a restored cluster, if that may
+   * keep commands from before the erasure.
+   */
   get #index(): number {
     const { store, beginning, firstIndex, kept } = this.#core
     const { erasureIndex } = store
@@ -86,7 +89,7 @@ export class Eraser implements Duty {
     return { reason: `It keeps earlier data in ${some(copies)}`, remedy }
   }
 
-  /** An erasure before cluster version 13 leaves the filters in the store. */
+  /** Reports audit lines that still quote the filter of a request. An erasure before cluster version 13 leaves them. */
   #delayOfAudit(): ErasureDelay | null {
     const { audit, erasureIndex } = this.#core.store
     if (!audit.lines.some((line) => line.index < erasureIndex && quotesText(line))) return null

@@ -7,15 +7,15 @@ type Options = Pick<NodeOptions, 'raft' | 'snapshots' | 'storage'>
 
 const defaultEntryBytes = 8 * 1024
 
-/** So many bytes of new entries cause a snapshot. Such snapshots write at most half as much as the log. */
+/** Size of new entries that triggers a snapshot. Such snapshots write at most half as many bytes as the log does. */
 export function thresholdBytes({ snapshots, storage }: Options): number {
   const { threshold, entryBytes = defaultEntryBytes } = snapshots
   return 2 * Math.max(threshold * entryBytes, storage.newestSnapshot?.sizeBytes ?? 0)
 }
 
 /**
- * The entries through this one exceed the bytes that stay for slow followers. 0 when none does. A follower that lacks
- * more bytes than the snapshot has is served faster by the snapshot.
+ * The last entry that lies beyond the byte limit of the log kept for slow followers, or 0. A follower that lacks more
+ * bytes than the snapshot has catches up faster with the snapshot.
  */
 export function excessThrough({ raft, snapshots, storage }: Options): number {
   const snapshot = storage.newestSnapshot

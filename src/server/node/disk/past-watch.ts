@@ -32,12 +32,16 @@ export class PastWatch implements Duty {
     this.#checkedMs = nowMs
     this.#lastBackups = store.backups
     const { kept = [] } = store.backups
-    // A restore on this machine finds only its own backups.
+    // Prefer this member's newest backup, because a restore on this machine finds only the backups that were saved
+    // here.
     const newest = kept.findLast(({ member }) => member === nodeName(options.id)) ?? kept.at(-1)
     options.storage.keepPast({ isWanted, oldestMs: this.#core.unixMs() - keepMs, backupIndex: newest?.index })
   }
 
-  /** Without a backup, the entries are useless. An earlier release would never remove them. */
+  /**
+   * Whether to keep compacted entries. Null: not known yet. They are useless without a backup, and an earlier release
+   * would never remove them.
+   */
   get #isWanted(): boolean | null {
     const { store, raft, options } = this.#core
     if (store.version >= since.pastSegments && store.backups.maxAgeMs !== null) return true

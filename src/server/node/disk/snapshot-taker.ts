@@ -51,7 +51,7 @@ const retryShare = 0.1
 const retryMs = 1000
 /** The snapshot after an upgrade does not wait for new entries either, because the cluster may be idle. */
 const retryAfterUpgradeMs = 15_000
-/** Neither does that of an erasure. `snapshot --erase` waits a little longer than this before it gives up. */
+/** Delay before the snapshot for an erasure is retried. `snapshot --erase` waits a little longer before it gives up. */
 const retryErasureMs = 3000
 /**
  * On a full disk, a snapshot waits only this long for the application's state, because the part that is already written
@@ -78,10 +78,10 @@ export class SnapshotTaker implements Duty {
   #taking: Promise<SnapshotFile> | null = null
   /** After a failed attempt, the next one waits until the store has applied this index. */
   #notBefore = 0
-  /** Like `#notBefore`, for `#logBytes`. */
+  /** After a failed attempt, a snapshot is not due by size until `#logBytes` has reached this value. */
   #notBeforeBytes = 0
   #restUntilMs = Number.NEGATIVE_INFINITY
-  /** The pause ends here if the log has grown by its limit in bytes. */
+  /** An earlier end of the pause between snapshots, which applies once the log has grown by its limit in bytes. */
   #shortRestUntilMs = Number.POSITIVE_INFINITY
   #startedMs = 0
   #requiredIndex = 0
@@ -263,7 +263,7 @@ export class SnapshotTaker implements Duty {
     return { lastIncluded: { index, term }, ...log.lastTimes, configuration: log.configurationAt(index), history }
   }
 
-  /** What must be on disk before a snapshot begins, and is not. */
+  /** Names what must still be saved before a snapshot may begin. Null when nothing is missing. */
   get #unsaved(): string | null {
     const { log, durableTerm, currentTerm } = this.#core.raft
     // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this
@@ -355,7 +355,8 @@ export class SnapshotTaker implements Duty {
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
-      // Large entries would outgrow their limit during the pause. But an application needs time to apply commands.
+      // Large entries would exceed the log's limit during the full pause, so they get a shorter one. Only an
+      // application needs that pause, to apply commands.
       this.#shortRestUntilMs = clock.monotonicMs() + (options.delivery === null ? 0 : durationMs * restFactor)
       this.#problem = null
       this.#logBytes -= logBytes

@@ -17,12 +17,15 @@ import type { CoreWith } from '../shared/core.ts'
 
 type Uses = CoreWith<'members' | 'raft' | 'unixMs'>
 
-/** A beginning that is further ahead does not tell its time, so no entry could show that this cluster has continued. */
+/**
+ * A restore whose start time is further in the future is ignored. No entry could show that this cluster continued after
+ * it.
+ */
 const maxAheadMs = 60_000
 
 export class LaterRestores {
   readonly #core: Uses
-  /** This cluster had a leader at this time, or after a restore of this time. */
+  /** The last time at which this cluster had a leader, or the start time of a restore known then, if that is later. */
   #ledAtMs = 0
 
   constructor(core: Uses) {
@@ -44,7 +47,9 @@ export class LaterRestores {
     return isLater && isDated && isMember && Object.keys(founders).length === 0
   }
 
-  /** Call it while this node has a leader. It also gets the known restores, because their clocks may be ahead. */
+  /**
+   * Records that this node has a leader now. `restores` are the known restores, whose clocks may be ahead of this one.
+   */
   noteLeader(restores: readonly EntryId[]): void {
     this.#ledAtMs = restores.reduce((ms, after) => Math.max(ms, timeOfBeginning(after)), this.#core.unixMs())
   }

@@ -67,7 +67,10 @@ const ignoreMemberMs = 60_000
 const maxCallers = 8
 /** How long the first leader waits for answers. */
 const firstRoundMs = 2000
-/** The same, when only a restore could stop this cluster. Without it, the election could be faster than the answer. */
+/**
+ * How long the first leader waits for answers when only a restore could stop this cluster. Without the wait, the
+ * election could end before the answer arrives.
+ */
 const restoreRoundMs = 1000
 const decideEveryMs = 200
 /** A cluster that was seen with a majority may be electing its next leader. */
@@ -117,7 +120,7 @@ interface Found {
   readonly heardMs: number
   /** When it last had a majority. */
   readonly quorumMs: number
-  /** Whether it was restored later, on a member of this cluster. */
+  /** Whether the other cluster was restored after this one began, on the machine of one of this cluster's members. */
   readonly isRestore: boolean
 }
 
@@ -167,7 +170,8 @@ export class Rivals implements Duty {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
     for (const place of this.#places.values()) {
-      // After an undo, the member connects again, and no visit would correct what was found there.
+      // Forget the restore once its member is connected again, as after an undo. Connected members get no further
+      // visit.
       if (place.found?.isRestore && this.#isConnected(place.found.cluster.id)) place.found = null
       if (this.#isDue(place, nowMs) && !this.#isMet(place)) void this.#visit(place, nowMs)
     }
@@ -232,7 +236,7 @@ export class Rivals implements Duty {
 
   get status(): OtherCluster | null {
     const restore = this.#awaitedRestore
-    // A member that only lags must not advise giving up a cluster that has a leader.
+    // A member that only lags also sees no leader. It must not advise giving up a cluster that has one.
     if (restore !== null && !this.#reachesLeader) {
       const hasQuorum = this.#others.some((one) => one.digest === restore.digest && one.hasQuorum)
       return { ...restore, hasQuorum, continues: 'there', isRestore: true, isNewerState: false }
@@ -257,8 +261,9 @@ export class Rivals implements Duty {
   }
 
   /**
-   * Directly, or through a connected member. A node that waits for a slow snapshot may hear no leader meanwhile. If it
-   * has lost its vote, the voters report to it only when they connect, so an old report counts too.
+   * Whether this node reaches a leader, directly or through a connected member. A node that waits for a slow snapshot
+   * may hear no leader meanwhile. If it has lost its vote, the voters report to it only when they connect, so an old
+   * report counts too.
    */
   get #reachesLeader(): boolean {
     const { raft, members, options } = this.#core

@@ -18,7 +18,7 @@ interface Page {
 
 /** Limit for one read, so that a long range without commands does not block the event loop. */
 const maxEntries = 10_000
-/** No log has a longer end that is not known to be committed. */
+/** Upper bound for the number of entries at the end of a log that are not known to be committed. */
 const maxUnsureEntries = 1_000_000
 
 /** See Node.readCommitted. */
@@ -69,7 +69,7 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
   })
   const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
   if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
-  // A cluster that was undone may have used indexes there. Only that of a moved command is from this node.
+  // A cluster that was undone may have used indexes in this gap. Accept only an index that maps back to a kept command.
   if (movedBy !== undefined && (await kept.read(after - movedBy, 0))[0]?.index !== after - movedBy) return null
   const entries = (await kept.read(after - (movedBy ?? 0) + 1, maxBytes)).slice(0, Math.max(limit, 1))
   if (entries.length === 0 && !kept.isStored()) return null

@@ -93,7 +93,8 @@ export class RepeatedKeys {
   #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
     const { store } = this.#core
     const committed = store.find(key)
-    // The proposer compares a numbered key itself. From a refusal, it could not tell whether the key is only retired.
+    // For a numbered key, the proposing node compares the commands itself. A refusal would not tell it whether the
+    // command differs or the key is only retired.
     if (committed !== null && store.version >= since.comparedMeanings && store.isNumbered(key)) return committed.id
     if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
     if (store.isRetired(key)) return null

@@ -174,7 +174,7 @@ export class Skipping {
     // An application that has restarted without its state gets it back from the newest snapshot, with this command.
     await this.#neighbours.snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
-    // The first snapshot holds the commands after its state, and not their effect.
+    // The first snapshot of a restored cluster may hold kept commands that its state does not include yet.
     const { kept, beginning } = this.#core
     const stateIndex = kept !== null && snapshotIndex === beginning.index ? (kept.statePosition ?? 0) : snapshotIndex
     return index <= stateIndex ? 'applied' : state

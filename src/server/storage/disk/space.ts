@@ -32,7 +32,7 @@ const attemptsAfterLoan = 20
  */
 const maxRetryMs = 30_000
 
-/** Why past segments go. */
+/** Why past segments are deleted. */
 export type DropReason = 'no room' | 'unwanted'
 
 export interface SpaceOptions {

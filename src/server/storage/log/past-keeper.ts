@@ -77,7 +77,7 @@ export class PastKeeper {
     return this.#neededBytes
   }
 
-  /** Whether the last segment that went did so for a lack of room. */
+  /** Whether the last segment that was deleted was deleted to free disk space. */
   get lackedRoom(): boolean {
     return this.#lackedRoom
   }
@@ -180,7 +180,7 @@ export class PastKeeper {
     this.#baseIndex = heads[0]?.baseIndex ?? null
     const useful = new Set(past.map(pastSegmentName))
     for (const name of names) if (isPastName(name) && !useful.has(name)) await this.#remove(name)
-    // A segment holds entries after the backup if the next one begins after it.
+    // A segment holds entries after the backup if the next segment begins after the backup's index.
     const isNeeded = (at: number) => (heads[at + 1]?.baseIndex ?? Number.POSITIVE_INFINITY) > this.#backupIndex
     this.#neededBytes = heads.slice(0, -1).reduce((sum, { sizeBytes }, at) => sum + (isNeeded(at) ? sizeBytes : 0), 0)
     for (const [at, number] of past.entries()) {

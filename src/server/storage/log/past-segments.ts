@@ -6,7 +6,7 @@ import { segmentName, segmentNumber } from './segment.ts'
 
 const pastEnding = '.past'
 
-/** This empty file exists while a lack of room is the reason why the past reaches no further back. */
+/** Name of an empty marker file. It exists while the past log is cut short because the disk lacked space. */
 export const noRoomName = 'past-lacked-room'
 
 export function pastSegmentName(number: number): string {

@@ -146,7 +146,10 @@ export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<Appl
   }
 }
 
-/** The same, but undefined when the part cannot be read. That stops only the application, whose delivery says why. */
+/**
+ * Like `decodePart`, but resolves with undefined for an invalid part. That stops only the delivery, which reports the
+ * reason.
+ */
 export function tryDecodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null | undefined> {
   return decodePart(bytes).catch((error: unknown) => {
     if (error instanceof InvalidSnapshotError) return undefined

@@ -69,7 +69,9 @@ export class Audit {
     this.#keep(others)
   }
 
-  /** A text may contain spaces and `=`, so the whole filter goes. */
+  /**
+   * Erases each filter that quotes a user's text. The text may contain spaces and `=`, so the whole filter is replaced.
+   */
   eraseFilters(): void {
     this.#keep(this.#lines.map((line) => (quotesText(line) ? { ...line, detail: erasedFilter } : line)))
   }

@@ -58,10 +58,12 @@ export function growthOfAdd(queues: Queues, given: Added, version: number): Grow
   return isTooLarge(details.meta) ? 'meta-too-large' : { jobs: 1, bytes: bytes + detailsBytes(details) }
 }
 
-/** An id that the store makes has at most so many characters. */
+/** Maximum length of a job id that the store generates. */
 const madeIdBytes = 30
 
-/** The most that the id and the group take, with the details that hold the time of adding. See `countJob`. */
+/**
+ * Upper bound for the bytes of a job's id and group, and of the details that record when it was added. See `countJob`.
+ */
 export function namesBytes({ id, group, numbered, delayMs, atMs }: Added): number {
   const bytes = (id === undefined ? madeIdBytes : memoryOf(id)) + (group === undefined ? 0 : memoryOf(group))
   if (id === undefined && !numbered) return bytes

@@ -18,7 +18,8 @@ export function advanceFamilies(queues: Queues, budget: Budget): void {
 function advanceFamily(queues: Queues, family: Family): void {
   const { families } = queues
   const { number, task, pass } = family
-  // A retry comes before the pass, which must also reach the children that the retry opens. A cancel needs no pass.
+  // A retry task runs before the pass, because the pass must also reach the children that the retry reopens. A cancel
+  // task makes the pass unnecessary.
   if (pass !== undefined && (task.kind === 'none' || task.kind === 'release')) {
     if (pass.kind === 'continue') continueChild(queues, family, pass)
     else shelveChild(queues, family, pass)
@@ -65,7 +66,7 @@ function shelveChild(queues: Queues, family: Family, { kind, step, position }: P
   if (child !== undefined && !hasEnded(child)) queues.change(link.queue).life.shelve(child)
 }
 
-/** Each goes to the end of its group. The oldest goes first, so the children of all steps keep their order there. */
+/** Continues the oldest shelved child. Each child goes to the end of its group, so the children keep their order. */
 function continueChild(queues: Queues, family: Family, pass: Pass): void {
   const { families } = queues
   const child = families.firstShelvedChildOf(family.number, pass.position)

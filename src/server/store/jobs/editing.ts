@@ -153,7 +153,7 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
 
 export function metaAfter({ state, details }: Job, change: UpdateJob, version: number): Meta | null {
   if (!restarts(change)) return patched(details.meta, change.meta)
-  // Only its own handler can give new data to a running job, so that handler has acted.
+  // Only a running job's own handler can give it new data, so that handler has seen its messages.
   const unseen = state === 'running' ? undefined : details.unseen
   const meta = version >= since.unreadMessages ? withReadMarks(details.meta, unseen) : details.meta
   return patched(withoutSteps(meta, version), change.meta)

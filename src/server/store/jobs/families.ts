@@ -10,7 +10,10 @@ import { either, listOf, object, oneOf, optional, type ValueOf } from '../shape.
 import { memoryOf, type Size } from '../size.ts'
 import { isOpenOrShelved, isShelved, type Job, type Parent } from './job.ts'
 
-/** It has reached the children before this step and position. For `continue`, the position is a sequence number. */
+/**
+ * Progress of shelving or continuing a family's children. The children before `step` and `position` are done. For
+ * `continue`, the position is a sequence number.
+ */
 const Pass = object({
   kind: oneOf('shelve', 'shelve-and-continue', 'continue'),
   step: either(oneOf(''), name),
@@ -230,7 +233,7 @@ export class Families {
   }
 }
 
-/** Without steps, there is no task. */
+/** The task that retries the failed children of these steps. Without steps, its kind is `none`. */
 export function retryTaskOf([step, ...later]: readonly string[]): Family['task'] {
   if (step === undefined) return { kind: 'none' }
   return later.length === 0 ? { kind: 'retry', step, position: 0 } : { kind: 'retry', step, position: 0, later }

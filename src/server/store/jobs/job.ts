@@ -204,7 +204,10 @@ export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
 
 const noChanges: Partial<Job> = {}
 
-/** Undefined when it is done, or cancelled for good. The queue may keep the data of a done job: see kept-data.ts. */
+/**
+ * The job's data. Undefined when the job is done, or cancelled and not shelved. The queue may keep the data of a done
+ * job: see kept-data.ts.
+ */
 export function dataOf(job: Job): string | undefined {
   return isOpenOrShelved(job) || job.state === 'failed' ? job.json : undefined
 }
@@ -217,7 +220,7 @@ export function hasEnded({ state }: Job): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
-/** It is cancelled, but a retry of its parent continues it. See shelving.ts. */
+/** Whether the job is cancelled only until a retry of its parent continues it. See shelving.ts. */
 export function isShelved({ details }: Job): boolean {
   return details.parent?.shelved !== undefined
 }

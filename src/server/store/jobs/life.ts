@@ -291,7 +291,7 @@ export class Life {
           ? given
           : { ...given, failedStep: undefined, otherFailedSteps: undefined, isAway: family && true },
     })
-    // The move may have given the family a pass.
+    // Read the family again, because the change of state may have begun a pass over its children.
     const moved = families.get(family?.number)
     if (moved !== undefined) families.set({ ...moved, task: retryTaskOf(withChildren) })
     return next
@@ -311,12 +311,13 @@ export class Life {
     return this.#move('shelve', job, { state: 'cancelled', atMs: this.#nowMs, runs, details })
   }
 
-  /** It goes to the end of its group, and its `expires` counts again. */
+  /** Continues a shelved job. The job goes to the end of its group, and its `expires` counts again. */
   continue(job: Job): Job {
     const { parent, waits, awaiting, meta } = job.details
     const edit = { sequence: ++this.#queues.sequence, details: withShelved(job, undefined) }
     if (typeof parent?.shelved === 'number') {
-      // The due time of a suspended job tells when its children have ended, which may decide a race.
+      // A suspended job keeps its due time. That time says when its children ended, which may decide a race between
+      // waits.
       const dueMs = waits?.nextOutcome === undefined ? Math.max(parent.shelved, this.#nowMs) : parent.shelved
       return this.#enqueue('continue', job, dueMs, edit)
     }

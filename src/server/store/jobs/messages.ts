@@ -67,7 +67,7 @@ export function statusOf(queue: Receiver, job: Job, name: string): MessageStatus
 }
 
 function waitsFor({ details: { waits, meta } }: Job, name: string): readonly Wait[] {
-  // The search in the text spares most waits the split into names.
+  // The quick substring search rules out most waits, before their lists are split into names.
   const lists = (wait: Wait) => wait.anyOf?.includes(name) !== false && awaitedNamesOf(wait).includes(name)
   return waits?.open.filter((wait) => lists(wait) && lacksMessage(wait, meta)) ?? []
 }

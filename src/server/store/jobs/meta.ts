@@ -29,7 +29,9 @@ const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefi
 const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
   (prefix) => prefix !== prefixes.anyEnd && prefix !== prefixes.passed,
 )
-/** A handler writes these only when it has come past all saved outcomes. */
+/**
+ * Prefixes of the records that show new progress. A handler writes them only after it has replayed all saved outcomes.
+ */
 const progressPrefixes = [prefixes.success, prefixes.failure, prefixes.tries, prefixes.childList]
 /** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
 export const signalPrefix = 'awaits:'

@@ -57,7 +57,7 @@ export interface QueueCopy {
 const never = Number.POSITIVE_INFINITY
 /** Results are deleted this much later than they could be, so that one entry deletes many. */
 const lazyMs = 1000
-/** See `numberAfter`. These tries pass a run of 80 million ids. */
+/** Limits for the search in `numberAfter`. They are enough to skip 80 million consecutive ids that are in use. */
 const numberSearch = { singleSteps: 100, tries: 200, longestLeap: 2 ** 20 }
 
 export class Queue implements OpenQueue {
@@ -337,7 +337,8 @@ export class Queue implements OpenQueue {
       }
       const { job, session } = next
       const doom = this.#shared.doomOf(job)
-      // The queue waits for the pass. A job that is shelved ahead of its parent might never be continued.
+      // Wait until the parent's pass shelves this job. If it were shelved here, ahead of its parent, it might never be
+      // continued.
       if (doom === 'shelve') return
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
       else if (doom === 'cancel') this.life.cancel(job)

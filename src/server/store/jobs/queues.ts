@@ -164,7 +164,7 @@ export class Queues implements Shared {
     }
   }
 
-  /** What is on its way to the job, from its parent or from further up. Such a job must not start. */
+  /** Whether an ancestor is about to cancel or shelve the job. Such a job must not start. */
   doomOf(job: Job): 'cancel' | 'shelve' | undefined {
     if (job.details.parent === undefined || this.families.nextDue === undefined) return undefined
     // The bound keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node.

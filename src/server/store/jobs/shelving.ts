@@ -1,7 +1,7 @@
-// The open children of a job that fails, when its `onFailure` job or its parent may undo what they would go on doing.
-// They are shelved: users see them as cancelled, but they keep their data, steps, waits, messages and children. A retry
-// of the parent continues them, so no saved step runs again. When the parent is deleted or starts over, they are
-// cancelled for good, and only then are their messages unread.
+// Shelves the open children of a failed job, because its `onFailure` job or its parent may undo their work. Users see
+// shelved children as cancelled, but they keep their data, steps, waits, messages and children. A retry of the parent
+// continues them, so no saved step runs again. When the parent is deleted or starts over, they are cancelled for good,
+// and only then are their messages unread.
 //
 // A pass over the family shelves or continues one child at a time (cascades.ts), and each child begins a pass over its
 // own family. No job below a family starts while that family is being shelved. A shelved child counts as open for its
@@ -16,7 +16,7 @@ export function newPass(kind: Pass['kind']): Pass {
   return { kind, step: '', position: 0 }
 }
 
-/** Begins the pass that this change of a parent calls for. */
+/** Begins to shelve or to continue the children of a job, if its change from `old` to `next` requires that. */
 export function followParent(
   families: Families,
   old: Job,
@@ -31,7 +31,7 @@ export function followParent(
   if (shelvesChildren(next, settings) && (old.state !== next.state || old.details.family !== next.details.family))
     families.set({ ...family, pass: newPass('shelve') })
   else if (!hasEnded(next) && pass?.kind === 'shelve')
-    // The pass ends first. Otherwise the children that it has not reached would overtake the others in their groups.
+    // Finish shelving first. Otherwise the children that are not shelved yet would overtake the others in their groups.
     families.set({ ...family, pass: { ...pass, kind: 'shelve-and-continue' } })
   else if (!hasEnded(next) && pass === undefined && families.shelvedIn(family.number) > 0)
     families.set({ ...family, pass: newPass('continue') })
@@ -43,7 +43,10 @@ function shelvesChildren(job: Job, settings: SettingsOfQueue): boolean {
   return isShelved(job) || (job.state === 'failed' && (addsFailureJob || job.details.parent?.isPinned === true))
 }
 
-/** It names each field, because a new field after a spread would give each object its own hidden class in V8. */
+/**
+ * Sets `shelved`. Each field is listed, because a new field after a spread would give each object its own hidden class
+ * in V8.
+ */
 export function withShelved({ details }: Pick<Job, 'details'>, shelved: Parent['shelved']): Details {
   const { root, queue, id, family, step, position, isPinned } = details.parent as Parent
   return { ...details, parent: { root, queue, id, family, step, position, isPinned, shelved } }

@@ -10,7 +10,7 @@ import { type Details, isOpenOrShelved, type Job } from './job.ts'
 import { isLarge, type Meta } from './meta.ts'
 import type { SomeQueueSettings } from './settings.ts'
 
-/** A failed or shelved job still can, after a retry. */
+/** Whether the job may still receive its messages. A failed or shelved job may, after a retry. */
 export function canRead(job: Job): boolean {
   return isOpenOrShelved(job) || job.state === 'failed'
 }

@@ -1,6 +1,7 @@
-// What the status says about failed jobs, so that its advice does not ship a refunded order. A refund may come from
-// the parent of a failed child, from the `onFailure` job of the failed job, or from that of one of its children.
-// The cost does not grow with the jobs, because only the oldest and the newest failures of each queue are read.
+// Describes failed jobs for the status, so that it never advises retrying a job whose failure was compensated, such as
+// by a refund. A refund may come from the parent of a failed child, or from the `onFailure` job of the failed job or of
+// one of its children. The cost does not grow with the jobs, because only the oldest and the newest failures of each
+// queue are read.
 
 import { hasFailureJob } from '../../../store/jobs/failure-mark.ts'
 import { type Job, lastEndOf } from '../../../store/jobs/job.ts'
@@ -14,7 +15,7 @@ export type FailedStatus = Pick<
   'ignoredFailures' | 'failureJobs' | 'failedChildrenOf' | 'hasRestoredFailure'
 >
 
-/** Children can nest without a limit. */
+/** Limit for the number of ancestors that are visited, because children can nest without a limit. */
 const maxDepth = 20
 
 /** Has an entry for each queue with failed jobs. Attempts up to `beginningIndex` have run before a restore. */
@@ -31,7 +32,8 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
       const { name, jobs, settings } = queue
       const children = sample.filter(({ details }) => details.parent?.isPinned)
       const needed = children.filter((child) => failureUseOf(queues, child) !== 'parent-ended')
-      // A parent that the failure of its own parent has cancelled keeps its children.
+      // `releasedFailures` misses the children of a shelved parent, which keeps its children. So add those from the
+      // sample.
       const ignoredFailures = jobs.releasedFailures + children.length - needed.length
       const parents = needed[0]?.details.parent?.queue
       const isAbove = aboveFailureJobs.has(name) || (parents !== undefined && aboveFailureJobs.has(parents))
@@ -51,7 +53,7 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
   )
 }
 
-/** Ignored failures stay for long, so the oldest ones alone would hide all others. */
+/** The oldest and the newest failed jobs. Ignored failures stay for long, so the oldest alone would hide all others. */
 function sampleOf({ jobs }: Queue): readonly Job[] {
   const { failed } = jobs.byState
   const oldest = firstJobs(failed)

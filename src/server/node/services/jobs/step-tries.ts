@@ -14,15 +14,15 @@ export function stepTriesOf({ details }: Job, step: string): { readonly count: n
   return { count: typeof attempts === 'number' ? attempts : 0, error: typeof message === 'string' ? message : null }
 }
 
-/** What one status may still read of the meta of jobs. A full store would otherwise take seconds. */
+/** Budget for reading the meta of jobs in one status. Without it, the status of a full store would take seconds. */
 export interface MetaReads {
   leftBytes: number
 }
 
-/** A job that has changed is a new object. */
+/** Cache for `mostTries`. It is never stale, because a job that changes becomes a new object. */
 const knownTries = new WeakMap<Job, number>()
 
-/** The failed tries of the job's worst step that is still tried. 0 if it must be left to a later status. */
+/** The most failed tries of any step that the job still retries. 0 if the budget in `reads` is used up. */
 export function mostTries(job: Job | undefined, reads: MetaReads): number {
   const meta = job?.details.meta
   if (job === undefined || !meta) return 0

@@ -68,7 +68,7 @@ function dueOnDay(pattern: CronPattern, timezone: string, midnightMs: number, fr
     const timeMs = timeFrom(pattern, earliestMs + offsetMs - midnightMs)
     return timeMs === null ? null : midnightMs + timeMs - offsetMs
   }
-  // The day lies between these two in every zone.
+  // In every time zone, the local day lies between `beginMs` and `endMs`.
   const [beginMs, endMs] = [midnightMs - dayMs, midnightMs + 2 * dayMs]
   const [oldMs, newMs] = [offsetAt(beginMs, timezone), offsetAt(endMs, timezone)]
   const unchangedMs = firstWith(oldMs, fromMs)

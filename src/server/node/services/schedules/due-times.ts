@@ -16,7 +16,10 @@ interface Gap {
   readonly dueMs: number
 }
 
-/** A long expression counts as several looks, because each item of its list of years may stand for thousands. */
+/**
+ * Estimated cost of a search for the next due time. A long cron expression costs more, because each item in its list of
+ * years may stand for thousands.
+ */
 export function looksFor(timing: Timing): number {
   return timing.kind === 'cron' ? Math.ceil(timing.cron.length / 25) : 0
 }

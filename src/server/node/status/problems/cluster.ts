@@ -41,7 +41,7 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
     const next = `To continue with the restored cluster, stop ${id}, run \`raft-sidecar reset\` there, and start it again. To give up that cluster's writes instead, stop each of its nodes, run \`raft-sidecar reset --undo\` there, and start it again. If that cluster is gone permanently, restart ${id}.`
     return critical('other-cluster', what, next, withoutLeader)
   }
-  // Its nodes may be waiting for this cluster, so it is too early to give up any data.
+  // The other cluster's nodes may be waiting for this cluster, so it is too early to advise giving up any data.
   if (isStarting && !isNewerState) {
     const what = `${found} at ${peerAddress} belongs to another cluster with the same name, which is starting. ${id} accepts no writes until it knows which of them continues.`
     return critical('other-cluster', what, 'Keep all data, and look again in a few seconds.', withoutLeader)

@@ -43,7 +43,7 @@ function unexplainedAt({ id, self, report }: MemberStatus, known: readonly Found
   )
   const failing = Object.entries(kinds).flatMap(([kind, { words, causes }]) => {
     const lastError = report.failing?.[kind as CallKind]
-    // These errors name the commands that wait, which would distract from the one that fails.
+    // With a stuck listener, these errors name the commands that wait behind the failing one, which would mislead.
     if (report.listener?.isStuck && kind !== 'writes' && kind !== 'reads') return []
     return lastError === undefined || own.some(({ name }) => causes.includes(name)) ? [] : [{ words, lastError }]
   })

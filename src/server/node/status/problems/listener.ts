@@ -25,8 +25,9 @@ export function listenerProblems(whose: string, listener: ListenerStatus, status
 }
 
 /**
- * The node stays ready unless another listener works and is further, or all machines would be unready together. It also
- * stays ready while its application is down, because that application may wait for the node before it listens.
+ * Makes the problem critical if the listener is stuck. The node becomes unready only if another listener works and is
+ * further ahead, so that not all machines are unready together. The node stays ready while its application is down,
+ * because that application may wait for the node before it listens.
  */
 function asOutage(problem: FoundProblem, listener: ListenerStatus, { members }: NodeStatus): FoundProblem {
   if (!listener.isStuck) return problem
