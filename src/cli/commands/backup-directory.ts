@@ -76,7 +76,7 @@ export class BackupDirectory {
     const files = (await this.#others()).filter(({ kind }) => kind !== 'part')
     // These past segments count as free, because the node deletes them when space runs short.
     const neededBytes = 2 * (sizeBytes ?? files.at(-1)?.stats.size ?? 0) - data.pastBytes
-    const dispensable = mayDelete ? dispensableOf(files) : []
+    const dispensable = mayDelete ? deletableFiles(files) : []
     const plan = async (share: number) => filesFor(neededBytes - (await this.#spareBytes(share)), dispensable)
     const wanted = await plan(freeShare.wanted)
     const { paths, lackingBytes } = wanted.lackingBytes > 0 ? await plan(freeShare.least) : wanted
@@ -175,7 +175,7 @@ function kindOf(name: string): DatedFile['kind'] {
  * The files that may be deleted to free space. Invalid files come first, so that a lasting fault does not replace all
  * good backups.
  */
-function dispensableOf(files: readonly DatedFile[]): readonly DatedFile[] {
+function deletableFiles(files: readonly DatedFile[]): readonly DatedFile[] {
   const invalid = files.filter(({ kind }) => kind === 'invalid')
   const valid = files.filter(({ kind }) => kind !== 'invalid')
   const kept = [...valid.filter(({ kind }) => kind === 'confirmed').slice(-alwaysKept), valid.at(-1)]

@@ -92,7 +92,7 @@ async function replayOnce(
     if (index > lastIndex && isCommand(entry)) lost++
     if (hasFailed) continue
     try {
-      const result = store.apply(leftOut.has(index) ? emptied(entry) : entry)
+      const result = store.apply(leftOut.has(index) ? withoutEffect(entry) : entry)
       if (result !== null && 'skippedIndex' in result) skips.set(result.skippedIndex, index)
     } catch (cause) {
       if (copy === null) return { index, cause }
@@ -106,7 +106,7 @@ async function replayOnce(
 }
 
 /** The entry keeps its idempotency key. Otherwise the retry of its client would stop the new cluster too. */
-function emptied(entry: Entry): Entry {
+function withoutEffect(entry: Entry): Entry {
   const { index, term, timestampMs, clusterTimeMs, origin, sequence, key, record } = entry
   const payload = Buffer.from('{"op":"left-out"}')
   const traceparent = null

@@ -92,7 +92,7 @@ export const workflowBugs: readonly PlantedBug[] = withWorkflows([
 
   ...inStoreTest('shelving', 'no child starts after its parent has failed', [
     bug('shelving: children run beside the failure job', shelving, 'addsFailureJob || ', ''),
-    bug('shelving: child starts before the pass', 'server/store/jobs/queue.ts', "if (doom === 'shelve') return", ''),
+    bug('shelving: child starts before the pass', 'server/store/jobs/queue.ts', "if (cascade === 'shelve') return", ''),
   ]),
   ...inStoreTest('shelving', 'a failed child takes its descendants with it', [
     bug('shelving: children of a failed child run on', shelving, ' || job.details.parent?.isPinned === true', ''),

@@ -53,7 +53,7 @@ export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
       await context.node.readBarrier('store', await waitForMinIndex(context.node, request))
       const schedule = context.node.store.schedules.get(name)
       if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)
-      const run = await runOnce(context, request, schedule).catch(doubtReuse)
+      const run = await runOnce(context, request, schedule).catch(rethrowReuseAsUnknown)
       await recordEvent(context, request, ['run-schedule', name])
       return run
     },
@@ -64,7 +64,7 @@ export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
  * Reports a reused idempotency key as an unknown outcome. If the schedule has changed since the first attempt, a real
  * retry looks like a different request.
  */
-function doubtReuse(error: unknown): never {
+function rethrowReuseAsUnknown(error: unknown): never {
   if (!(error instanceof ProposalError) || error.code !== 'idempotency-key-reused') throw error
   const detail =
     'The Idempotency-Key belongs to another request, or to a run before the schedule was changed: check for that run before you use a new key.'

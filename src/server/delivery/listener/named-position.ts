@@ -105,12 +105,12 @@ function whyForeign(position: number, place: SavedPlace, source: ListenerSource)
     ? 'is from before the restore or the recovery, and this node no longer has the commands of that time'
     : 'belongs to another cluster, or to this one before it was restored or a disk went back'
   const manual = 'If no instance works, see "After a restore or a recovery" in docs/webhooks/listeners.md'
-  const dump = beginning.isEmpty || position > beginning.index ? '' : neededDump(source)
+  const dump = beginning.isEmpty || position > beginning.index ? '' : dumpAdvice(source)
   return `${state}, which ${history}. ${copy}${dump}. ${manual}`
 }
 
 /** Advice on which database dump the restored cluster can continue from. It is appended to a sentence. */
-function neededDump({ kept, unskippedBeforeLog }: ListenerSource): string {
+function dumpAdvice({ kept, unskippedBeforeLog }: ListenerSource): string {
   if (kept === null) return unskippedBeforeLog ? `, or load a dump whose position is ${unskippedBeforeLog}` : ''
   const first = kept.after ?? kept.from + 1
   const last = Math.max(first, kept.through)

@@ -89,8 +89,8 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   const part = await decodePart(stored.application())
   const isDoubted = mayBeOfOtherHistory(options, part, appliedIndex)
   const canContinue = part !== null && !isRepair && !isDoubted
-  const isOnTheWay = canContinue && (await leadsThrough(stored, part, options))
-  if (part === null || (part.origin === 'none' && !isOnTheWay)) {
+  const catchesUp = canContinue && (await canCatchUp(stored, part, options))
+  if (part === null || (part.origin === 'none' && !catchesUp)) {
     const kept =
       'If this node has run without APP_URL, a file replaced-state-INDEX in DATA_DIR has the state from before'
     return withoutSnapshot(options, `the snapshot at ${appliedIndex} has no state of an application. ${kept}`)
@@ -103,9 +103,9 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   }
   // There is no command between `position` and the end of the snapshot. An application that is there has the state of
   // another cluster, or of this one before it was restored. It must not continue with that state.
-  if (position === 0 && !isRepair && !isOnTheWay) return foreign(at.position, false)
+  if (position === 0 && !isRepair && !catchesUp) return foreign(at.position, false)
   const isBlank = later !== undefined && part.origin === 'empty'
-  if (isBlank && !isOnTheWay && at.position > 0) return foreign(at.position, false)
+  if (isBlank && !catchesUp && at.position > 0) return foreign(at.position, false)
   // A snapshot of the leader may have raised the version while this one was being opened.
   const version = source.rules.versionAt(appliedIndex)
   if (version > (machine?.version ?? 1)) return outdated(machine, version)
@@ -122,7 +122,7 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     const reached = await options.replay(commands, after)
     return typeof reached === 'number' ? await verify(options, appliedIndex, reached) : reached
   }
-  if (kept !== undefined && (isOnTheWay || isBlank)) return await finish(kept, at.position)
+  if (kept !== undefined && (catchesUp || isBlank)) return await finish(kept, at.position)
   if (disputedAt !== null && at.position > 0) await options.saveReplaced(disputedAt)
   const outcome = await hooks.restore({
     position: state.position,
@@ -170,7 +170,7 @@ async function trust({ source, trust: saved }: RestorationOptions): Promise<void
 }
 
 /** Whether the application can catch up from its position with the snapshot's kept commands alone. */
-async function leadsThrough(
+async function canCatchUp(
   stored: StoredSnapshot,
   { kept, later, origin, state }: ApplicationPart,
   { at }: RestorationOptions,

@@ -59,13 +59,13 @@ export function growthOfAdd(queues: Queues, given: Added, version: number): Grow
 }
 
 /** Maximum length of a job id that the store generates. */
-const madeIdBytes = 30
+const generatedIdBytes = 30
 
 /**
  * Upper bound for the bytes of a job's id and group, and of the details that record when it was added. See `countJob`.
  */
 export function namesBytes({ id, group, numbered, delayMs, atMs }: Added): number {
-  const bytes = (id === undefined ? madeIdBytes : memoryOf(id)) + (group === undefined ? 0 : memoryOf(group))
+  const bytes = (id === undefined ? generatedIdBytes : memoryOf(id)) + (group === undefined ? 0 : memoryOf(group))
   if (id === undefined && !numbered) return bytes
   const mayNeedTime = id === undefined || delayMs !== undefined || atMs !== undefined
   return bytes + detailsOverheadBytes * (Number(group !== undefined) + Number(mayNeedTime))

@@ -31,7 +31,7 @@ export interface StoreState {
 /** What all queues share. queues.ts describes it. */
 export interface Shared extends AllQueues {
   readonly memory: Size
-  doomOf(job: Job): 'cancel' | 'shelve' | undefined
+  pendingCascadeOf(job: Job): 'cancel' | 'shelve' | undefined
 }
 
 /** queue.ts describes these. */

@@ -336,12 +336,12 @@ export class Queue implements OpenQueue {
         continue
       }
       const { job, session } = next
-      const doom = this.#shared.doomOf(job)
+      const cascade = this.#shared.pendingCascadeOf(job)
       // Wait until the parent's pass shelves this job. If it were shelved here, ahead of its parent, it might never be
       // continued.
-      if (doom === 'shelve') return
+      if (cascade === 'shelve') return
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
-      else if (doom === 'cancel') this.life.cancel(job)
+      else if (cascade === 'cancel') this.life.cancel(job)
       else if (expiryMsOf(job, this.#settings.expiresMs) <= now.timestampMs) this.#expire(job)
       else {
         this.attempts.start(job, session)

@@ -165,7 +165,7 @@ export class Queues implements Shared {
   }
 
   /** Whether an ancestor is about to cancel or shelve the job. Such a job must not start. */
-  doomOf(job: Job): 'cancel' | 'shelve' | undefined {
+  pendingCascadeOf(job: Job): 'cancel' | 'shelve' | undefined {
     if (job.details.parent === undefined || this.families.nextDue === undefined) return undefined
     // The bound keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node.
     for (let { parent } = job.details as Details, depth = 0; parent?.isPinned && depth < 100; depth++) {

@@ -15,7 +15,7 @@ const kept = 'The log keeps its commands until the disk is nearly full.'
 export function listenerProblems(whose: string, listener: ListenerStatus, status: NodeStatus): readonly FoundProblem[] {
   const { missedAgoMs } = listener
   const problem = deliveryProblem(whose, listener, status)
-  const problems = problem === null ? [] : [asOutage(withCause(problem, listener, status), listener, status)]
+  const problems = problem === null ? [] : [escalateIfStuck(withCause(problem, listener, status), listener, status)]
   if (missedAgoMs !== null) {
     const what = `${whose} has missed commands, which left the log before they were delivered.`
     const next = 'Rebuild what it derives from the commands, such as its cache. This warning ends after a day.'
@@ -29,7 +29,7 @@ export function listenerProblems(whose: string, listener: ListenerStatus, status
  * further ahead, so that not all machines are unready together. The node stays ready while its application is down,
  * because that application may wait for the node before it listens.
  */
-function asOutage(problem: FoundProblem, listener: ListenerStatus, { members }: NodeStatus): FoundProblem {
+function escalateIfStuck(problem: FoundProblem, listener: ListenerStatus, { members }: NodeStatus): FoundProblem {
   if (!listener.isStuck) return problem
   const hasBetter = members.some(({ self, reachable, report }) => {
     const other = self || !reachable ? undefined : report?.listener
