@@ -20,7 +20,7 @@ const maxTotalBytes = 64 * 1024 * 1024
 /** Approximate memory of a result besides its text. */
 const overheadBytes = 64
 
-/** V8 copies parts of a string that are shorter. */
+/** From this length on, V8 lets a substring share the memory of the whole string. Shorter ones are copied. */
 const minSharedLength = 13
 const minSweptResults = 2048
 

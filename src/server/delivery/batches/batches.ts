@@ -105,7 +105,7 @@ export class Batches {
     this.#rejection = null
   }
 
-  /** `load`: part of a limit that the batch has used, see BatchSize. */
+  /** Adapts the batch size after an answer. `load` is the share of a limit that the batch has used. See BatchSize. */
   answered({ commands }: Batch, load: number): void {
     this.#size.answered(commands.length, load)
   }
@@ -116,7 +116,9 @@ export class Batches {
     else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch))
   }
 
-  /** The application was away, so a release that accepts the rejected command may run now. */
+  /**
+   * Lets the rejected command be retried now. The application was away, so a release that accepts it may be running.
+   */
   retryRejected(): void {
     this.#rejection &&= { ...this.#rejection, retryAtMs: Number.NEGATIVE_INFINITY }
   }

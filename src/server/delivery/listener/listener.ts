@@ -210,7 +210,7 @@ export class ListenerDelivery implements Listener {
     this.#isAstray = false
   }
 
-  /** No request follows soon, so a redelivery ends with this outcome. */
+  /** Sleeps until delivery is woken. A redelivery in progress ends with `outcome`, because no request follows soon. */
   #rest(outcome: Redelivered): Promise<void> {
     this.#redelivery.report(outcome)
     return this.#sleeper.sleep()
@@ -223,7 +223,7 @@ export class ListenerDelivery implements Listener {
     this.#resume()
   }
 
-  /** The log no longer has the next entries. */
+  /** Continues after a gap, when the log no longer has the listener's next entries. */
   async #passGap(source: ListenerSource): Promise<void> {
     const { clock, logger } = this.#options
     const { beginning, kept } = source
@@ -319,7 +319,7 @@ export class ListenerDelivery implements Listener {
 
   #advance({ commands, lastIndex: index }: Batch): void {
     const last = commands.at(-1)
-    // The database that was refused is gone, and so is the doubt about what it holds.
+    // After a foreign position, the listener has a new database, so `doubted` no longer applies.
     const doubted = this.#place.now.foreign > 0 ? 0 : this.#place.now.doubted
     this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0, doubted })
     this.#batches.advance(index)

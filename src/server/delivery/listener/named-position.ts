@@ -69,7 +69,10 @@ export function isUnsure(position: number, { kept }: ListenerSource): boolean {
   )
 }
 
-/** `next` is the oldest position from which delivery can continue. The advice gives up nothing that is in the log. */
+/**
+ * Explains why delivery cannot continue from `position`. `next` is the oldest position from which it can. The advice
+ * gives up no command that is still in the log.
+ */
 function whyGone(position: number, next: number, source: ListenerSource): string {
   const { commandBeforeLog, firstIndex } = source
   const isCertain = commandBeforeLog !== null && !source.isSkipped(commandBeforeLog)
@@ -86,7 +89,10 @@ function unconfirmed(position: number): FailedAttempt {
   return failed('ahead', `The listener is at ${position}, and ${unknown}`)
 }
 
-/** The node forgets deliveries in a crash, and the cluster may skip a command whose answer was lost. */
+/**
+ * Whether the listener may really have this position, although the saved place does not show it. The node forgets
+ * deliveries in a crash, and the cluster may skip a command whose answer was lost.
+ */
 function hasTaken(position: number, place: SavedPlace, source: ListenerSource): boolean {
   if (position <= place.index) return position > place.position && source.isSkipped(position)
   return place.index < source.firstIndex - 1

@@ -11,7 +11,7 @@ export interface SavedPlace {
   readonly index: number
   /** The last command at or before `index`, which is `after` in the next request. */
   readonly position: number
-  /** 1 from a gap until the next acknowledgement. */
+  /** 1 if the listener has missed commands and has acknowledged no request since. Otherwise 0. */
   readonly missed: number
   /** Unix time of the last gap of which the status warns, or 0. */
   readonly missedAtMs: number
@@ -50,7 +50,7 @@ export class Place {
     this.#now = store.load()
     const save = () =>
       store.save(this.#now).catch((error: unknown) => {
-        // After a failed sync, the file takes no more writes. Every node would then keep its log indefinitely.
+        // A failed sync is fatal: the file takes no more writes, so every node would keep its log indefinitely.
         if (error instanceof FatalError && !hasCode(error.cause, 'ENOSPC') && !hasCode(error.cause, 'EDQUOT'))
           onFatal(error)
         throw error

@@ -15,7 +15,9 @@ import type { DeliveryParts } from './parts.ts'
 export class Replay {
   readonly #parts: DeliveryParts
   readonly #size = new BatchSize()
-  /** The last batch that has failed. Its commands go alone, so that the status can name the one that fails. */
+  /**
+   * Indexes of the last failed batch. Its commands are sent one by one, so that the status can name the failing one.
+   */
   #suspects = { first: 0, last: 0 }
 
   #rejectedIndex = 0

@@ -8,7 +8,7 @@ import { restoreNewest } from '../snapshots/restoration.ts'
 import type { DeliveryParts } from './parts.ts'
 import { Replay } from './replay.ts'
 
-/** Servers allow a request at least this long. */
+/** An upload that fails after this long may have hit the request timeout of the application's server. */
 const longUploadMs = 10_000
 /** Each report of progress is also a line in the journal. */
 const progressEveryMs = 5000
@@ -156,7 +156,9 @@ export class Restorer {
   }
 }
 
-/** A server that limits the time for a request closes the connection, which alone says little. */
+/**
+ * The reason for a failed upload, with a hint after a long one. A server's request timeout only closes the connection.
+ */
 function explained({ kind, reason }: FailedAttempt, durationMs: number): string {
   if (kind !== 'unavailable' || durationMs < longUploadMs) return reason
   const seconds = Math.round(durationMs / 1000)

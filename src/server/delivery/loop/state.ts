@@ -46,7 +46,7 @@ export class DeliveryState {
     this.#commitIndex = Math.max(this.#commitIndex, index)
   }
 
-  /** The application may have been restarted. A pause continues. */
+  /** Records that the application may have been restarted. A pause of delivery stays in force. */
   doubt(): void {
     const stage = this.#stage
     this.#stage = { ...(stage.type === 'paused' ? stage : { type: 'unlocated' }), mayBeRestarted: true }

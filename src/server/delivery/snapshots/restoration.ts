@@ -205,7 +205,7 @@ async function verify({ hooks, at }: RestorationOptions, appliedIndex: number, p
   return { type: 'failed', kind: 'malformed', reason, retryAfterMs: null }
 }
 
-/** Only an empty application can continue. */
+/** The failure for an application whose position is not in this cluster's history. It must be emptied to continue. */
 function foreign(position: number, mayBeOnlyCopy: boolean): Restoration {
   const explanation = mayBeOnlyCopy
     ? 'It has the state of another cluster, perhaps as the only copy'

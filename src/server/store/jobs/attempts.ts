@@ -27,7 +27,7 @@ interface Failure {
   readonly error: string | null
   readonly stack: string | undefined
   readonly step?: string | undefined
-  /** Whether the worker may be the cause. */
+  /** Whether the slot pauses after this failure, because the worker may be the cause. */
   readonly pausesSlot: boolean
 }
 
@@ -54,7 +54,7 @@ export class Attempts {
     this.#store.sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
   }
 
-  /** Also for a running job from a snapshot. */
+  /** Registers a running job with its worker. This is also called for running jobs that are loaded from a snapshot. */
   giveToWorker(job: Job): void {
     const session = job.runs.session as string
     this.#queue.workers.start(session, job.id, job.runs.token)
@@ -220,7 +220,9 @@ export class Attempts {
     else this.#sleep(job, Math.max(wakeMs - this.#store.now.timestampMs, 0), details)
   }
 
-  /** Release 0.5 gives the job its own details, and its snapshots show that. */
+  /**
+   * Postpones the job. Before `since.sharedDetails`, the details are copied, because snapshots of 0.5 show that copy.
+   */
   #snooze(job: Job, durationMs: number, details: Details): void {
     const kept = this.#store.version >= since.sharedDetails ? details : { ...details }
     this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
@@ -274,7 +276,8 @@ export class Attempts {
   }
 
   /**
-   * Retention bounds the other ended jobs, but a child stays as long as its parent. It must leave the lead its room.
+   * Leaves a pinned child's last attempt out of the history when room is short, so that the lead can still grow.
+   * Retention limits the other ended jobs, but a child stays as long as its parent.
    */
   #ofLastAttempt(job: Job, runs: Runs): Runs {
     return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs

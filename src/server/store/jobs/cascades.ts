@@ -27,7 +27,7 @@ function advanceFamily(queues: Queues, family: Family): void {
   }
   if (task.kind === 'none') {
     const parent = queues.get(family.queue)?.jobs.get(family.id)
-    // Without its parent, the queue of the parent is being deleted.
+    // If the parent is missing, its queue is being deleted.
     if (parent?.details.family !== number || (parent.state !== 'blocked' && parent.state !== 'delayed'))
       families.set({ ...family, task: { kind: 'cancel' } })
     else queues.change(family.queue).life.resume(parent)
@@ -48,7 +48,7 @@ function advanceFamily(queues: Queues, family: Family): void {
     if (open.ended === 'done') return
     const child = queues.childOf(link)
     if (child?.state === 'failed') queues.change(link.queue).life.retry(child)
-    // Its data is gone. Without the link, the parent adds it again.
+    // A deleted or cancelled child has lost its data. Remove the link, so that the parent adds the child again.
     else if (child === undefined || (child.state === 'cancelled' && !isShelved(child))) release(queues, open, false)
   }
 }

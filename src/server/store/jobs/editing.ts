@@ -48,9 +48,9 @@ export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn
   if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
   if ((json ?? priority) !== undefined && !retry && (state === 'done' || state === 'cancelled')) return 'job-ended'
-  // Its children are released, so their results are gone.
+  // A done job cannot keep its steps, because its children are released and their results are gone.
   if (update.keepsSteps && state === 'done') return 'job-ended'
-  // Its handler would save steps that belong to the old data.
+  // Only its own handler may give a running job new data. Otherwise that handler would save steps for the old data.
   if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
   const getsDueTime =
     state === 'waiting' ||

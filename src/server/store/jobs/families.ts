@@ -36,7 +36,9 @@ export const Family = object({
 })
 export type Family = ValueOf<typeof Family>
 
-/** It stays when its child is deleted, which then counts as failed. */
+/**
+ * The link from a parent's step and position to one child. It outlasts a deleted child, which then counts as failed.
+ */
 export const SavedLink = object({
   family: isIndex,
   step: name,

@@ -85,10 +85,10 @@ export type Parent = ValueOf<typeof Parent>
 
 /** How a job continues when its signals have come. See signals.ts. */
 const Awaiting = object({
-  /** It counts from the last signal. */
+  /** Delay before the job continues, counted from its last signal. */
   delayMs: optional(isIndex),
   atMs: optional(isIndex),
-  /** It then waits for its children. */
+  /** Whether the job waits for its children once its signals have come. */
   forChildren: optional(flag),
 })
 export type Awaiting = ValueOf<typeof Awaiting>
@@ -282,7 +282,9 @@ export function addedMsOf(job: Job): number | null {
   return job.state === 'waiting' && !hasStarted(job) ? job.atMs : null
 }
 
-/** A text that changes with the job. It holds no index, because `recover` changes indexes. */
+/**
+ * A text that changes whenever the job does. It holds no index, because `recover` changed indexes until release 0.8.
+ */
 export function jobVersion(job: Job): string {
   const { sequence, atMs, runs, details } = job
   const state = isShelved(job) ? jobStates.length : jobStates.indexOf(job.state)

@@ -120,7 +120,7 @@ function describeHeld({ jobs, isBeingDeleted }: Queue, unixMs: number): Pick<Que
   }
 }
 
-/** The oldest waiting job may wait for another reason, while a group stands still. */
+/** Whether a job that pauses before its retry blocks its group. The oldest waiting job alone would not show that. */
 function pauseBlocksGroup({ jobs, settings }: Queue): boolean {
   if (settings.groupConcurrency > 1) return false
   return firstJobs(jobs.pausing).some(({ group }) => group !== null && jobs.groups.firstWaitingOf(group) !== undefined)

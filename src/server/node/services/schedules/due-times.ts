@@ -1,11 +1,12 @@
-// Remembers the due times that the calendar has found. A look at a cron calendar takes about 0.2 ms, so callers limit
-// their looks. Schedules with the same expression share them, so thousands that are due together need only a few.
+// Caches the due times that the calendar has found. A look is one search for the next time of a cron expression. It
+// takes about 0.2 ms, so callers limit their looks. Schedules with the same expression share the results, so thousands
+// that are due together need only a few looks.
 
 import type { Timing } from '../../../store/commands/schedule-commands.ts'
 import type { Schedule } from '../../../store/schedules.ts'
 import { nextDueMs } from './calendar.ts'
 
-/** The looks that a caller may still take in this turn. */
+/** Budget of calendar searches that a caller has left in this turn. */
 export interface Looks {
   left: number
 }
@@ -30,7 +31,10 @@ const gapsPerExpression = 4
 
 /** The methods return Infinity when no due time follows, and undefined when they need a look and none is left. */
 export class DueTimes {
-  /** A schedule that has run or was changed is a new object. */
+  /**
+   * The next due time of each schedule. It is never stale, because a schedule that runs or changes becomes a new
+   * object.
+   */
   readonly #nextMs = new WeakMap<Schedule, number>()
   readonly #gaps = new Map<string, readonly Gap[]>()
 

@@ -15,7 +15,7 @@ type Findings = Omit<SchedulesStatus, 'count'>
 type StoredSchedules = Pick<Schedules, 'size' | 'all' | 'get'>
 
 const checkEveryMs = 1000
-/** For one check. The next one continues after them. */
+/** Limit for the calendar searches of one check. The next check continues where this one has stopped. */
 const maxLooks = 100
 /** How long the status reports due times that did not run. */
 const skippedReportMs = 3_600_000
@@ -74,7 +74,10 @@ export class ScheduleWatch {
     }
   }
 
-  /** The question is about its start, because a schedule whose last date has passed is not a problem. */
+  /**
+   * Finds out why a schedule has no next due time. It searches from the schedule's start, because a schedule whose last
+   * date has passed is not a problem.
+   */
   #explainEnd({ timing, startMs }: Schedule, looks: Looks): void {
     if (timing.kind !== 'cron' || this.#unreadable.has(timing) || looks.left <= 0) return
     looks.left -= looksFor(timing)

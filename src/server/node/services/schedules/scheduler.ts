@@ -17,7 +17,7 @@ export const maxLateMs = 60_000
 /** Limits for one tick, so that heartbeats are not delayed. */
 const maxLooks = 30
 const maxBytes = 1024 * 1024
-/** Counts for each entry beside its data. So a tick appends at most 1,024 entries. */
+/** Overhead that is counted for each entry in addition to its data. So a tick appends at most 1,024 entries. */
 const entryBytes = 1024
 
 interface DueSchedule {
@@ -70,7 +70,7 @@ export class Scheduler implements Duty {
     return isCurrent ? idle.untilMs : -never
   }
 
-  /** The schedules that are due, the longest first. */
+  /** The schedules that are due, the most overdue first. */
   #findDue(unixMs: number): readonly DueSchedule[] {
     const { schedules } = this.#core.store
     const { changeCount } = schedules
@@ -86,7 +86,10 @@ export class Scheduler implements Duty {
     return due.sort((a, b) => a.dueMs - b.dueMs)
   }
 
-  /** As many as fit into one tick. The store never refuses a due job, so the jobs of this tick count for its limits. */
+  /**
+   * Proposals for as many due times as fit into one tick. The store never refuses a due job, so the jobs of this tick
+   * are counted against its limits here.
+   */
   #proposalsFor(due: readonly DueSchedule[], unixMs: number): readonly Proposal[] {
     const { sizeBytes, maxBytes: maxStoreBytes, queues } = this.#core.store
     const proposals: Proposal[] = []

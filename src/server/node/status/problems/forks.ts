@@ -8,7 +8,7 @@ import { critical, type FoundProblem, type ProblemName, some } from '../../share
 
 const next = `Keep every data directory, and choose the side that continues: see ${manualEntry('history-forked')}.`
 
-/** The usual advice for these problems gives up a member or its directory. */
+/** Problems whose usual advice gives up a member or its directory, which is unsafe after a fork. */
 const overruled: readonly ProblemName[] = [
   'not-a-member',
   'other-cluster',
@@ -17,7 +17,7 @@ const overruled: readonly ProblemName[] = [
   'listener-departed',
 ]
 
-/** Adds the fork to the other problems, and takes back what they say against it. */
+/** Adds the fork to the other problems, and withdraws their advice where a fork makes it unsafe. */
 export function withFork({ id, forks = [] }: NodeStatus, problems: readonly FoundProblem[]): readonly FoundProblem[] {
   if (forks.length === 0) return problems
   const ids = [...new Set(forks.map((fork) => fork.id))].sort()

@@ -10,7 +10,7 @@ import { countVoters } from './cluster.ts'
 import { listenerProblems } from './listener.ts'
 import { diskProblems } from './own-node.ts'
 
-/** Difference that a synchronized clock never has. */
+/** Clocks that differ by more than this are not synchronized. */
 const maxClockErrorMs = 5_000
 
 /** Each voter has its own problems. Members without a vote share them, because there may be 200. */
@@ -83,7 +83,7 @@ function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
   return ofAll(ids, warning('member-unreachable', what, next))
 }
 
-/** This is normal beside an autoscaler, so the problem has its own name, which raises no alert. */
+/** The problem for lost members. They are normal with an autoscaler, so it has its own name and raises no alert. */
 function lost({ members, departures }: NodeStatus, absent: readonly MemberStatus[]): readonly FoundProblem[] {
   const ids = absent.toSorted((a, b) => (a.lostAtMs ?? 0) - (b.lostAtMs ?? 0)).map(({ id }) => id)
   const isOne = ids.length === 1

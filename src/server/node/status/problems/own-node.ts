@@ -7,8 +7,8 @@ import { critical, type FoundProblem, list, plural, sentence, warning } from '..
 /** A healthy disk makes a write durable in a few milliseconds, and an old one in 20. */
 const maxSyncMs = 100
 /**
- * A node that lacks more cannot replace a node that stops: the cluster would wait for it. A healthy node lacks some
- * milliseconds.
+ * A store that lags by more than this cannot replace a node that stops, because the cluster would wait for it. A
+ * healthy store lags by milliseconds.
  */
 const maxStoreLagMs = 3_000
 const whereToFree = 'If backups are on that disk, move the older ones to another. `df -h` shows the disks.'

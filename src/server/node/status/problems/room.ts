@@ -86,7 +86,7 @@ function activityOf({ state, dueInMs }: NonNullable<StoreStatus['lead']>): strin
   return `continues within ${minutes < 120 ? plural(minutes, 'minute', 'minutes') : `${Math.ceil(minutes / 60)} hours`}`
 }
 
-/** The largest one comes first. A part below a twentieth of the store is not worth its words. */
+/** What takes the most room in the store, largest first. Parts below 5 % of the store are left out. */
 function largestParts({ sizeBytes, bytes, queues, pausedByRestore }: StoreStatus): readonly Part[] {
   const counts = (partBytes: number) => partBytes > 0 && 20 * partBytes >= sizeBytes
   const parents = queues.filter((queue) => queue.bytes.blocked > 0).map(({ name }) => name)
