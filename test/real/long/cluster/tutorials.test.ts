@@ -1,6 +1,6 @@
-// Follows docs/jobs/tutorial.md and docs/machines/tutorial.md as a reader would: saves each file, keeps `dev` running
-// in one terminal, and types the other commands into a second one. Only the ports are replaced. The package is linked
-// instead of installed: test/real/slow/package/package.test.ts installs it from a clone.
+// Follows README.md and the tutorials as a reader would: saves each file, keeps `dev` running in one terminal, and
+// types the other commands into a second one. Only the ports are replaced. The package is linked instead of installed:
+// test/real/slow/package/package.test.ts installs it from a clone.
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
@@ -28,22 +28,14 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
     await printed('Sent a mail to carol@example.com')
   })
 
-  it('in README.md writes on one node, and reads from the listener of another', async (t) => {
-    const [listener, start, calls] = examplesOf('README.md').filter(({ testedBy }) => testedBy?.includes('tutorials'))
-    assert.ok(listener && start && calls)
-    const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
-    await installInto(directory)
-    await writeFile(join(directory, 'app.mjs'), listener.code)
-    const terminal = startDev(start.code.split('npx ')[1] ?? '', directory)
-    t.after(() => terminal.stop().then(() => rm(directory, { recursive: true })))
-    const places = await terminal.places('and n3 at')
-    const script = calls.code.replace(/http:\/\/127\.0\.0\.1:400(\d)/g, (_, node) => String(places[node - 1]?.url))
-    // The proposal and the barrier can time out during an election.
-    const output = await until('both calls to succeed', async () => {
-      const answers = await type(script, directory, places)
-      return !answers.includes('"code"') && answers
-    })
-    assert.ok(output.endsWith(`${promisedBy(calls)[0]}\n`), output)
+  it('in README.md keeps the banner through killed leaders and a restart, in five commands', async (t) => {
+    const commands = stepsOf('README.md').flatMap(({ language, code }) =>
+      language === 'sh' ? code.trim().split('\n') : [],
+    )
+    assert.ok(commands.length <= 5, commands.join('\n'))
+    assert.equal(commands.filter((line) => line.endsWith('# prints: Killed the leader')).length, 2)
+    assert.match(String(commands.at(-1)), /# prints: Closed at noon$/)
+    await runSteps(t, 'README.md')
   })
 
   it('for commands drops a cached page on three machines', async (t) => {
@@ -67,8 +59,12 @@ describe('the tutorials', { concurrency: 2, timeout: 300_000 }, () => {
   })
 })
 
-/** Resolves at the last step of the tutorial, while `dev` still runs. */
-async function follow(t: TestContext, page: string) {
+function stepsOf(page: string) {
+  return examplesOf(page).filter(({ testedBy }) => testedBy?.endsWith('/tutorials.test.ts'))
+}
+
+/** Resolves at the last step of the page, while `dev` still runs. */
+async function runSteps(t: TestContext, page: string): Promise<Terminal> {
   const directory = await mkdtemp(join(tmpdir(), 'raft-tutorial-'))
   await installInto(directory)
   let terminal: Terminal | undefined
@@ -76,7 +72,7 @@ async function follow(t: TestContext, page: string) {
     await terminal?.stop()
     await rm(directory, { recursive: true })
   })
-  for (const example of examplesOf(page)) {
+  for (const example of stepsOf(page)) {
     const code = example.code.replaceAll('npx ', '')
     if (example.language === 'js') await writeFile(join(directory, /^\/\/ (\S+)/.exec(code)?.[1] ?? ''), code)
     else if (code.startsWith('raft-sidecar dev')) {
@@ -88,8 +84,13 @@ async function follow(t: TestContext, page: string) {
       for (const text of promisedBy(example)) assert.ok(output.includes(text), `${page}:${example.line}: ${output}`)
     }
   }
-
   assert.ok(terminal !== undefined)
+  return terminal
+}
+
+/** Runs the steps, and checks that the dashboard has the labels that the page shows in bold. */
+async function follow(t: TestContext, page: string) {
+  const terminal = await runSteps(t, page)
   const urls = (await terminal.places()).map(({ url }) => url)
   const dashboard = await until('the dashboard', async () => {
     return await fetch(String(urls[0])).then((response) => response.text(), notYet)
@@ -132,7 +133,9 @@ function startDev(command: string, cwd: string) {
 async function type(commands: string, cwd: string, places: readonly Place[]): Promise<string> {
   // A reader takes longer to change terminals than the instances take to listen.
   if (commands.includes('curl')) for (const { appPort } of places) await until('the server', () => listens(appPort))
-  const script = commands.replace(/(?<=127\.0\.0\.1:)300(\d)/g, (_, at) => String(places[Number(at)]?.appPort))
+  const script = commands
+    .replace(/(?<=127\.0\.0\.1:)300(\d)/g, (_, at) => String(places[Number(at)]?.appPort))
+    .replace(/127\.0\.0\.1:400(\d)/g, (_, node) => new URL(String(places[node - 1]?.url)).host)
   const env = { PATH: process.env.PATH, RAFT_SIDECAR_URL: places[0]?.url }
   return (await promisify(execFile)('bash', ['-ec', script], { cwd, env })).stdout
 }
