@@ -27,8 +27,8 @@ const optionHeadings: Readonly<Record<string, string>> = {
 }
 
 export function clientPage(types: DocumentedTypes): string {
-  const calls = (prefix: string, all: readonly Property[]) =>
-    all.map((call) => callItem(prefix + call.name, call, types)).join('\n')
+  const calls = (prefix: string, all: readonly Property[], level = '###') =>
+    all.map((call) => `${level} ${callSection(prefix + call.name, call, types)}`).join('\n\n')
   const subjectOf = ({ name }: Property) => Object.entries(subjects).find(([, pattern]) => pattern.test(name))?.[0]
   const details: Readonly<Record<string, readonly string[]>> = {
     Queues: [
@@ -43,7 +43,7 @@ export function clientPage(types: DocumentedTypes): string {
       list(types.JobUpdate),
       '### The context of a handler',
       'A handler is called as `handler(job, context)`. See [Steps](../workflows/steps.md) for examples.',
-      calls('context.', types.JobContext),
+      calls('context.', types.JobContext, '####'),
       '### Events of jobs',
       '`queue.events()` yields `{ type, data }`. When a job changes, `data` is a [JobEvent](http.md#jobevent).',
       eventTable('src/server/api/jobs/job-events.ts', 'changeEvents', 'JobEvents'),
@@ -77,7 +77,8 @@ export function clientPage(types: DocumentedTypes): string {
   )
 }
 
-function callItem(name: string, { call, paragraphs }: Property, types: DocumentedTypes): string {
+/** The heading has only the name, so that a link survives a change of the parameters. */
+function callSection(name: string, { call, paragraphs }: Property, types: DocumentedTypes): string {
   const options = call?.options ?? []
   const heading = optionHeadings[name]
   const hasFilters = types.JobFilter.every((filter) => options.some((option) => option.name === filter.name))
@@ -86,16 +87,19 @@ function callItem(name: string, { call, paragraphs }: Property, types: Documente
     ...[...types.CallOptions, ...(hasFilters ? types.JobFilter : [])].map((one) => one.name),
   ]
   const text = [
-    paragraphs.join('\n\n  '),
+    paragraphs.join('\n\n'),
     call?.isIterable && 'Read it with `for await`.',
     hasFilters && 'See [Filters](#filters).',
     heading && `See ${link(heading, 'options.md')}.`,
   ]
   const own = heading ? [] : options.filter((option) => !known.includes(option.name))
   return [
-    `- **${code(call ? `${name}(${call.parameters.join(', ')})` : name)}**: ${text.filter(Boolean).join(' ')}`,
-    ...own.map((option) => `  - ${code(option.name)}: ${option.paragraphs.join(' ')}`),
-  ].join('\n')
+    code(name),
+    [call && `${code(`${name}(${call.parameters.join(', ')})`)}:`, ...text].filter(Boolean).join(' '),
+    own.map((option) => `- ${code(option.name)}: ${option.paragraphs.join(' ')}`).join('\n'),
+  ]
+    .filter(Boolean)
+    .join('\n\n')
 }
 
 function eventTable(file: string, ...names: readonly string[]): string {

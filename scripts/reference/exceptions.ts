@@ -39,6 +39,16 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'After its wait, a message counts as received once the job saves a step, or its handler returns, throws or waits again. If you cancel the job before that, the message goes to `onUnread`, although the handler may have got it. Without a `version`, it counts as received if you cancel the job during its first run after the wait.',
     'A workflow with a `version` starts no new work until it has repeated its saved steps. This check leaves out the steps after an error that was not saved, and is weaker with goroutines and threads. It also misses a step that was interrupted before its outcome was saved, so a release that forgot to raise its version can pass that step by.',
   ],
+  'The order of a group': [
+    'A handler that [ignores its timeout](../jobs/failures.md#when-the-handler-hangs) or its cancellation holds up its group for only 10 seconds.',
+    'On a [full store](../jobs/backpressure.md#when-the-store-is-full), one job that has already begun may overtake its group, to finish and free its memory. So may its child jobs.',
+  ],
+  'A full store': [
+    'The backlog of a [full store](../jobs/backpressure.md#when-the-store-is-full) drains only if no job grows by more than an eighth of the limit, including its child jobs.',
+    'Every handler must return, and every wait must end. One sleeping workflow can hold up others until it wakes.',
+    'Keys, failed jobs, kept ids and jobs without a worker must fit within the limit, and the disks must not be full.',
+    'Meanwhile, a queue of workflows may start no new job until the earlier ones have ended. A step or a result may also have to wait for room. That work runs again if its worker stops first, loses its session, or must give the slot to another job.',
+  ],
   Listeners: [
     "A listener can miss commands before its first delivery, while its node is not a member, and after a restore or a recovery. The same holds when its node's disk is nearly full, is damaged or goes back. It can also miss commands if its node catches up from a node with such a gap in its log.",
     "A read after `GET /v1/barrier?wait=delivered` is linearizable only if the listener saves its position, and the reader finds at least the barrier's position in the database.",
@@ -55,6 +65,13 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'A barrier does not protect against an instance that loses its state afterwards, or that does not report its position.',
     'Skipping a command is safe only if `GET /position` waits for a batch in progress.',
     'A skip does not ask a node that has left or was removed, so its instance may have applied the command.',
+  ],
+  'After an erasure': [
+    'The results of earlier commands are gone. A repeated request has no second effect, but may get `result-unknown`.',
+    'A watch that lacks an earlier change begins again with the current keys.',
+    'Earlier commands cannot be redelivered, or sent to a new listener.',
+    'The reasons for skips and failed repairs are gone, and so are the answers that `deliveries` quotes.',
+    'The audit record loses each filter that has a text, such as that of `cancel --search`.',
   ],
   'The status': [
     'A call that times out does not count as failed if the client has shortened the timeout.',

@@ -3,6 +3,7 @@
 import Fastify from 'fastify'
 import { addChannel } from '../../src/server/api/channel/upgrade.ts'
 import { ProblemResponse } from '../../src/server/api/http/problem.ts'
+import { proposalProblems } from '../../src/server/api/http/proposal-headers.ts'
 import { type AddRoute, answerHeaders, type Operation, requestHeaders } from '../../src/server/api/http/route.ts'
 import { addOpenApi, commonHeaders, commonProblems, pathTemplate, restName } from '../../src/server/api/openapi.ts'
 import type { ApiContext } from '../../src/server/api/options.ts'
@@ -32,6 +33,8 @@ const subjects: Readonly<Record<Exclude<Operation['tag'], 'hooks'>, string>> = {
 /** A parameter that this many routes share is described only once. */
 const minCommonUses = 7
 
+const writeErrors = 'Errors of a write'
+
 /** The schema of a query has only strings, which the routes parse. These names say what the strings hold. */
 const integerParameters = new Set([
   'attempts',
@@ -57,7 +60,7 @@ export function httpPage(): string {
     'HTTP routes',
     'the routes in `src/server/api/`',
     'Begin with [the guide to the HTTP API](../clients/http-api.md). `GET /openapi.json` has the exact schemas, and also the fields that only the BullMQ backend needs. For the requests that a node sends to your application, see [the protocol](../webhooks/protocol.md).',
-    [...groups.map(({ name }) => name), 'Common parameters and headers', 'Shared objects']
+    [...groups.map(({ name }) => name), 'Common parameters and headers', writeErrors, 'Shared objects']
       .map((name) => `- ${link(name)}`)
       .join('\n'),
     'The base URL is `http://127.0.0.1:4001`, unless you change `API_LISTEN`. Bodies are JSON, unless another content type is named. A `?` marks an optional parameter or field. The role is the lowest that a [token](../operate/security.md) needs: `read`, `application` or `operator`.',
@@ -69,10 +72,12 @@ export function httpPage(): string {
         ['Route', 'Purpose'],
         own.map(({ title, summary }) => [link(code(title)), prose(summary)]),
       ),
-      ...own.flatMap((route) => section(route, shapes, common)),
+      ...own.flatMap((route) =>
+        section(route, { shapes, common, firstAlike: own.find((one) => isAlike(one, route)) ?? route }),
+      ),
     ]),
     '## Common parameters and headers',
-    'Each route names those that it takes. All of them are optional.',
+    'Each route names those that it takes. All of them are optional, except in the path.',
     table(
       ['Parameter', 'Values', 'Meaning'],
       [...common.values()].map(([name, schema]) => [code(name), shapes.typeOf(schema), prose(schema.description)]),
@@ -80,6 +85,8 @@ export function httpPage(): string {
     table(['Request header', 'Meaning'], Object.entries(requestHeaders).map(headerRow)),
     `Any response can have ${codes(commonHeaders)}.`,
     table(['Response header', 'Meaning'], Object.entries(answerHeaders).map(headerRow)),
+    `## ${writeErrors}`,
+    `A route that links here can answer ${codes(proposalProblems)}.`,
     '## Shared objects',
     ...[...shapes.shared]
       .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -113,39 +120,73 @@ function parametersOf({ query, tag }: Route): readonly Parameter[] {
   })
 }
 
+function pathParametersOf({ params = {}, url }: Route): readonly Parameter[] {
+  return Object.entries(params).map(([name, description]) => [
+    name === '*' ? restName(url) : name,
+    { type: 'string', description },
+  ])
+}
+
+/** Whether two routes differ only in their titles and summaries, as the health checks of the roles do. */
+function isAlike(a: Route, b: Route): boolean {
+  const details = ({ description, role, params, query, headers, body, answers, answerHeaders, problems }: Route) =>
+    JSON.stringify([description, role, params, query, headers, body, answers, answerHeaders, problems])
+  return details(a) === details(b)
+}
+
 /** By their JSON, because two routes may give one name different meanings. */
 function commonParameters(routes: readonly Route[]): ReadonlyMap<string, Parameter> {
-  const all = routes.flatMap(parametersOf).map((parameter) => [JSON.stringify(parameter), parameter] as const)
+  const all = routes
+    .flatMap((route) => [...pathParametersOf(route), ...parametersOf(route)])
+    .map((parameter) => [JSON.stringify(parameter), parameter] as const)
   return new Map(all.filter(([key]) => all.filter(([other]) => other === key).length >= minCommonUses))
 }
 
-function section(route: Route, shapes: Shapes, common: ReadonlyMap<string, Parameter>): readonly string[] {
-  const { title, role, params = {}, headers = [], body, answers, answerHeaders = [], problems = [] } = route
+function section(
+  route: Route,
+  context: { readonly shapes: Shapes; readonly common: ReadonlyMap<string, Parameter>; readonly firstAlike: Route },
+): readonly string[] {
+  const { shapes, common, firstAlike } = context
+  const { title, role, headers = [], body, answers, answerHeaders = [], problems = [] } = route
   const place = link(code(title))
   const { required = [] }: Schema = route.query ?? {}
   const isCommon = (one: Parameter) => common.has(JSON.stringify(one)) && !required.includes(one[0])
   const properties = Object.fromEntries(parametersOf(route).filter((one) => !isCommon(one)))
-  const commonNames = [...parametersOf(route).flatMap((one) => (isCommon(one) ? [one[0]] : [])), ...headers]
+  const commonNames = [
+    ...[...pathParametersOf(route), ...parametersOf(route)].filter(isCommon).map(([name]) => name),
+    ...headers,
+  ]
   const parameters = [
-    ...Object.entries(params).map(
-      ([name, about]) => `- ${code(name === '*' ? restName(route.url) : name)} (in the path): ${prose(about)}`,
-    ),
+    ...pathParametersOf(route)
+      .filter((one) => !isCommon(one))
+      .map(([name, { description }]) => `- ${code(name)} (in the path): ${prose(description)}`),
     ...shapes.fieldsOf({ properties, required }, `the query of ${place}`),
     ...(commonNames.length > 0 ? [`- [Common](#common-parameters-and-headers): ${codes(commonNames)}`] : []),
   ]
-  return [
+  const head = [
     `### ${code(title)}`,
     `${prose(route.summary)} ${role === 'none' ? 'It needs no token.' : `Role: ${code(role)}.`}`,
+  ]
+  const request = parameters.length > 0 ? ['**Parameters**', parameters.join('\n')] : []
+  if (firstAlike !== route) return [...head, ...request, `The rest is as in ${link(code(firstAlike.title))}.`]
+  return [
+    ...head,
     prose(route.description),
-    ...(parameters.length > 0 ? ['**Parameters**', parameters.join('\n')] : []),
+    ...request,
     ...(body ? ['**Body**', content(body, shapes, `the body of ${place}`)] : []),
     ...Object.entries(answers).flatMap(([status, answer]) => [
       `**Response ${status}:** ${prose(answer.description)}`,
       content(answer.content ?? {}, shapes, `the response of ${place}`),
     ]),
     answerHeaders.length > 0 ? `**Response headers:** ${codes(answerHeaders)}` : '',
-    problems.length > 0 ? `**Errors:** ${codes(problems)}` : '',
+    problems.length > 0 ? `**Errors:** ${errors(problems)}` : '',
   ]
+}
+
+function errors(problems: readonly string[]): string {
+  const ofWrite: readonly string[] = proposalProblems
+  if (!ofWrite.every((one) => problems.includes(one))) return codes(problems)
+  return [link(writeErrors), codes(problems.filter((one) => !ofWrite.includes(one)))].filter(Boolean).join(', ')
 }
 
 function content(byType: Readonly<Record<string, Schema>>, shapes: Shapes, place: string): string {

@@ -21,7 +21,8 @@ export interface Schema {
 }
 
 /** A shorter list is easier to read again than to look up. */
-const minLinkedFields = 6
+const minLinkedFields = 5
+const minLinkedWords = 30
 
 /** The end of each duration's description. The page explains the format once. */
 const { description: durationFormat = '' }: Schema = Duration('')
@@ -29,7 +30,7 @@ const { description: durationFormat = '' }: Schema = Duration('')
 export class Shapes {
   /** The named schemas that appear several times. Each gets a heading, and all uses link to it. */
   readonly shared = new Map<string, Schema>()
-  /** Where each list of fields was first shown. */
+  /** Where each list of fields, or each long description, was first shown. */
   readonly #places = new Map<string, string>()
 
   /** `document` is any value that contains all schemas. */
@@ -85,12 +86,20 @@ export class Shapes {
       if (isForBullMq(field)) continue
       const about = prose(field.description ?? field.anyOf?.find((one) => !one.properties)?.description)
       const nested = indented(this.fieldsOf(field, `${code(name)} of ${place}`))
-      const rest = [`(${this.typeOf(field)})${about && `: ${about}`}`, ...nested].join('\n')
+      const rest = [this.#once(`(${this.typeOf(field)})${about && `: ${about}`}`, name, place), ...nested].join('\n')
       // Neighbours that differ only in their names share a line.
       if (items.at(-1)?.rest !== rest) items.push({ names: [], rest })
       items.at(-1)?.names.push(code(required.includes(name) ? name : `${name}?`))
     }
     return items.flatMap(({ names, rest }) => `- ${names.join(', ')} ${rest}`.split('\n'))
+  }
+
+  #once(text: string, name: string, place: string): string {
+    const key = `${name} ${text}`
+    const earlier = this.#places.get(key)
+    if (earlier !== undefined) return `as in ${earlier}.`
+    if (text.split(' ').length >= minLinkedWords) this.#places.set(key, place)
+    return text
   }
 }
 

@@ -189,7 +189,7 @@ describe('the reference lists', () => {
     )
     assert.deepEqual(
       pageOf('client')
-        .match(/(?<=^- \*\*`)(raft|queue)\.[\w.]+/gm)
+        .match(/(?<=^### `)(raft|queue)\.[\w.]+/gm)
         ?.sort(),
       members.sort(),
     )
