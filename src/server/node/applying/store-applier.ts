@@ -31,19 +31,38 @@ interface Neighbours {
   readonly ownResults: { skipped(index: number): void }
 }
 
+/** Applies entries over several turns, because they are many, slow, or only on disk. */
+interface Reading {
+  readonly name: 'reading'
+  /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
+  backlog: readonly Entry[]
+}
+
+type State =
+  /** The store has applied everything that is committed, except for postponed entries. */
+  | { readonly name: 'idle' }
+  | Reading
+  /** The leader's snapshot is being saved and loaded. `hasOldRead`: a read from before the snapshot has not ended. */
+  | { readonly name: 'installing'; readonly loaded: Promise<void>; readonly hasOldRead: boolean }
+  /** The snapshot is loaded, and the next read waits for the end of the old one. Its entries are discarded. */
+  | { readonly name: 'discarding' }
+
+const successors: Readonly<Record<State['name'], readonly State['name'][]>> = {
+  idle: ['reading', 'installing'],
+  reading: ['idle', 'installing'],
+  installing: ['idle', 'installing', 'discarding'],
+  discarding: ['idle', 'installing'],
+}
+
 export class StoreApplier {
   readonly #core: Uses
   readonly #neighbours: Neighbours
+  #state: State = { name: 'idle' }
+  /** The index that the store must reach. It does not include the postponed entries. */
   #commitIndex = 0
-  /** Counts the snapshots that replaced the log. Work from before the latest one is discarded. */
-  #generation = 0
-  #loading: Promise<void> | null = null
-  #isReading = false
-  /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
-  #backlog: readonly Entry[] = []
-  /** What is committed, and waits for `applyPostponed`. */
+  /** Committed entries that wait for `applyPostponed`. They can arrive in every state. */
   #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
-  /** The node has stopped: releases everything that waits for a snapshot. */
+  /** Call it when the node has stopped. It releases the callers of `loaded`. */
   stop: () => void = () => {}
   readonly #stopped = new Promise<void>((resolve) => {
     this.stop = resolve
@@ -56,25 +75,27 @@ export class StoreApplier {
 
   /** Resolves when no snapshot is being installed or loaded. */
   async loaded(): Promise<void> {
-    while (this.#loading !== null && !this.#isStopped)
-      await Promise.race([this.#loading, this.#stopped]).catch(() => {})
+    while (this.#state.name === 'installing' && !this.#isStopped)
+      await Promise.race([this.#state.loaded, this.#stopped]).catch(() => {})
   }
 
-  /** Loads the store from the newest snapshot. The log must contain all entries after it. */
-  async load(): Promise<void> {
+  /**
+   * Loads the store from the newest snapshot. The log must contain all entries after it. `isReplaced` says whether a
+   * newer snapshot has arrived meanwhile, which cannot happen before the node runs.
+   */
+  async load(isReplaced = () => false): Promise<void> {
     const { storage, digest } = this.#core.options
-    const generation = this.#generation
     const stored = await storage.openSnapshot()
     if (stored === null) return
     const { metadata } = stored
     try {
       const contents = await decodeStore(stored.store(), metadata, this.#core.nextTurn)
       const kept = this.#core.beginning.isEmpty || this.#isStopped ? null : await storage.keptCommands()
-      if (this.#generation !== generation) return
+      if (isReplaced()) return
       this.#core.loadedKept = kept
       this.#core.store = new Store(digest, contents)
       this.#checkVersion()
-      this.#tellActions(0)
+      this.#reportAuditLines(0)
     } catch (error) {
       throw error instanceof InvalidSnapshotError ? unusable(metadata, error) : error
     } finally {
@@ -101,87 +122,91 @@ export class StoreApplier {
     this.#postponed = { commitIndex, entries: follows ? [...before.entries, ...entries] : entries }
   }
 
+  /** Applies the postponed entries now if they are next and fit into this turn. Otherwise they follow later. */
   applyPostponed(): void {
     if (this.#postponed === null) return
     const { commitIndex, entries } = this.#postponed
     this.#postponed = null
     this.#commitIndex = commitIndex
-    const isNext = this.#loading === null && !this.#isReading && entries[0]?.index === this.#core.store.appliedIndex + 1
-    if (isNext && entries.length <= maxEntriesInTurn) {
-      // What is left waits for the next turn, because the read would begin with it at once.
-      if (!this.#apply(entries)) this.#follow(this.#core.nextTurn())
-    } else {
-      if (isNext) this.#backlog = entries
-      this.#follow()
+    if (this.#state.name !== 'idle') return
+    if (entries[0]?.index !== this.#core.store.appliedIndex + 1) this.#readIfBehind()
+    else if (entries.length > maxEntriesInTurn) this.#readIfBehind(entries)
+    else {
+      const left = this.#apply(entries)
+      // The time of this turn is over, so the read must not begin before the next one.
+      if (left.length > 0) this.#readIfBehind(left, this.#core.nextTurn())
     }
   }
 
   /** A snapshot through `index` replaces the log. It is on disk when `durable` resolves. */
   install(index: number, durable: Promise<void>): void {
     this.#commitIndex = index
-    this.#generation++
-    this.#backlog = []
     this.#postponed = null
-    const generation = this.#generation
-    const isCurrent = () => this.#generation === generation && !this.#isStopped
-    this.#loading = durable.then(async () => {
-      if (!isCurrent()) return
-      await this.load()
-      if (!isCurrent()) return
-      this.#loading = null
+    const isReplaced = () => this.#state.name !== 'installing' || this.#state.loaded !== loaded
+    const loaded: Promise<void> = durable.then(async () => {
+      if (isReplaced() || this.#isStopped) return
+      await this.load(isReplaced)
+      if (isReplaced() || this.#isStopped) return
+      this.#become({ name: this.#hasRead ? 'discarding' : 'idle' })
       this.#core.guard(() => {
         for (const service of this.#neighbours.services) service.storeReplaced?.()
         this.#neighbours.readers.storeInstalled()
       })
-      this.#follow()
+      this.#readIfBehind()
     })
-    this.#loading.catch((error: unknown) => {
-      this.#core.fail(error)
-    })
+    loaded.catch((error: unknown) => this.#core.fail(error))
+    this.#become({ name: 'installing', loaded, hasOldRead: this.#hasRead })
+  }
+
+  #become(next: State): void {
+    const { name } = this.#state
+    assert(successors[name].includes(next.name), () => `The store's applier cannot go from ${name} to ${next.name}`)
+    this.#state = next
+  }
+
+  /** Whether `#read` is running. It never runs twice at the same time. */
+  get #hasRead(): boolean {
+    return this.#state.name === 'installing' ? this.#state.hasOldRead : this.#state.name !== 'idle'
   }
 
   get #isStopped(): boolean {
     return this.#core.state === 'stopped'
   }
 
-  #follow(after?: Promise<void>): void {
-    if (this.#isStopped || this.#isReading || this.#loading !== null) return
+  /** `backlog` holds the next entries, if the caller has them. The read begins when `after` resolves. */
+  #readIfBehind(backlog: readonly Entry[] = [], after?: Promise<void>): void {
+    if (this.#isStopped || this.#state.name !== 'idle') return
     if (this.#core.store.appliedIndex >= this.#commitIndex) return
-    this.#isReading = true
-    this.#read(after).then(
-      () => {
-        this.#isReading = false
-        this.#follow()
-      },
-      (error: unknown) => {
-        this.#core.fail(error)
-      },
+    const reading: Reading = { name: 'reading', backlog }
+    this.#become(reading)
+    this.#read(reading, after).then(
+      () => this.#core.guard(() => this.#readEnded()),
+      (error: unknown) => this.#core.fail(error),
     )
   }
 
-  async #read(after?: Promise<void>): Promise<void> {
-    const generation = this.#generation
+  #readEnded(): void {
+    this.#become(this.#state.name === 'installing' ? { ...this.#state, hasOldRead: false } : { name: 'idle' })
+    this.#readIfBehind()
+  }
+
+  /** Applies entries until the store has reached the commit index, a snapshot arrives, or the node stops. */
+  async #read(reading: Reading, after?: Promise<void>): Promise<void> {
+    const isCurrent = () => this.#state === reading && !this.#isStopped
     if (after !== undefined) await after
-    if (this.#isStopped || this.#generation !== generation) return
-    while (this.#core.store.appliedIndex < this.#commitIndex) {
+    while (isCurrent() && this.#core.store.appliedIndex < this.#commitIndex) {
       const from = this.#core.store.appliedIndex + 1
       const through = Math.min(this.#commitIndex, from + maxEntriesInTurn - 1)
-      const entries = await (this.#takeBacklog() ?? this.#core.readLog(from, through, maxReadBytes))
-      if (this.#isStopped || this.#generation !== generation) return
+      const entries = await (takeBacklog(reading) ?? this.#core.readLog(from, through, maxReadBytes))
+      if (!isCurrent()) return
       // The log is compacted only up to a snapshot, and a snapshot never includes more than the store has applied.
       assert(entries[0]?.index === from, () => `The committed entry ${from} is not in the log`)
-      this.#apply(entries)
+      const left = this.#apply(entries)
+      if (left.length > 0) reading.backlog = [...left, ...reading.backlog]
       // The entries may have brought an earlier deadline, and the next read may take long.
       this.#core.schedule()
       await this.#core.nextTurn()
-      if (this.#isStopped || this.#generation !== generation) return
     }
-  }
-
-  #takeBacklog(): readonly Entry[] | null {
-    const backlog = this.#backlog
-    this.#backlog = backlog.slice(maxEntriesInTurn)
-    return backlog.length === 0 ? null : backlog.slice(0, maxEntriesInTurn)
   }
 
   /** A release that is too old may not understand what follows, and its store would differ from the others. */
@@ -190,13 +215,13 @@ export class StoreApplier {
     if (this.#core.store.version > version) throw tooOld(this.#core.store.version, version)
   }
 
-  #tellActions(afterIndex: number): void {
+  #reportAuditLines(afterIndex: number): void {
     const lines = this.#core.store.audit.endedAfter(afterIndex)
     if (lines.length > 0) this.#core.options.observer.event({ type: 'audit', lines })
   }
 
-  /** Returns false when the time of a turn was too short. The other entries are then in the backlog. */
-  #apply(given: readonly Entry[]): boolean {
+  /** Applies entries until the time of one turn is over. Returns the entries that are left. */
+  #apply(given: readonly Entry[]): readonly Entry[] {
     const { store, options } = this.#core
     const { readers, services, digests, ownResults } = this.#neighbours
     for (const service of services) service.beforeApply?.(given)
@@ -214,15 +239,21 @@ export class StoreApplier {
       if (entry.kind === 'store' && options.clock.monotonicMs() > untilMs) break
     }
     const entries = results.length === given.length ? given : given.slice(0, results.length)
-    if (entries !== given) this.#backlog = [...given.slice(results.length), ...this.#backlog]
     this.#checkVersion()
-    this.#tellActions(before)
+    this.#reportAuditLines(before)
     this.#core.guard(() => {
       for (const service of services) service.afterApply(entries)
       readers.storeApplied(entries, results)
     })
-    return entries === given
+    return given.slice(entries.length)
   }
+}
+
+/** Removes and returns the entries for one turn. Null when the backlog is empty. */
+function takeBacklog(reading: Reading): readonly Entry[] | null {
+  const { backlog } = reading
+  reading.backlog = backlog.slice(maxEntriesInTurn)
+  return backlog.length === 0 ? null : backlog.slice(0, maxEntriesInTurn)
 }
 
 function applyTo(store: Store, entry: Entry): StoreResult | null {

@@ -201,6 +201,34 @@ test('entries after a snapshot are applied only when the store of the snapshot i
   assert.deepEqual([bench.applied, bench.failures], [[11, 12], []])
 })
 
+for (const first of ['snapshot', 'read'])
+  test(`a read of the log from before a snapshot is discarded, when the ${first} ends first`, async () => {
+    const bench = new Bench()
+    const ends = { snapshot: () => {}, read: () => {} }
+    const { readLog } = bench.core
+    bench.core.readLog = () =>
+      new Promise((resolve) => {
+        ends.read = () => resolve(keyedLog(3))
+      })
+    bench.commit(3, [keyed(3)])
+    bench.core.readLog = readLog
+    bench.newest = await snapshotAt(10)
+    bench.applier.install(
+      10,
+      new Promise((resolve) => {
+        ends.snapshot = resolve
+      }),
+    )
+    bench.log = [keyed(11)]
+    bench.commit(11, bench.log)
+    for (const end of first === 'read' ? [ends.read, ends.snapshot] : [ends.snapshot, ends.read]) {
+      assert.deepEqual(bench.applied, [])
+      end()
+      await bench.settle()
+    }
+    assert.deepEqual([bench.applied, bench.installed, bench.failures], [[11], 1, []])
+  })
+
 test('a large store in a snapshot does not block the event loop while it is loaded', async () => {
   const bench = new Bench()
   bench.newest = await snapshotAt(10_000)
