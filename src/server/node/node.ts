@@ -79,9 +79,9 @@ export function createNode(options: NodeOptions): RaftNode {
       return stopping
     },
     announceStop() {
-      core.isStopping = servesWorkers(core)
+      if (servesWorkers(core)) core.advanceLife('announce-stop')
       core.schedule()
-      return core.isStopping
+      return core.hasAnnouncedStop
     },
     outlastWorkers: (timeoutMs, onWait) => outlastWorkers(core, parts, timeoutMs, onWait),
 

@@ -5,7 +5,7 @@ import { hasDeparted, isVoter } from '../../raft/configuration.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { minVoters } from './voter-plan.ts'
 
-type Uses = CoreWith<'leaving' | 'raft' | 'schedule' | 'state', 'clock'>
+type Uses = CoreWith<'advanceLife' | 'isLeavingConfirmed' | 'raft' | 'schedule' | 'state', 'clock'>
 
 /** Resolves with null when this node has left, and otherwise with the reason why it stays a member, as a clause. */
 export async function leave(core: Uses, timeoutMs: number): Promise<string | null> {
@@ -13,7 +13,7 @@ export async function leave(core: Uses, timeoutMs: number): Promise<string | nul
   const { clock } = options
   const startedMs = clock.monotonicMs()
   let leaderSeenMs = startedMs
-  core.leaving = 'asked'
+  core.advanceLife('ask-to-leave')
   core.schedule()
   while (true) {
     const nowMs = clock.monotonicMs()
@@ -31,6 +31,6 @@ export async function leave(core: Uses, timeoutMs: number): Promise<string | nul
 /**
  * The source of the log may close its connections before it has passed the entry on. Its refusal then says the same.
  */
-function hasLeft({ raft, leaving }: Uses): boolean {
-  return leaving === 'confirmed' || hasDeparted(raft.log.configurationAt(raft.commitIndex).configuration, raft.id)
+function hasLeft({ raft, isLeavingConfirmed }: Uses): boolean {
+  return isLeavingConfirmed || hasDeparted(raft.log.configurationAt(raft.commitIndex).configuration, raft.id)
 }

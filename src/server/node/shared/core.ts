@@ -1,5 +1,5 @@
-// What every part of a node stands on: the options, the algorithm, the store, the inbox of the loop, and the way to
-// fail. It knows no part, and each part sees only what its type `Uses` picks from it.
+// What all parts of a node share: the options, the algorithm, the store, the inbox of the loop, and the node's life.
+// The core knows no part, and each part sees only what its type `Uses` picks from the core.
 
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import { assert } from '../../raft/assert.ts'
@@ -33,6 +33,7 @@ import type {
 import { type BrokenParts, unguarded } from './broken-parts.ts'
 import { Clocks } from './clocks.ts'
 import { Gate } from './gate.ts'
+import { farewellOf, type LifeEvent, lifeAfter, type NodeLife } from './life.ts'
 import { ListenerDelays } from './listener-delays.ts'
 
 /** What a part sees: these members of the core, these ports, and all settings. Example: `CoreWith<'raft', 'clock'>`. */
@@ -111,7 +112,7 @@ export interface NodeOptions extends Ports {
   readonly settings: Readonly<Record<string, string>>
   /** See MemberReport. */
   readonly isPermanent?: boolean
-  /** ZONE. Default: none. */
+  /** The setting ZONE. Default: none. */
   readonly zone?: string | null
   /** URL of this node's application, for `leader()`. */
   readonly appUrl: string | null
@@ -138,8 +139,6 @@ export interface Turns {
   abandon(): void
 }
 
-type State = 'new' | 'running' | 'stopping' | 'stopped'
-
 export class Core {
   readonly options: NodeOptions
   readonly startedMs: number
@@ -156,19 +155,15 @@ export class Core {
   readonly listenerDelays = new ListenerDelays()
   /** Only applying/store-applier.ts changes or replaces it. */
   store: Store
-  /** Loaded with the store. Read it through `kept`. */
+  /** The commands from before the log, loaded together with the store. `kept` says whether they are still usable. */
   loadedKept: KeptCommands | null = null
-  /** See members/leaving.ts. */
-  leaving: 'no' | 'asked' | 'confirmed' = 'no'
-  /** The process was told to stop, but still serves. See services/sessions/stopping-workers.ts. */
-  isStopping = false
   readonly #loop: Turns
-  #state: State = 'new'
+  #life: NodeLife = { phase: 'new' }
   #inputs: Input[] = []
   #isTurnScheduled = false
   /** The newest committed configuration that holds this node. The log may not have it yet. */
   #ownIndex: number
-  /** Each tick asks for the voters many times. */
+  /** Caches the voters of a configuration, because each tick asks for them many times. */
   #voters: { readonly of: Configuration; readonly ids: readonly NodeId[] } | null = null
 
   constructor(options: NodeOptions, loop: Turns) {
@@ -208,20 +203,20 @@ export class Core {
 
   /** Requests another turn. */
   schedule(): void {
-    if (this.#isTurnScheduled || this.#state === 'new' || this.#state === 'stopped') return
+    if (this.#isTurnScheduled || this.state === 'new' || this.state === 'stopped') return
     this.#isTurnScheduled = true
     this.options.clock.defer(() => {
       this.#isTurnScheduled = false
-      if (this.#state !== 'stopped') this.guard(() => this.#loop.turn())
+      if (this.state !== 'stopped') this.guard(() => this.#loop.turn())
     })
   }
 
-  /** A duty has become due at this time. Each turn ends by planning the next tick. */
+  /** Makes sure that a tick comes by `dueMs`. It requests a turn, because each turn ends by planning the next tick. */
   wakeBy(dueMs: number): void {
     if (dueMs < this.#loop.nextTickMs) this.schedule()
   }
 
-  /** Something has happened that the duties should see before the next heartbeat. */
+  /** Asks for a tick soon, so that the duties see a change before the next heartbeat. */
   hurry(): void {
     this.#loop.hurry()
   }
@@ -236,12 +231,30 @@ export class Core {
 
   // Running and stopping
 
-  get state(): State {
-    return this.#state
+  /** The phase of the node's life. A draining node counts as running, because it serves all requests. */
+  get state(): Exclude<NodeLife['phase'], 'draining'> {
+    const { phase } = this.#life
+    return phase === 'draining' ? 'running' : phase
   }
 
-  become(state: 'running' | 'stopping'): void {
-    this.#state = state
+  /** Whether the node has told the other members that it stops once its workers have finished. */
+  get hasAnnouncedStop(): boolean {
+    return farewellOf(this.#life).hasAnnouncedStop
+  }
+
+  /** Whether the node has asked to leave the cluster. It stays true after the node has left. */
+  get isLeaving(): boolean {
+    return farewellOf(this.#life).leaving !== 'no'
+  }
+
+  get isLeavingConfirmed(): boolean {
+    return farewellOf(this.#life).leaving === 'confirmed'
+  }
+
+  /** The only way to change the node's life. After `halt`, the loop ends everything that is in progress. */
+  advanceLife(event: LifeEvent): void {
+    this.#life = lifeAfter(this.#life, event)
+    if (event === 'halt') this.#loop.abandon()
   }
 
   /** Runs a callback of another part. Stops the node when the callback throws. */
@@ -257,19 +270,14 @@ export class Core {
    * Stops the node after a failed disk or a broken invariant, because nothing that it sends after that can be trusted.
    */
   fail(error: unknown): void {
-    if (this.#state === 'stopped') return
-    this.halt()
+    if (this.state === 'stopped') return
+    this.advanceLife('halt')
     const reason = messageOf(error)
     const fatal =
       error instanceof FatalError
         ? error
         : new FatalError(exitCodes.software, `A broken invariant stops this node: ${reason}`, { cause: error })
     this.options.onFatal(fatal)
-  }
-
-  halt(): void {
-    this.#state = 'stopped'
-    this.#loop.abandon()
   }
 
   // The log
@@ -329,10 +337,6 @@ export class Core {
     return this.#voters.ids
   }
 
-  get isLeaving(): boolean {
-    return this.leaving !== 'no'
-  }
-
   get isManaged(): boolean {
     return isManaged(this.raft.log.configuration.configuration)
   }
@@ -364,13 +368,13 @@ export class Core {
 
   /** See Node.holdsQuorum. */
   holdsQuorum(): boolean {
-    return this.#state !== 'stopped' && this.raft.holdsQuorum(this.options.clock.monotonicMs())
+    return this.state !== 'stopped' && this.raft.holdsQuorum(this.options.clock.monotonicMs())
   }
 
   /** Index for a read under the lease now. Null when this node holds no lease. */
   leaseReadIndex(): number | null {
     // Use the time after the read arrived: a lease at an earlier time proves nothing about now.
-    return this.#state === 'stopped' ? null : this.raft.leaseReadIndex(this.options.clock.monotonicMs())
+    return this.state === 'stopped' ? null : this.raft.leaseReadIndex(this.options.clock.monotonicMs())
   }
 
   /** The newest version that every member supports. Null while a member is not connected. */

@@ -11,7 +11,10 @@ import type { Duty } from '../shared/duty.ts'
 import type { Relay } from '../standby/relay.ts'
 import type { Status } from './status.ts'
 
-type Uses = CoreWith<'isLeaving' | 'isManaged' | 'isStopping' | 'members' | 'raft' | 'voters', 'clock' | 'transport'>
+type Uses = CoreWith<
+  'isLeaving' | 'isManaged' | 'hasAnnouncedStop' | 'members' | 'raft' | 'voters',
+  'clock' | 'transport'
+>
 
 const tellEveryMs = 500
 /** Each member gets the reports of all members, so the pause grows with their number: 7.5 s with 50 members. */
@@ -49,11 +52,11 @@ export class Reporter implements Duty {
   }
 
   #reportIfDue(nowMs: number): void {
-    const { raft, members, isManaged, isLeaving, isStopping, options } = this.#core
+    const { raft, members, isManaged, isLeaving, hasAnnouncedStop, options } = this.#core
     const role = members.find(({ id }) => id === raft.id)?.role
     const isSettled = isManaged && (role === 'standby' || role === 'learner')
     const everyMs = isSettled ? options.raft.electionTimeoutMaxMs : tellEveryMs
-    const ofRole = `${raft.role.name === 'leader'} ${isLeaving} ${isStopping} ${isSettled && this.#status.fetchingNews}`
+    const ofRole = `${raft.role.name === 'leader'} ${isLeaving} ${hasAnnouncedStop} ${isSettled && this.#status.fetchingNews}`
     const news = `${ofRole} ${this.#status.instanceNews}`
     if (news === this.#told.news && nowMs - this.#told.atMs < everyMs) return
     this.#told = { atMs: nowMs, news }

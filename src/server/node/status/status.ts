@@ -50,9 +50,9 @@ type Uses = CoreWith<
   | 'clocks'
   | 'firstIndex'
   | 'holdsQuorum'
+  | 'hasAnnouncedStop'
   | 'isLeaving'
   | 'isManaged'
-  | 'isStopping'
   | 'leader'
   | 'members'
   | 'peer'
@@ -299,7 +299,7 @@ export class Status implements Duty {
       ...(source !== undefined && { source: source && nodeName(source) }),
       ...(isLeaving && { isLeaving }),
       ...(storeDigests.newest.length > 0 && { digests: storeDigests.newest }),
-      ...(this.#core.isStopping && { isStopping: true }),
+      ...(this.#core.hasAnnouncedStop && { isStopping: true }),
       ...(instance !== null && { instance }),
       ...(raft.unconfirmedUntilMs !== null && { unconfirmedMs: Math.max(raft.unconfirmedUntilMs - nowMs, 0) }),
       ...(listener !== null && { listener }),

@@ -54,7 +54,7 @@ export class Loop implements Turns {
     await transport.start(new PeerEvents(this.core, this.parts))
     // The node may have been stopped, or have failed, in the meantime.
     if (this.core.state !== 'new') return
-    this.core.become('running')
+    this.core.advanceLife('start')
     rivals.start(this.#options.clock.monotonicMs())
     this.ticks.start(this.#options.clock.monotonicMs())
     this.core.schedule()
@@ -173,12 +173,12 @@ export class Loop implements Turns {
     const { transport, storage, caches } = this.#options
     const { proposals, knownPeers, ownResults } = this.parts
     if (this.core.state === 'running') {
-      this.core.become('stopping')
+      this.core.advanceLife('begin-stop')
       proposals.refuseQueued()
       await this.#settled(graceMs)
     }
     if (this.core.state === 'stopped') return
-    this.core.halt()
+    this.core.advanceLife('halt')
     await Promise.allSettled([this.core.receiver?.close()])
     await Promise.allSettled([transport.close(), knownPeers.close(), ownResults.save(), caches?.settled()])
     await Promise.allSettled([storage.close()])

@@ -131,10 +131,7 @@ export class PeerEvents implements TransportEvents {
     this.#neighbours.rivals.called(peerAddress)
   }
 
-  /**
-   * Never less than this node has reported as durable. Otherwise a peer that has restarted would accuse it of lost
-   * data.
-   */
+  /** Reports at least what this node has acknowledged. Otherwise a restarted peer would accuse it of lost data. */
   standing(): Standing {
     const { raft, options } = this.#core
     const { incarnation, run } = options
@@ -192,10 +189,10 @@ export class PeerEvents implements TransportEvents {
   }
 
   departed(): void {
-    if (this.#core.isLeaving) this.#core.leaving = 'confirmed'
+    if (this.#core.isLeaving) this.#core.advanceLife('confirm-leaving')
   }
 
-  /** Remembers what the sender has reported as durable (members/known-peers.ts). */
+  /** Remembers the term and the index that the sender has acknowledged (members/known-peers.ts). */
   #remember(message: Message): void {
     if (message.type !== 'AppendEntriesResponse' && message.type !== 'RequestVoteResponse') return
     const { raft } = this.#core

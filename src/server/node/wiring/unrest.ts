@@ -34,9 +34,9 @@ export class Unrest implements Duty {
   }
 
   get #isChanging(): boolean {
-    const { raft, store, state, isLeaving, isStopping } = this.#core
+    const { raft, store, state, isLeaving, hasAnnouncedStop } = this.#core
     const seen = this.#seen
-    if (state !== 'running' || isLeaving || isStopping || raft.leader === null) return true
+    if (state !== 'running' || isLeaving || hasAnnouncedStop || raft.leader === null) return true
     return (
       seen?.term !== raft.currentTerm ||
       seen.configuration !== raft.log.configuration ||
