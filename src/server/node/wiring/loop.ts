@@ -1,13 +1,13 @@
 // The loop of a node: inputs → algorithm → (send ∥ save) → the readers of the log. Each turn of the event loop first
 // passes all inputs to the algorithm (`raft/`), and then does the resulting work once. So requests that arrive together
-// share one append, one save and one message.
+// share one append, one save and one message. The loop also starts and stops the parts.
 
-import { since } from '../../../common/cluster-version.ts'
 import { withNames } from '../../raft/configuration.ts'
 import type { Work } from '../../raft/work.ts'
 import { Core, type NodeOptions, type Turns } from '../shared/core.ts'
 import { deliverySource } from './delivery-source.ts'
 import { dutiesOf } from './duties.ts'
+import { Latency } from './latency.ts'
 import { createParts, type Parts } from './parts.ts'
 import { PeerEvents } from './peer-events.ts'
 import { Ticks } from './ticks.ts'
@@ -16,6 +16,7 @@ export class Loop implements Turns {
   readonly core: Core
   readonly parts: Parts
   readonly ticks: Ticks
+  readonly #latency: Latency
   readonly #options: NodeOptions
 
   constructor(options: NodeOptions) {
@@ -23,6 +24,7 @@ export class Loop implements Turns {
     this.core = new Core(options, this)
     this.parts = createParts(this.core)
     this.ticks = new Ticks(this.core, dutiesOf(this.core, this.parts), this.parts.fetcher)
+    this.#latency = new Latency(this.core, this.parts, this.ticks)
   }
 
   get nextTickMs(): number {
@@ -60,73 +62,63 @@ export class Loop implements Turns {
     this.core.schedule()
   }
 
-  /** One turn: all inputs first, then all resulting work. */
   turn(): void {
     const { raft } = this.core
-    const { saves, routing, readers, reads, snapshots, events, fetcher, relay, contacts } = this.parts
-    if (this.parts.storeApplier.hasPostponed && this.#isStoreDue) this.parts.storeApplier.applyPostponed()
+    if (this.#latency.isStoreDue) this.parts.storeApplier.applyPostponed()
     const nowMs = this.#options.clock.monotonicMs()
-    const { leader } = raft
-    const savedId = saves.takeSaved()
+    const leaderBefore = raft.leader
+
+    this.#passArrivedInputs(nowMs)
+    this.#passOwnInputs(nowMs)
+
+    const work = raft.takeWork()
+    this.#send(work)
+    this.#save(work, nowMs)
+    this.#serveMembers(work, nowMs)
+    this.#passToReaders(work, nowMs)
+
+    if (raft.leader !== leaderBefore) this.parts.contacts.update(nowMs)
+    this.#updateParts(nowMs)
+    if (this.core.state !== 'stopped') this.ticks.plan(nowMs)
+  }
+
+  /** Tells the algorithm what has happened since the last turn: finished saves, a change of patience, and the inbox. */
+  #passArrivedInputs(nowMs: number): void {
+    const { raft } = this.core
+    const savedId = this.parts.saves.takeSaved()
     if (savedId !== null) raft.step(nowMs, { type: 'saved', id: savedId })
-    if (raft.role.name === 'follower' && raft.isPatient !== this.#isPatient(nowMs))
+    if (raft.role.name === 'follower' && raft.isPatient !== this.#latency.isPatient(nowMs))
       raft.step(nowMs, { type: 'patience', isPatient: !raft.isPatient })
     for (const input of this.core.takeInputs()) {
       this.ticks.see(input, nowMs)
       this.parts.timeRecorder.see(input)
       if (input.type !== 'receive' || this.parts.forks.admits(input.message)) raft.step(nowMs, input)
     }
-    this.parts.timekeeper.silenceEarlierSessions(nowMs)
+  }
+
+  /** Tells the algorithm what this node wants: the work of its duties, its waiting writes, and its waiting reads. */
+  #passOwnInputs(nowMs: number): void {
+    const { timekeeper, routing, timeRecorder, readers, reads } = this.parts
+    timekeeper.silenceEarlierSessions(nowMs)
     if (this.ticks.isDue) this.ticks.run(nowMs)
     routing.proposeWaiting(nowMs)
-    this.parts.timeRecorder.recordIfDue(nowMs)
+    timeRecorder.recordIfDue(nowMs)
     readers.catchUp()
     const readId = reads.takeQuestion(nowMs)
-    if (readId !== null) raft.step(nowMs, { type: 'readIndex', readId })
-    this.#perform(raft.takeWork(), nowMs)
-    if (raft.leader !== leader) contacts.update(nowMs)
-    fetcher.ask(nowMs)
-    relay.answer(nowMs)
-    this.core.gate.observe()
-    snapshots.reconcile()
-    events.update()
-    if (this.core.state !== 'stopped') this.ticks.plan(nowMs)
+    if (readId !== null) this.core.raft.step(nowMs, { type: 'readIndex', readId })
   }
 
-  /**
-   * Whether the store must not wait for the next tick. On a busy follower that no client uses, it may: applying the
-   * entries of a whole tick together takes less time, and delays fewer acknowledgements.
-   */
-  get #isStoreDue(): boolean {
-    if (this.ticks.isDue || this.parts.storeApplier.hasManyPostponed) return true
-    const nowMs = this.#options.clock.monotonicMs()
-    return !this.ticks.isNear(nowMs) || this.#isStoreUsed(nowMs)
-  }
-
-  /** Whether a client or the application would notice that the store applies an entry late. */
-  #isStoreUsed(nowMs: number): boolean {
-    const { proposals, reads, sessions, fetcher } = this.parts
-    if (this.core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
-    return this.core.receiver !== null || proposals.size > 0 || reads.isUsed(nowMs) || sessions.needsNotices
-  }
-
-  /** Whether nothing here waits for the writes of other nodes. Any of them may give a session a job or a lock. */
-  #isPatient(nowMs: number): boolean {
-    const { proposals, reads, relay, jobs, sessions } = this.parts
-    if (this.core.receiver !== null || sessions.needsNotices) return false
-    // Members fetch the log in batches, so the leader's next tick is soon enough. Release 0.7 plans no such tick.
-    if (relay.hasMembers && this.core.store.version < since.patientSources) return false
-    if (!this.core.voters.includes(this.#options.id)) return false
-    return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)
-  }
-
-  /** Does what the algorithm has decided. Votes and acknowledgements leave only after their save. */
-  #perform(work: Work, nowMs: number): void {
-    const { transport, storage, observer } = this.#options
-    const { raft } = this.core
-    const { saves, installation, snapshots, events, readers, storeApplier, reads } = this.parts
+  /** Sends the messages that need not wait for a save. */
+  #send(work: Work): void {
+    const { transport } = this.#options
     for (const { from, reason } of work.impossible) transport.reject(from, reason)
     for (const message of work.send) transport.send(this.parts.forks.withTestimony(message))
+  }
+
+  /** Begins the writes to the disk. A message that depends on a save leaves only after that save. */
+  #save(work: Work, nowMs: number): void {
+    const { storage, observer } = this.#options
+    const { saves, installation, readers, storeApplier } = this.parts
     for (const save of work.saves) {
       const durable = saves.begin(save, nowMs)
       if (save.snapshot === null) continue
@@ -135,37 +127,58 @@ export class Loop implements Turns {
       storeApplier.install(save.snapshot.lastIncluded.index, durable)
     }
     installation.dropDeclined()
-    const { commitState } = raft
+    const { commitState } = this.core.raft
     if (commitState !== null) storage.note(commitState, this.core.voters.length === 1)
     if (work.sendAfterSave.length > 0) saves.sendAfter(work.requiredSaveId, work.sendAfterSave)
     if (work.compactThrough !== null) {
       storage.compact(work.compactThrough)
       observer.event({ type: 'compacted', firstIndex: work.compactThrough.index + 1 })
     }
+  }
+
+  /** Connects to the members of a new configuration, and gets snapshots and old entries for followers that lag. */
+  #serveMembers(work: Work, nowMs: number): void {
+    const { transport, storage, observer } = this.#options
+    const { snapshots, contacts, reports, events } = this.parts
     for (const snapshot of work.snapshots) snapshots.send(snapshot)
     if (work.configuration !== null) {
       const { index, configuration } = work.configuration
-      this.parts.contacts.update(nowMs)
+      contacts.update(nowMs)
       transport.setMembers(this.core.connectedMembers)
-      this.parts.reports.prune()
+      reports.prune()
       observer.event({ type: 'configuration', ...work.configuration })
       events.publish({ type: 'membership', index, configuration: withNames(configuration) })
     }
     for (const { to, from, through, maxBytes } of work.loads) {
-      storage.read(from, Math.min(through, raft.log.durableIndex), maxBytes).then(
+      storage.read(from, Math.min(through, this.core.raft.log.durableIndex), maxBytes).then(
         (entries) => this.core.enqueue({ type: 'loaded', to, from, entries }),
         (error) => this.core.fail(error),
       )
     }
+  }
+
+  /** Passes newly committed entries to the store, and gives each confirmed read its index. */
+  #passToReaders(work: Work, nowMs: number): void {
+    const { readers, storeApplier, reads } = this.parts
     const committed = readers.takeCommitted(work.commitIndex, nowMs)
     if (committed !== null) {
       storeApplier.postpone(work.commitIndex, committed)
       // The next commit waits for the messages and saves of this turn, and they begin only after it. So the store
       // waits for a later turn. If no client waits here, the end of the save or a tick brings that turn.
       if (work.saves.length === 0) storeApplier.applyPostponed()
-      else if (this.#isStoreUsed(nowMs)) this.core.schedule()
+      else if (this.#latency.isStoreUsed(nowMs)) this.core.schedule()
     }
     for (const { readId, index } of work.reads) reads.answered(readId, index)
+  }
+
+  /** Lets the parts that follow the algorithm's state react to this turn. */
+  #updateParts(nowMs: number): void {
+    const { fetcher, relay, snapshots, events } = this.parts
+    fetcher.ask(nowMs)
+    relay.answer(nowMs)
+    this.core.gate.observe()
+    snapshots.reconcile()
+    events.update()
   }
 
   /** Transfers leadership, lets requests in progress finish, and closes everything. `graceMs` bounds the wait. */
@@ -207,7 +220,7 @@ export class Loop implements Turns {
     }
   }
 
-  /** Requests in progress get the answers that are possible now. */
+  /** Called when the node halts. Each request in progress gets an answer now, even if its outcome is unknown. */
   abandon(): void {
     const { snapshots, storeApplier, proposals, reads, membership } = this.parts
     this.ticks.stop()

@@ -1,0 +1,51 @@
+// Heuristics that trade latency for CPU time on a follower: when its store applies entries, and how soon the leader
+// tells it of a commit. A wrong answer costs time, but never changes a result.
+
+import { since } from '../../../common/cluster-version.ts'
+import type { Core } from '../shared/core.ts'
+import type { Parts } from './parts.ts'
+import type { Ticks } from './ticks.ts'
+
+export class Latency {
+  readonly #core: Core
+  readonly #parts: Parts
+  readonly #ticks: Ticks
+
+  constructor(core: Core, parts: Parts, ticks: Ticks) {
+    this.#core = core
+    this.#parts = parts
+    this.#ticks = ticks
+  }
+
+  /**
+   * Whether the store must apply its postponed entries in this turn. On a busy follower that no client uses, they wait
+   * for the next tick. Applying a whole tick's entries together takes less time, and delays fewer acknowledgements.
+   */
+  get isStoreDue(): boolean {
+    const { storeApplier } = this.#parts
+    if (!storeApplier.hasPostponed) return false
+    if (this.#ticks.isDue || storeApplier.hasManyPostponed) return true
+    const nowMs = this.#core.options.clock.monotonicMs()
+    return !this.#ticks.isNear(nowMs) || this.isStoreUsed(nowMs)
+  }
+
+  /** Whether a client or the application would notice that the store applies an entry late. */
+  isStoreUsed(nowMs: number): boolean {
+    const { proposals, reads, sessions, fetcher } = this.#parts
+    if (this.#core.raft.role.name !== 'follower' || fetcher.source !== undefined) return true
+    return this.#core.receiver !== null || proposals.size > 0 || reads.isUsed(nowMs) || sessions.needsNotices
+  }
+
+  /**
+   * Whether this follower can wait for the next heartbeat to hear of a commit. It can when nothing here waits for the
+   * writes of other nodes. Any such write may give a session a job or a lock.
+   */
+  isPatient(nowMs: number): boolean {
+    const { proposals, reads, relay, jobs, sessions } = this.#parts
+    if (this.#core.receiver !== null || sessions.needsNotices) return false
+    // Members fetch the log in batches, so the leader's next tick is soon enough. Release 0.7 plans no such tick.
+    if (relay.hasMembers && this.#core.store.version < since.patientSources) return false
+    if (!this.#core.voters.includes(this.#core.options.id)) return false
+    return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)
+  }
+}
