@@ -51,16 +51,19 @@ import { Skipping } from '../writes/skipping.ts'
 
 export type Parts = Readonly<ReturnType<typeof createParts>>
 
-/** Each part gets the neighbours that it calls. So calls lead only to parts that stand earlier in this list. */
+/** Each part gets the parts that it calls, so it is created after them. */
 export function createParts(core: Core) {
   const { id, clock } = core.options
   const lags = new Lags()
   const symptoms = new Symptoms(clock)
   const proposals = new Proposals(core)
   const reports = new MemberReports(core)
-  const snapshots = new Snapshots(core, (to) => listeners.snapshotFor(to))
   const reads = new Reads(core, core.randomId())
   const events = new Events(core, reads)
+  const snapshotTaker = new SnapshotTaker(core, events, new SnapshotTurns(core, reports))
+  const diskWatch = new DiskWatch(core, snapshotTaker)
+  const listeners = new Listeners(core, { reports, diskWatch, lags, symptoms })
+  const snapshots = new Snapshots(core, (to) => listeners.snapshotFor(to))
   const forks = new Forks(core)
   const contacts = new Contacts(core)
   const resultsOfOthers = new ResultsOfOthers(core, contacts, proposals)
@@ -77,11 +80,8 @@ export function createParts(core: Core) {
   const schedules = new ScheduleService(core, routing)
   const { scheduler, watch: scheduleWatch } = schedules
   const services = [jobs, schedules, sessions]
-  const snapshotTaker = new SnapshotTaker(core, events, new SnapshotTurns(core, reports))
-  const diskWatch = new DiskWatch(core, snapshotTaker)
   const installation = new Installation(core, events)
   const saves = new Saves(core, diskWatch, installation)
-  const listeners = new Listeners(core, { reports, diskWatch, lags, symptoms })
   const readers = new Readers(core, {
     proposals,
     routing,
