@@ -68,13 +68,15 @@ const folders: Readonly<Record<string, Folder>> = {
   common: { values: [], types: [] },
   raft: { values: [], types: [] },
   store: { values: ['raft/assert.ts', 'base/errors.ts', 'json'], types: ['raft'] },
-  status: { values: ['node/shared/problem.ts', 'store/commands/job-changes.ts'], types: ['raft'] },
+  status: { values: ['store/commands/job-changes.ts'], types: ['raft'] },
   node: {
     values: [
       'raft',
       'status/member-state.ts',
+      'status/name-lists.ts',
       'status/open-failures.ts',
       'status/outage.ts',
+      'status/wait-reasons.ts',
       'store',
       'base/errors.ts',
       'json',

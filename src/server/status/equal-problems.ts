@@ -2,7 +2,7 @@
 // readiness, alerts and programs depend on the member of each.
 
 import type { Static } from 'typebox'
-import { some } from '../node/shared/problem.ts'
+import { some } from './name-lists.ts'
 import type { ShownProblem } from './problem.ts'
 
 type Problem = Static<typeof ShownProblem>

@@ -2,7 +2,7 @@
 // something takes too long is the node's judgement, so that is read from its problems.
 
 import type { Static } from 'typebox'
-import type { ProblemName } from '../node/shared/problem.ts'
+import type { ProblemName } from '../../common/problem-names.ts'
 import type { DueCertificate } from './certificate.ts'
 import type { StatusSchema } from './node.ts'
 

@@ -1,7 +1,7 @@
 // Which calls through a node fail. The command line and the dashboard only put this into words.
 
 import type { Static } from 'typebox'
-import type { ProblemName } from '../node/shared/problem.ts'
+import type { ProblemName } from '../../common/problem-names.ts'
 import type { StatusSchema } from './node.ts'
 
 /**

@@ -1,9 +1,9 @@
 // The store and its queues.
 
 import { Type } from 'typebox'
-import { waitReasons } from '../node/shared/problem.ts'
 import { jobStates } from '../store/commands/job-changes.ts'
 import { added, arrayOf, nullable, type View } from './fields.ts'
+import { waitReasons } from './wait-reasons.ts'
 
 export const KeptIdCount = Type.Integer({ description: 'Chosen ids that stay in use after their jobs are gone' })
 

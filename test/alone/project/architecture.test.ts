@@ -75,6 +75,11 @@ describe('the check reports', () => {
       "type Uses = Pick<Core, 'options'>",
       'a part gets only what it uses: write CoreWith<…>',
     ],
+    [
+      'src/server/status/a.ts',
+      "import type { Problem } from '../node/shared/problem.ts'",
+      'status may not import node/shared/problem.ts',
+    ],
     ['src/server/node/a.ts', "import { x } from '../storage/log/log.ts'", 'node may not import storage/log/log.ts'],
     [
       'src/server/node/a.ts',

@@ -4,43 +4,13 @@ import type { ProblemName } from '../../../common/problem-names.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { Remedy } from '../../status/remedy.ts'
 
+export { list, some } from '../../status/name-lists.ts'
+export { type WaitReason, waitReasons } from '../../status/wait-reasons.ts'
 export type { ProblemName, Remedy }
 
 /** The checks of /readyz. A problem may fail some of them. */
 export const readyChecks = ['leader', 'storage', 'caught-up', 'application', 'shutdown'] as const
 export type ReadyCheck = (typeof readyChecks)[number]
-
-/**
- * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
- * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
- * the job was lost twice, and every session with a free slot runs another such job. `unique-key`: the holder of its key
- * has not ended. `workers-busy`: workers ask for their jobs, and none asks now. `timed-pause`: see `pauseFor`.
- * `no-room`: the store is full, so the job is held, or its place has an attempt that waits for room.
- * `unhandled-failures`: the reserve is used up, and the jobs of `onFailure` or `onUnread` must be taken first.
- * `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
- */
-export const waitReasons = [
-  'paused',
-  'no-workers',
-  'workers-silent',
-  'group-failing',
-  'group-order',
-  'attempt-stopping',
-  'concurrency',
-  'slots-busy',
-  'lost-twice',
-  'rate-limit',
-  'group-concurrency',
-  'group-rate',
-  'fair-turns',
-  'unique-key',
-  'being-deleted',
-  'workers-busy',
-  'timed-pause',
-  'no-room',
-  'unhandled-failures',
-] as const
-export type WaitReason = (typeof waitReasons)[number]
 
 export interface Problem {
   readonly name: ProblemName
@@ -94,15 +64,6 @@ export function warning(
 
 export function plural(count: number, one: string, many: string): string {
   return `${count} ${count === 1 ? one : many}`
-}
-
-export function list(names: readonly string[]): string {
-  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
-}
-
-/** Like `list`, but counts the names after the first five, because a cluster may have 200 members. */
-export function some(names: readonly string[]): string {
-  return list(names.length <= 6 ? names : [...names.slice(0, 5), `${names.length - 5} more`])
 }
 
 /** Names others that have a problem of this kind. It claims no common cause, because each may have its own. */
