@@ -47,7 +47,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   /** The last index that was passed to delivery. */
   #deliverableIndex = 0
   #catchUp: 'due' | 'asking' | 'done' = 'due'
-  /** A barrier that began before the last interruption proves nothing. */
+  /** Counts the calls of `interrupt`. A barrier from before the last one cannot show that the store has caught up. */
   #interruptions = 0
   #leader: NodeId | null = null
   #term = 0
@@ -126,7 +126,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     this.#followStore()
   }
 
-  /** The store has applied more entries, or it is known now that it has applied enough for delivery. */
+  /** Continues delivery, reads and writes that wait for the store. Call it when the store advances or has caught up. */
   #followStore(): void {
     const { store, options } = this.#core
     const { delivery } = options
@@ -153,7 +153,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     return this.#catchUp === 'done'
   }
 
-  /** From now on, entries may be committed without this node's knowledge. */
+  /** Makes delivery wait for another catch-up, because entries may now be committed without this node's knowledge. */
   interrupt(): void {
     this.#interruptions++
     this.#catchUp = 'due'
@@ -260,7 +260,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     return raft.cachedEntries(raft.log.cachedFrom, commitIndex, Number.POSITIVE_INFINITY) ?? []
   }
 
-  /** Another configuration is committed. */
+  /** Updates the connections after another configuration is committed. */
   #followCommittedMembers(): void {
     const { raft, options } = this.#core
     // After a start, the commit index passes old configurations. A member of one must not be told that it was removed.

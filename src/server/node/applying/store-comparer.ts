@@ -19,7 +19,7 @@ export class StoreComparer implements Duty {
   readonly #tally: DigestTally
   #status: StoreComparison = { equalIndex: null, agreeing: [], difference: null }
   #comparedMs = Number.NEGATIVE_INFINITY
-  /** The sentence about the difference that the journal has got last. Null while the stores are equal. */
+  /** The last sentence about a difference that this node has logged. Null while the stores are equal. */
   #told: string | null = null
 
   constructor(core: Uses, reports: MemberReports, digests: StoreDigests) {

@@ -12,7 +12,7 @@ import type { CoreWith } from '../shared/core.ts'
 
 type Uses = CoreWith<'members' | 'nextTurn' | 'state' | 'store', 'observer' | 'storage'>
 
-/** A slow member still finds its index among these, and so does a node that has restarted. */
+/** A node keeps several digests, so that a slow or restarted member finds one for the same index. */
 const keptDigests = 4
 
 export class StoreDigests {
@@ -65,7 +65,7 @@ export class StoreDigests {
         this.#newest = [...this.#newest, { index, digest }].slice(-keptDigests)
       } catch (error) {
         if (this.#core.state === 'stopped') return
-        // A bug here would stop all nodes at the same entry, although their stores are well.
+        // A bug here would stop all nodes at the same entry, although their stores are correct.
         const sentence = `Cannot compare the store at entry ${index}: ${messageOf(error)}. Report this as a bug`
         this.#core.options.observer.event({ type: 'storesCompared', outcome: 'failed', index, sentence })
       }

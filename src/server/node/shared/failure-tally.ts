@@ -21,7 +21,7 @@ const windowMs = 10_000
 const markEveryMs = 500
 /** Without further calls, nothing shows whether the fault has ended. So the verdict then stays for this long. */
 const quietMs = 50_000
-/** The restart may have fixed the cause, so the error must not look new. */
+/** Prefix for an error from an earlier process. The restart may have fixed its cause, so it must not look new. */
 const earlier = '(before the node restarted) '
 export const erasedError = 'The error was erased'
 

@@ -65,7 +65,7 @@ export class Gate {
     return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
   }
 
-  /** Take a ticket with any state that leaves only later, and show it to `hasClosedSince` then. */
+  /** Marks this moment. Keep it with application state that leaves the node later, and then ask `hasClosedSince`. */
   get ticket(): number {
     return this.#closedTurns
   }
@@ -146,7 +146,7 @@ export class Gate {
     if (this.#watch === null) return true
     const { committedMs, otherSourceMs } = this.#watch
     const neededSinceMs = voters.includes(id) ? Math.min(committedMs, otherSourceMs) : otherSourceMs
-    // A quick restart of another voter must not cost a right instance its state.
+    // A quick restart of another voter must not make a correct instance lose its state.
     return options.clock.monotonicMs() - neededSinceMs < 2 * options.raft.electionTimeoutMaxMs
   }
 

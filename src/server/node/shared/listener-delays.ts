@@ -4,7 +4,7 @@ import type { Listener } from '../ports.ts'
 
 /** Half of the default timeout. A client that waits much less is itself the cause of its timeout. */
 export const minStarvedMs = 2500
-/** For this long after such a timeout, the status reports it. */
+/** How long the status reports that a request with `wait=delivered` has timed out. */
 const starvingForMs = 30_000
 const awaitedForMs = 60_000
 

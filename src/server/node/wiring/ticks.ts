@@ -6,14 +6,14 @@ import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import type { Fetcher } from '../standby/fetcher.ts'
 
-/** A role includes those with a lower rank. */
+/** A node runs the duties of its own rank and of all lower ranks. */
 const ranks: Readonly<Record<Duty['runsOn'], number>> = { 'every node': 0, leader: 1, 'ready leader': 2 }
 
 export class Ticks {
   /** The shortest time between two ticks. Deadlines within it share one. */
   readonly intervalMs: number
   readonly duties: readonly Duty[]
-  /** When the timer ends. */
+  /** When the next tick is planned. */
   nextMs = never
   /** Whether the next turn has a tick. */
   isDue = false
