@@ -72,7 +72,7 @@ async function examineListener(options: Options, { begin, found }: Progress): Pr
     found({ check: 'apply', status: 'ok', sentence: 'the application answers a batch with 2xx, without a redirect' })
     await runChecks(listenerChecks(route, subject), { subject, peer: null, secret, samples }, found)
   } catch (error) {
-    found(failedStart('apply', error, options))
+    found(failedStart('apply', error, route))
   } finally {
     route.close()
   }
@@ -96,9 +96,9 @@ async function startListener(route: ListenerRoute, log: SampleLog): Promise<Subj
 }
 
 /** Throws every error that is not a Failure. */
-function failedStart(check: string, error: unknown, { secret }: Options): Checked {
+function failedStart(check: string, error: unknown, hooks: HookCaller): Checked {
   if (!(error instanceof Failure)) throw error
-  const hint = /answered 401/.test(error.message) && secret === null ? '; give its secret with --secret' : ''
+  const hint = hooks.lacksSecret ? '; give its secret with --secret' : ''
   return { check, status: 'failed', sentence: `${error.message}${hint}` }
 }
 
@@ -111,7 +111,7 @@ async function start(hooks: HookCaller, options: Options, found: (finding: Check
   try {
     introduction = await hooks.describe()
   } catch (error) {
-    found(failedStart('position', error, options))
+    found(failedStart('position', error, hooks))
     return null
   }
   const { position, machine } = introduction

@@ -69,6 +69,7 @@ export class HookCaller {
   readonly #options: HookCallerOptions
   readonly #agent: HttpAgent | HttpsAgent
   #asked = 0
+  #lastStatus: number | null = null
 
   constructor(options: HookCallerOptions) {
     this.#options = options
@@ -80,6 +81,11 @@ export class HookCaller {
   /** Without its secrets. */
   get url(): string {
     return this.target('').shownUrl
+  }
+
+  /** Whether the application has answered the last request with 401, and no secret was given. */
+  get lacksSecret(): boolean {
+    return this.#lastStatus === 401 && this.#options.secret === null
   }
 
   /** Null: the application does not offer the hook. `apart`: uses a new connection. */
@@ -233,9 +239,12 @@ export class HookCaller {
   }
 
   async #ask(call: Call, body: Uint8Array): Promise<HookAnswer> {
+    this.#lastStatus = null
     const exchange = this.#begin(call)
     await exchange.write(body)
-    return await answerOf(exchange)
+    const answer = await answerOf(exchange)
+    this.#lastStatus = answer.status
+    return answer
   }
 }
 

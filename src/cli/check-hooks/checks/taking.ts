@@ -37,10 +37,10 @@ export const taking: readonly Check[] = [
     name: 'apply',
     claim: 'the application answers a batch with one result per command, or with an empty body',
     isFundamental: true,
-    async run({ subject, secret }) {
+    async run({ subject }) {
       const batch = subject.log.append(3)
       const outcome = await subject.deliver(batch)
-      if (outcome.type === 'failed' && secret === null && /answered 401/.test(outcome.reason)) {
+      if (outcome.type === 'failed' && subject.hooks.lacksSecret) {
         throw new Failure(`${outcome.reason}; if the application expects a signature, give its secret with --secret`)
       }
       const results = subject.resultsOf(outcome, batch)
