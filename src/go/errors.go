@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -81,6 +80,8 @@ type Error struct {
 	FirstIndex    int64         // for ErrCompacted: the first entry that the node still holds
 	ModifiedIndex int64         // for ErrConditionFailed: the version of the key, or 0 if it did not exist
 	RetryAfter    time.Duration `json:"-"`
+	Reason        string        // why a request is invalid or has no route: unknown-field, wrong-value, unknown-path or other
+	Field         string        // the field or parameter that Reason is about
 
 	hasRetryAfter bool
 	isTimeUp      bool
@@ -185,6 +186,9 @@ func problemIn(text []byte) *Error {
 	if json.Unmarshal(text, &problem) != nil || problem.Code == "" || problem.Message == "" {
 		return nil
 	}
+	if problem.Reason == "" {
+		problem.Reason, problem.Field = reasonInText(&problem)
+	}
 	return &problem
 }
 
@@ -197,7 +201,7 @@ func problemOf(status int, retryAfter string, text []byte, proposes bool) *Error
 		problem.Outcome = outcomeIf(proposes, Unknown)
 	}
 	// The client asks only for routes of its own release, and the node's words do not name that cause.
-	if problem.has("method-not-allowed") || strings.HasPrefix(problem.Message, "There is nothing at this path") {
+	if problem.has("method-not-allowed") || problem.Reason == "unknown-path" {
 		problem.Message += " If the node runs an earlier release than this client, upgrade it."
 	}
 	problem.Status = status

@@ -128,8 +128,7 @@ func isFinal(err *Error) bool {
 
 // isTooNew says whether the cluster has refused a field because it is of a later version.
 func isTooNew(err *Error) bool {
-	return err.has(ErrUpgradePending) || err.has("invalid-command") &&
-		(strings.Contains(err.Message, "unknown field") || strings.Contains(err.Message, "/messages`"))
+	return err.has(ErrUpgradePending) || err.has("invalid-command") && err.Reason == "unknown-field"
 }
 
 // replacement is what to send instead of an outcome that the sidecar will never accept. It is nil if nothing is simpler.
@@ -144,7 +143,7 @@ func (o *outcome) replacement(refusal *Error) *outcome {
 		return o.plain
 	case o.kind == outcomeSuspended:
 		return failureOf(Permanent(fmt.Errorf("The sidecar refused %s: %w", o.what, refusal)))
-	case o.retryIn != "" && strings.Contains(refusal.Message, "`retryIn`"):
+	case o.retryIn != "" && refusal.Field == "retryIn":
 		note := cut("\nThe pause that the handler asked for was ignored: "+refusal.Message, maxErrorBytes/2)
 		simpler.error, simpler.retryIn = cut(o.error, maxErrorBytes-len(note))+note, ""
 	case o.stack != "":

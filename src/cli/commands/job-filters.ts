@@ -33,7 +33,7 @@ export function givenFilter(options: JobFilter): JobFilter {
 
 /** A node of an earlier release refuses a filter that it does not know. */
 export function lacksFilter(error: unknown, name: keyof JobFilter): boolean {
-  return error instanceof SidecarError && error.code === 'invalid-parameter' && error.message.includes(name)
+  return error instanceof SidecarError && error.reason === 'unknown-field' && error.field === name
 }
 
 /** A duration is that long ago. The sidecar checks a time. */

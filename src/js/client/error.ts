@@ -3,6 +3,7 @@
 import type { ProblemResponse } from '../../server/api/http/problem.ts'
 import type { Outcome } from '../../server/base/errors.ts'
 import { shareAcrossCopies } from './across-copies.ts'
+import { reasonInText } from './earlier-errors.ts'
 import type { Json } from './exact-json.ts'
 
 /**
@@ -168,6 +169,8 @@ interface Details {
   readonly status: number
   readonly committed?: { readonly index: number; readonly term: number } | null
   readonly retryAfterMs?: number | null
+  readonly reason?: string | null
+  readonly field?: string | null
   readonly cause?: unknown
 }
 
@@ -184,8 +187,13 @@ export class SidecarError extends Error {
   /** Position of the command in the log, for the outcome `committed`. */
   readonly committed: { readonly index: number; readonly term: number } | null
   readonly retryAfterMs: number | null
+  /** Why a request is invalid or has no route: `unknown-field`, `wrong-value`, `unknown-path` or `other`. */
+  readonly reason: string | null
+  /** The field or parameter that `reason` is about. */
+  readonly field: string | null
 
-  constructor(message: string, { code, outcome, status, committed = null, retryAfterMs = null, cause }: Details) {
+  constructor(message: string, details: Details) {
+    const { code, outcome, status, committed = null, retryAfterMs = null, reason = null, field = null, cause } = details
     super(message, { cause })
     this.name = 'SidecarError'
     this.code = code
@@ -193,6 +201,8 @@ export class SidecarError extends Error {
     this.status = status
     this.committed = committed
     this.retryAfterMs = retryAfterMs
+    this.reason = reason
+    this.field = field
   }
 }
 
@@ -314,11 +324,12 @@ export function errorOf(
   const { outcome = null, index, term, firstIndex, modifiedIndex = null } = problem
   if (code === undefined) return malformed(detail, status, proposes)
   const committed = index === undefined || term === undefined ? null : { index, term }
-  const details = { code, outcome, status, committed, retryAfterMs }
+  const { reason = null, field = null } = problem.reason === undefined ? reasonInText(code, detail) : problem
+  const details = { code, outcome, status, committed, retryAfterMs, reason, field }
   if (code === 'compacted' && firstIndex !== undefined) return new CompactedError(detail, firstIndex, details)
   if (code === 'condition-failed') return new ConditionFailedError(detail, modifiedIndex, details)
   // The client asks only for routes that its own release has.
-  if (code === 'method-not-allowed' || detail === 'There is nothing at this path.')
+  if (code === 'method-not-allowed' || reason === 'unknown-path')
     return new SidecarError(`${detail} If the node is older than this client, upgrade the nodes first.`, details)
   return new SidecarError(detail, details)
 }

@@ -49,7 +49,7 @@ import { refuseGarbage } from './http/garbage.ts'
 import { noGuard, readOnlyGuard, TokenGuard } from './http/guard.ts'
 import { guarded } from './http/guarded.ts'
 import { type Listening, listenOnAll } from './http/listen.ts'
-import { addNotFound } from './http/not-found.ts'
+import { addNotFound, type MissingPath } from './http/not-found.ts'
 import { Pace } from './http/pace.ts'
 import { internalProblem, problemOf, Refusal, sendProblem } from './http/problem.ts'
 import { type AddedRoute, routesOf } from './http/route.ts'
@@ -134,15 +134,19 @@ export function createApi(options: ApiOptions): Api {
     errors: new ErrorLog(logger),
   }
   const checkSite = createSiteCheck(listen, guard !== null)
-  const main = createListener(context, checkSite, apiConnections, 'There is nothing at this path.', (app) => {
+  const apiHint: MissingPath = { detail: 'There is nothing at this path.', reason: 'unknown-path' }
+  const main = createListener(context, checkSite, apiConnections, apiHint, (app) => {
     const added: AddedRoute[] = []
     const route = routesOf(app, guard ?? noGuard, added)
     addOpenApi(route, version, added)
     for (const add of routes) add(route, context)
     addChannel(route, context, app)
   })
-  const statusHint =
-    'STATUS_LISTEN offers only the dashboard without jobs, the health checks, /metrics, /v1/leader, /v1/status and /v1/activity.'
+  const statusHint: MissingPath = {
+    detail:
+      'STATUS_LISTEN offers only the dashboard without jobs, the health checks, /metrics, /v1/leader, /v1/status and /v1/activity.',
+    reason: 'other',
+  }
   const status =
     statusListen === null
       ? null
@@ -262,7 +266,7 @@ function createListener(
   context: ApiContext,
   checkSite: CheckSite,
   connections: ConnectionBound,
-  hint: string,
+  hint: MissingPath,
   addRoutes: (app: FastifyInstance) => void,
 ): Listener {
   const { node, closing, errors, openFileLimit } = context

@@ -19,6 +19,8 @@ export class NodeProxy {
   connections = 0
   /** While true, the node's bytes are dropped. */
   isSilent = false
+  /** While true, the text of each error is replaced by as many question marks. */
+  rewords = false
   /** Time by which the node's bytes are late. */
   delayMs = 0
   /** The next request that matches reaches the node, but its connection closes in place of the answer. */
@@ -73,9 +75,14 @@ export class NodeProxy {
     })
     node.on('data', (chunk) => {
       if (losesAnswer) client.destroy()
-      else if (!this.isSilent) setTimeout(() => client.write(chunk), this.delayMs)
+      else if (!this.isSilent) setTimeout(() => client.write(this.rewords ? reworded(chunk) : chunk), this.delayMs)
     })
     client.on('error', () => {}).on('close', () => node.end())
     node.on('error', () => {}).on('close', () => setTimeout(() => client.end(), this.delayMs))
   }
+}
+
+function reworded(chunk: Buffer): Buffer {
+  const text = chunk.toString('latin1').replace(/(?<="detail":")(?:[^"\\]|\\.)*/g, ({ length }) => '?'.repeat(length))
+  return Buffer.from(text, 'latin1')
 }

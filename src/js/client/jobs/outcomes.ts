@@ -43,9 +43,6 @@ export type RunResult =
 /** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
 export const shortErrorLength = 100
 
-/** Release 0.6 has other words for an unknown field within a wait. */
-const unknownField = /unknown field|`waits\/\d+\/messages`: it schema is false/
-
 /** Refusals that no repeat of the same transaction can change. */
 const finalCodes: ReadonlySet<string> = new Set([
   'invalid-command',
@@ -118,7 +115,7 @@ export function isFinal(error: unknown): error is SidecarError {
 
 /** The outcome in the form of an earlier release, if the refusal shows that the cluster needs it. Otherwise null. */
 export function forOlderCluster(outcome: RunResult, refusal: unknown): RunResult | null {
-  const isUnknown = failedWith(refusal, 'invalid-command') && unknownField.test((refusal as SidecarError).message)
+  const isUnknown = failedWith(refusal, 'invalid-command') && (refusal as SidecarError).reason === 'unknown-field'
   if (!isUnknown && !failedWith(refusal, 'upgrade-pending')) return null
   if (outcome.kind === 'suspended') return outcome.forOlderCluster?.() ?? null
   if (outcome.kind !== 'failed' || outcome.step === undefined) return null
@@ -130,11 +127,11 @@ export function forOlderCluster(outcome: RunResult, refusal: unknown): RunResult
 
 /** What to send instead of an outcome that the sidecar will never accept. Null when nothing simpler exists. */
 export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutcome | Suspension | null {
-  const { message } = refusal as SidecarError
+  const { message, field } = refusal as SidecarError
   if (outcome.kind === 'released') return null
   if (outcome.kind === 'done') return unstorable(`the sidecar refused its outcome (change 1 is the result): ${message}`)
   if (outcome.kind === 'suspended') return outcome.plain ?? forGood(`The sidecar refused ${outcome.what}: ${message}`)
-  if (outcome.retryIn !== undefined && message.includes('`retryIn`')) {
+  if (outcome.retryIn !== undefined && field === 'retryIn') {
     const note = `\nThe pause that the handler asked for was ignored: ${message}`.slice(0, maxErrorLength / 2)
     return { ...outcome, error: outcome.error.slice(0, maxErrorLength - note.length) + note, retryIn: undefined }
   }

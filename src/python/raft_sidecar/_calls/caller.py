@@ -250,7 +250,7 @@ class Caller:
             if isinstance(problem["code"], str) and isinstance(problem["detail"], str):
                 error = error_of(problem, status)
         # The client asks only for routes of its own release, and the node's words do not name that cause.
-        if error.code == "method-not-allowed" or str(error).startswith("There is nothing at this path"):
+        if error.code == "method-not-allowed" or error.details.get("reason") == "unknown-path":
             error = changed(error, f"{error} If the node runs an earlier release than this client, upgrade it.")
         if (retry_after := connection.headers.get("retry-after", "")).isdecimal():
             error.retry_after = int(retry_after)

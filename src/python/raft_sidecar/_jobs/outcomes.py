@@ -133,7 +133,7 @@ def is_final(error: SidecarError) -> bool:
 
 def is_too_new(error: SidecarError) -> bool:
     """Whether the cluster has refused a field because it is of a later version."""
-    is_unknown = re.search(r"unknown field|`waits/\d+/messages`", str(error)) is not None
+    is_unknown = error.details.get("reason") == "unknown-field"
     return error.code == "upgrade-pending" or (error.code == "invalid-command" and is_unknown)
 
 
@@ -148,7 +148,7 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
         return outcome.for_older_cluster
     if outcome.kind == "suspended":
         return for_good(f"The sidecar refused the wait: {refusal}")
-    if "retryIn" in fields and "`retryIn`" in str(refusal):
+    if "retryIn" in fields and refusal.details.get("field") == "retryIn":
         note = f"\nThe pause that the handler asked for was ignored: {refusal}"[: MAX_ERROR_LENGTH // 2]
         fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
         del fields["retryIn"]

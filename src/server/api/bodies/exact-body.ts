@@ -6,7 +6,7 @@ import { validatorOf } from '../../base/schema.ts'
 import { depthProblem, jsonProblem, maxJsonDepth } from '../../json/json.ts'
 import { spaceEnd, stringEnd, valueEnd } from '../../json/scanner.ts'
 import { JsonSource } from '../../json/source.ts'
-import { Refusal } from '../http/problem.ts'
+import { type ProblemDetails, Refusal } from '../http/problem.ts'
 
 /**
  * Returns the parsed body, in which each field with one of these names holds a number: the position of its JSON text in
@@ -76,27 +76,39 @@ function takeTexts(source: JsonSource, names: readonly string[] | 'all') {
  */
 export function checked<Schema extends TObject>(schema: Schema, value: unknown, what: string): Static<Schema> {
   if (validatorOf(schema).Check(value)) return value as Static<Schema>
-  throw new Refusal('invalid-command', `${what} ${mistakeOf(schema, value)}.`)
+  const { words, ...more } = mistakeOf(schema, value)
+  throw new Refusal('invalid-command', `${what} ${words}.`, more)
 }
 
-function mistakeOf({ properties, required }: TObject, value: unknown): string {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return 'is not a JSON object'
+interface Mistake extends Pick<ProblemDetails, 'reason' | 'field'> {
+  readonly words: string
+}
+
+function mistakeOf({ properties, required }: TObject, value: unknown): Mistake {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return { words: 'is not a JSON object' }
   for (const [name, field] of Object.entries(value)) {
     const schema = Object.hasOwn(properties, name) ? properties[name] : undefined
-    if (schema === undefined)
-      return `has the unknown field ${quoted(name)}: it takes ${Object.keys(properties).join(', ')}`
+    if (schema === undefined) {
+      const words = `has the unknown field ${quoted(name)}: it takes ${Object.keys(properties).join(', ')}`
+      return { words, reason: 'unknown-field', field: name.slice(0, maxQuotedLength) }
+    }
     if (validatorOf(schema).Check(field)) continue
     // The search for errors is slow, and passes every item of a list that is far too long.
     const start = Array.isArray(field) && 'maxItems' in schema ? field.slice(0, Number(schema.maxItems) + 1) : field
-    const [{ instancePath = '', message = '', params = {} } = {}] = validatorOf(schema).Errors(start)
+    const [{ keyword = '', instancePath = '', message = '', params = {} } = {}] = validatorOf(schema).Errors(start)
     const rule = 'allowedValues' in params ? `must be one of ${JSON.stringify(params.allowedValues)}` : message
     const example = 'examples' in schema ? `, such as ${JSON.stringify((schema.examples as unknown[])[0])}` : ''
-    return `has a wrong \`${name}${instancePath.slice(0, 60)}\`: it ${rule}${example}`
+    const path = name + instancePath.slice(0, 60)
+    // A closed object gives each field that it does not know the schema `false`.
+    const reason = keyword === 'boolean' ? 'unknown-field' : 'wrong-value'
+    return { words: `has a wrong \`${path}\`: it ${rule}${example}`, reason, field: path }
   }
-  return `lacks the field \`${required?.find((name) => !(name in value))}\``
+  return { words: `lacks the field \`${required?.find((name) => !(name in value))}\`` }
 }
+
+const maxQuotedLength = 100
 
 /** A text of the user, for a message. */
 export function quoted(text: string): string {
-  return JSON.stringify(text.length > 100 ? `${text.slice(0, 100)}…` : text)
+  return JSON.stringify(text.length > maxQuotedLength ? `${text.slice(0, maxQuotedLength)}…` : text)
 }

@@ -8,7 +8,7 @@ import { isWellFormed } from '../../json/json.ts'
 import { isPlainName } from '../../store/commands/fields.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { Refusal } from './problem.ts'
+import { type Refusal, wrongValue } from './problem.ts'
 
 export function Duration(description: string) {
   return Type.String({ description: `${description}. A number with ms, s, m, h or d`, examples: ['30s'] })
@@ -93,5 +93,5 @@ export function queueNameOf(text: string, name = 'queue'): string {
 }
 
 function wrong(name: string, text: string, wanted: string): Refusal {
-  return new Refusal('invalid-parameter', `\`${name}\` is ${quoted(text)}: ${wanted}.`)
+  return wrongValue(name, `\`${name}\` is ${quoted(text)}: ${wanted}.`)
 }

@@ -1,10 +1,13 @@
 // Answers for paths and methods that do not exist: 405 with `Allow` where only the method is wrong, otherwise 404.
 
 import type { FastifyInstance } from 'fastify'
-import { Refusal } from './problem.ts'
+import { type ProblemDetails, Refusal } from './problem.ts'
+
+/** What a listener says about a path that it does not have. */
+export type MissingPath = Required<Pick<ProblemDetails, 'detail' | 'reason'>>
 
 /** Must be called before the routes are added. */
-export function addNotFound(app: FastifyInstance, hint: string): void {
+export function addNotFound(app: FastifyInstance, { detail, reason }: MissingPath): void {
   const known: { readonly pattern: RegExp; readonly methods: readonly string[] }[] = []
   app.addHook('onRoute', ({ url, method }) => {
     const pattern = new RegExp(`^${url.replace(/:[a-z]+/g, '[^/]+').replace('*', '.*')}$`)
@@ -13,7 +16,7 @@ export function addNotFound(app: FastifyInstance, hint: string): void {
   app.setNotFoundHandler((request, reply) => {
     const path = request.url.replace(/\?.*$/s, '')
     const allowed = known.flatMap(({ pattern, methods }) => (pattern.test(path) ? methods : []))
-    if (allowed.length === 0) throw new Refusal('not-found', hint)
+    if (allowed.length === 0) throw new Refusal('not-found', detail, { reason })
     const allow = [...new Set(allowed)].sort().join(', ')
     reply.header('allow', allow)
     throw new Refusal('method-not-allowed', `This path takes ${allow}, not ${request.method}.`)

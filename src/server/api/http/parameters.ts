@@ -3,7 +3,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { readDurationMs } from '../../../common/duration.ts'
-import { Refusal } from './problem.ts'
+import { Refusal, wrongValue } from './problem.ts'
 
 const defaultTimeoutMs = 5_000
 const minTimeoutMs = 100
@@ -85,5 +85,5 @@ function wholeNumber(text: string): number {
 }
 
 function invalid(name: string, value: string, wanted: string): Refusal {
-  return new Refusal('invalid-parameter', `The parameter \`${name}\` is ${JSON.stringify(value)}: ${wanted}.`)
+  return wrongValue(name, `The parameter \`${name}\` is ${JSON.stringify(value)}: ${wanted}.`)
 }

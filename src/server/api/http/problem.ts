@@ -109,6 +109,15 @@ export const ProblemResponse = Type.Object(
     status: Type.Integer(),
     detail: Type.String({ description: 'What was attempted, what is wrong, and what to do' }),
     code: Type.String({ description: 'Stable name of the condition' }),
+    reason: Type.Optional(
+      Type.Enum(['unknown-field', 'wrong-value', 'unknown-path', 'other'], {
+        description:
+          'With invalid-command, invalid-parameter and not-found. unknown-field: this release has no such field or query parameter. wrong-value: `field` cannot have this value. unknown-path: this release has no such route. other: only `detail` says more.',
+      }),
+    ),
+    field: Type.Optional(
+      Type.String({ description: 'With unknown-field and wrong-value: the field or parameter, as `detail` names it' }),
+    ),
     outcome: Type.Optional(
       Type.Enum(['not_applied', 'unknown', 'committed'], {
         description:
@@ -161,6 +170,10 @@ export class Refusal extends CodedError<Code> {
   }
 }
 
+export function wrongValue(field: string, detail: string): Refusal {
+  return new Refusal('invalid-parameter', detail, { reason: 'wrong-value', field })
+}
+
 /** For a write that changed nothing, although its command is in the log. */
 export function nothingChanged(
   code: Code,
@@ -209,7 +222,11 @@ export function internalProblem(method: string): ProblemDetails {
   return { detail, code: 'internal-error', ...outcomeFieldOf(method, 'unknown') }
 }
 
+/** These always have a `reason`. Without one, a client takes the node for release 0.8, and reads `detail`. */
+const codesWithReason: ReadonlySet<Code> = new Set(['invalid-command', 'invalid-parameter', 'not-found'])
+
 export function problemText({ detail, code, ...more }: ProblemDetails): string {
+  if (codesWithReason.has(code)) more.reason ??= 'other'
   const [status] = codes[code]
   const title = STATUS_CODES[status] ?? 'Error'
   return JSON.stringify({ type: 'about:blank', title, status, detail, code, ...more } satisfies ProblemResponse)
@@ -232,7 +249,7 @@ function refusalOfFastify(error: unknown, request: FastifyRequest): Refusal | nu
   if (!isFrameworkError(error)) return null
   switch (error.code) {
     case 'FST_ERR_VALIDATION':
-      return new Refusal('invalid-parameter', invalidQuery(error, request))
+      return invalidQuery(error, request)
     case 'FST_ERR_BAD_URL':
     case 'FST_ERR_MAX_PARAM_LENGTH':
       return new Refusal('invalid-parameter', 'The path of the URL is too long, or its percent-encoding is invalid.')
@@ -247,18 +264,23 @@ function isFrameworkError(error: unknown): error is FrameworkError {
   return isOfFastify && 'statusCode' in error && typeof error.statusCode === 'number'
 }
 
-function invalidQuery(error: FrameworkError, request: FastifyRequest): string {
+function invalidQuery(error: FrameworkError, request: FastifyRequest): Refusal {
   const errors = error.validation ?? []
   const { additionalProperties, requiredProperties } = errors.reduce(
     (all, { params }) => Object.assign(all, params),
     Object(),
   )
-  if (additionalProperties !== undefined)
-    return `This version does not offer the query parameter \`${additionalProperties[0]}\` here.`
-  if (requiredProperties !== undefined) return `The query parameter \`${requiredProperties[0]}\` is missing.`
+  if (additionalProperties !== undefined) {
+    const [field] = additionalProperties
+    const detail = `This version does not offer the query parameter \`${field}\` here.`
+    return new Refusal('invalid-parameter', detail, { reason: 'unknown-field', field })
+  }
+  if (requiredProperties !== undefined)
+    return new Refusal('invalid-parameter', `The query parameter \`${requiredProperties[0]}\` is missing.`)
   const { instancePath = '', params: { allowedValues } = {} } = errors[0] ?? {}
   const name = instancePath.slice(1)
   const value = (request.query as Readonly<Record<string, unknown>>)[name]
   const instead = Array.isArray(allowedValues) ? allowedValues.join(' or ') : 'one value'
-  return `This version does not offer ${JSON.stringify(value)} for the query parameter \`${name}\`: it takes ${instead}.`
+  const detail = `This version does not offer ${JSON.stringify(value)} for the query parameter \`${name}\`: it takes ${instead}.`
+  return wrongValue(name, detail)
 }

@@ -8,6 +8,7 @@ import { earlierGo } from './earlier-go.ts'
 import { jobs } from './jobs.ts'
 import { locks } from './locks.ts'
 import { messages } from './messages.ts'
+import { refusals } from './refusals.ts'
 import { replays } from './replays.ts'
 import { room } from './room.ts'
 import { sagas } from './sagas.ts'
@@ -22,6 +23,7 @@ export const quick = {
   ...earlierGo,
   ...sagas,
   ...connections,
+  ...refusals,
   ...room,
   ...commands,
   ...store,

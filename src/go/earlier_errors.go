@@ -1,0 +1,28 @@
+// The errors of a node of release 0.8 or earlier have no reason and no field. This file finds them in the text.
+// No other code may decide by the text of a node's error.
+
+package raftsidecar
+
+import (
+	"regexp"
+	"strings"
+)
+
+var unknownFieldText = regexp.MustCompile(`unknown field "(\w*)` +
+	"|`(waits/\\d+/messages)`: it schema is false|does not offer the query parameter `(\\w+)`")
+
+func reasonInText(problem *Error) (reason, field string) {
+	if problem.has("not-found") && problem.Message == "There is nothing at this path." {
+		return "unknown-path", ""
+	}
+	if !problem.isInvalid() {
+		return "", ""
+	}
+	if found := unknownFieldText.FindStringSubmatch(problem.Message); found != nil {
+		return "unknown-field", strings.Join(found[1:], "")
+	}
+	if strings.Contains(problem.Message, "`retryIn`") {
+		return "wrong-value", "retryIn"
+	}
+	return "", ""
+}
