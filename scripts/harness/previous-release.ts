@@ -8,8 +8,9 @@ import { promisify } from 'node:util'
 import { newestVersion } from '../../src/common/cluster-version.ts'
 import { project } from '../build/compile.ts'
 
-/** The commit with this subject is the oldest release from which a cluster can upgrade. */
-const subject = 'release: version 0.4.0'
+/** The oldest release from which a cluster can upgrade directly. `previousRelease` is its commit. */
+export const oldestRelease = '0.4.0'
+const subject = `release: version ${oldestRelease}`
 
 /** The newest cluster version that each release supports. */
 export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11, '0.8.0': 12 } as const

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { test } from 'node:test'
-import { newestVersion } from '../../../src/common/cluster-version.ts'
+import { oldestRelease } from '../../../scripts/harness/previous-release.ts'
+import { newestVersion, oldestVersion } from '../../../src/common/cluster-version.ts'
 import { readRunbooks } from '../../real/systemd/machines/runbooks.ts'
 import { excerptsOf, pagesOfManual } from '../../tools/cluster/manual-examples.ts'
 
@@ -101,6 +102,12 @@ test('the manual and the changelog name this release and its cluster version', (
   for (const [file, named] of installing.matchAll(/raft.sidecar[-_](\d+\.\d+\.\d+)/g))
     assert.equal(named, version, file)
   assertNames('docs/operate/upgrading.md', [String(newestVersion)], (number) => `\n| ${number} | `)
+})
+
+test('the manual and the changelog allow an upgrade from the oldest release that the handshake and the tests take', () => {
+  for (const page of ['CHANGELOG.md', 'docs/operate/upgrading.md'])
+    assertNames(page, [oldestRelease], (name) => `You can upgrade directly from ${name} or later.`)
+  assertNames('docs/operate/upgrading.md', [oldestRelease], (name) => `\n| ${oldestVersion} | ${name} |`)
 })
 
 function assertNames(page: string, names: readonly string[], written: (name: string) => string): void {
