@@ -165,7 +165,10 @@ class Simulation {
     if (this.#customers === null) return
     // An erasure needs every member, and not only a quorum.
     this.#nemesis.healAll()
-    this.#customers.complete(erasureBoundMs * this.#world.pace)
+    this.#customers.complete(
+      erasureBoundMs * this.#world.pace,
+      (member) => void this.#deviation?.repairReturned(member),
+    )
   }
 
   /** No client writes any more, so the nodes themselves have to notice that the applications have lost their state. */

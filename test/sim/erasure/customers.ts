@@ -3,6 +3,7 @@
 
 import { since } from '../../../src/common/cluster-version.ts'
 import { Requests } from '../instances/requests.ts'
+import type { Member } from '../member.ts'
 import type { Site } from '../site.ts'
 import { Desk } from './desk.ts'
 import { Erasures } from './erasures.ts'
@@ -25,10 +26,10 @@ export class Customers {
   }
 
   /** Call it after the faults, when every machine that still exists may run. */
-  complete(withinMs: number): void {
+  complete(withinMs: number, repair: (member: Member) => void): void {
     const site = this.#site
     const erasures = this.#erasures
-    const remedies = new Remedies(site)
+    const remedies = new Remedies(site, repair)
     let isComplete = false
     void this.#forgetAll().then(() => {
       isComplete = true

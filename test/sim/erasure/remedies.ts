@@ -14,10 +14,12 @@ const roundMs = 1000
 
 export class Remedies {
   readonly #site: Site
+  readonly #repair: (member: Member) => void
   #nextMs: number
 
-  constructor(site: Site) {
+  constructor(site: Site, repair: (member: Member) => void) {
     this.#site = site
+    this.#repair = repair
     this.#nextMs = site.world.nowMs + roundMs
   }
 
@@ -30,6 +32,7 @@ export class Remedies {
     for (const { id: name, reason, remedy } of holders) {
       const member = this.#memberNamed(name)
       if (remedy?.includes('raft-sidecar remove')) this.#bringBackOrRemove(name, member)
+      if (member !== undefined && remedy?.includes('how to repair')) this.#repair(member)
       const repair = member && invariants.model.application.of(member.id).repair
       if (member !== undefined && repair?.state !== 'running') void this.#deleteCopies(member, reason)
     }

@@ -76,6 +76,16 @@ export class Deviation {
     if (findings !== null) world.violated('findings end after a repair', findings)
   }
 
+  /** Repairs a member that was away until after `complete`, and has returned with a wrong state. */
+  async repairReturned(member: Member): Promise<void> {
+    if (this.#isRepairing) return
+    this.#isRepairing = true
+    const running = this.#site.members.filter(({ isMember, node }) => isMember && node !== null)
+    if (this.#sourcesFor(member, running).length > 0) await this.#repair(member, running)
+    else await this.#accept(running)
+    this.#isRepairing = false
+  }
+
   async #strike(): Promise<void> {
     const { members, invariants, profile } = this.#site
     do await this.#requests.pause(profile.safetyMs / 4)
