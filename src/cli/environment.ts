@@ -23,7 +23,7 @@ import { openOutput, type Write } from './output.ts'
 
 /** What this node says about itself when it asks others. */
 export interface Asking extends Pick<DirectoryConfig, 'cluster' | 'peerCredentials' | 'peerInsecure'> {
-  /** NODE_ID. */
+  /** The name of this node, from the setting NODE_ID. */
   readonly name: string
   readonly peerAddress: string
 }
@@ -32,7 +32,9 @@ export interface Asking extends Pick<DirectoryConfig, 'cluster' | 'peerCredentia
 export type AskNodes = (asking: Asking, addresses: readonly string[]) => Promise<ReadonlyMap<string, Asked>>
 
 export interface CliEnvironment {
-  /** Await the promise before the next write, so that the output does not fill the memory. */
+  /**
+   * Writes to standard output. Await the promise before the next write, so that the output does not fill the memory.
+   */
   readonly stdout: Write
   stderr(text: string): void
   /** If the output goes to a file, only this user can read the file afterwards. */
@@ -40,7 +42,10 @@ export interface CliEnvironment {
   readonly stdin: AsyncIterable<Uint8Array>
   /** Asks the person at the terminal, and resolves with whether they agree. Null without a terminal. */
   readonly confirm: ((question: string) => Promise<boolean>) | null
-  /** Called only for settings that the command line does not give. `instance` is a systemd service, or null. */
+  /**
+   * Loads the API's address and token, if the command line does not give them. `instance` names a systemd service, or
+   * is null.
+   */
   clientConfig(instance: string | null, api?: string): ClientConfig
   /** Settings of `run`, for `restore` and `recover`. `instance` is a systemd service, or null. */
   directoryConfig(instance: string | null): DirectoryConfig
@@ -53,7 +58,7 @@ export interface CliEnvironment {
 }
 
 export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
-  // The exit code still says what happened.
+  // Ignore errors of standard error, such as a closed pipe. The exit code still says what happened.
   process.stderr.on('error', () => {})
   return {
     stdout: openOutput(),
@@ -86,7 +91,7 @@ async function confirm(question: string): Promise<boolean> {
   return /^y(es)?$/i.test(value.trim())
 }
 
-/** The message does not repeat the value, which may hold a password. */
+/** Parses the addresses in RAFT_SIDECAR_URL. The error does not repeat the value, which may hold a password. */
 function parseApis(list: string | null): string | undefined {
   try {
     return (

@@ -14,7 +14,7 @@ export const cliExitCodes = {
   lockHeld: 8,
   lockLost: 9,
   jobFailed: 10,
-  /** These two are the codes of a shell. */
+  /** 126 and 127 mean what they mean in a shell: the program cannot be started, or does not exist. */
   cannotRun: 126,
   programNotFound: 127,
 } as const

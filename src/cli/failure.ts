@@ -50,11 +50,11 @@ const fatalCodes: Readonly<Record<ExitCode, string>> = {
 /** Where a command looked for the sidecar. */
 export interface SidecarPlace {
   readonly api: string | null
-  /** A systemd service, or null. */
+  /** NAME of the systemd service raft-sidecar@NAME, or null if the command named no service. */
   readonly instance: string | null
 }
 
-/** For commands that need no sidecar. */
+/** The empty `SidecarPlace`, for the errors of commands that call no sidecar. */
 export const nowhere: SidecarPlace = { api: null, instance: null }
 
 export function failureReportOf(error: unknown, place: SidecarPlace): FailureReport {
@@ -75,7 +75,10 @@ function localFailure(error: unknown): readonly [exitCode: number, code: string,
   return [exitCodes.software, 'internal-error', `This is a bug in raft-sidecar: ${message}`]
 }
 
-/** Errors that explain themselves. Their command may be in the log, but has no effect on any node. */
+/**
+ * Exit codes of the errors whose message needs no added advice. The refused command may be in the log, but has no
+ * effect on any node.
+ */
 const finalErrors: Readonly<Record<string, CliExitCode>> = {
   'condition-failed': cliExitCodes.conditionFailed,
   'job-ambiguous': cliExitCodes.refused,
@@ -135,7 +138,7 @@ function messageOf(error: SidecarError, { api, instance }: SidecarPlace): string
   }
   if (error instanceof CompactedError)
     return `${text}; use --after ${error.firstIndex - 1} to begin with the first command that this node still holds`
-  // Another service may have its address.
+  // If the service is down, another service may be answering at its address.
   if (code === 'unauthorized' && instance !== null)
     return `${text}; run the command as root, or give --token-file; ${serviceAdvice(instance)}`
   if (code === 'unauthorized' || code === 'forbidden-role')

@@ -12,7 +12,7 @@ import { losslessJson } from './number-text.ts'
 
 /** Largest valid value of MAX_COMMAND_BYTES. */
 const commandLimit = { bytes: 16 * 1024 * 1024, text: '16 MiB, the limit for a command' }
-/** All lines stay in memory, so that they can be checked before the first one is sent. */
+/** Size limit for a file of input lines. All lines stay in memory, so that they can be checked before any is sent. */
 const linesLimit = { bytes: 256 * 1024 * 1024, text: '256 MiB: split it' }
 const maxTokenBytes = 65_536
 
@@ -27,13 +27,13 @@ export function parseInput(text: string): unknown {
   }
 }
 
-/** Text that is not JSON is a string. */
+/** Parses the text as JSON. Text that is not JSON is returned as a string. */
 export function parseValue(text: string): unknown {
   const value = parseInput(text)
   return value === undefined ? text : value
 }
 
-/** `what` is the subject of the error. */
+/** Parses JSON, or throws a usage error. `what` names the input in that error, such as "The command". */
 export function parseDocument(text: string, what: string, advice = 'quote it for the shell'): unknown {
   try {
     JSON.parse(text)
@@ -43,13 +43,16 @@ export function parseDocument(text: string, what: string, advice = 'quote it for
   return losslessJson.parse(text)
 }
 
-/** The data of a job. A mistyped object must not become a string, which would fail much later in a worker. */
+/**
+ * Parses the data of a job as JSON or a plain string. A mistyped object or array throws, because as a string it would
+ * fail much later in a worker.
+ */
 export function parseData(text: string, what: string): unknown {
   if (!/^\s*[[{]/.test(text)) return parseValue(text)
   return parseDocument(text, what, 'correct it, or write it as a JSON string if it is text')
 }
 
-/** The same for an argument, or for standard input with `-`. */
+/** Parses the data of a job from an argument, or from standard input if the argument is `-`. */
 export async function readData(argument: string, stdin: AsyncIterable<Uint8Array>, what: string): Promise<unknown> {
   const text = argument === '-' ? (await readText(argument, stdin)).replace(/\r?\n$/, '') : argument
   if (/^'[[{].*[\]}]'\s*$/s.test(text))
@@ -59,7 +62,7 @@ export async function readData(argument: string, stdin: AsyncIterable<Uint8Array
   return parseData(text, what)
 }
 
-/** The options that the user has given. */
+/** Returns the options without those that are undefined. */
 export function given<Options extends object>(options: Options) {
   const entries = Object.entries(options).filter(([, value]) => value !== undefined)
   return Object.fromEntries(entries) as { [Name in keyof Options]?: Exclude<Options[Name], undefined> }
@@ -72,7 +75,7 @@ export function parseCommand(text: string): unknown {
   return value
 }
 
-/** `-` is standard input. */
+/** Reads a file of at most `limit` bytes. The path `-` means standard input. */
 export async function readBytes(
   path: string,
   stdin: AsyncIterable<Uint8Array>,
@@ -102,7 +105,7 @@ export async function readText(argument: string, stdin: AsyncIterable<Uint8Array
   return bytes.toString().replace(/^\uFEFF/, '')
 }
 
-/** `-` is standard input. */
+/** Reads the lines of a UTF-8 file. The path `-` means standard input. */
 export async function readInputLines(path: string, stdin: AsyncIterable<Uint8Array>): Promise<readonly string[]> {
   const bytes = await readBytes(path, stdin, linesLimit)
   if (!isUtf8(bytes) || bytes.includes(0)) throw usageError(`${nameOf(path)} is not UTF-8 text: convert it to UTF-8`)
@@ -110,7 +113,7 @@ export async function readInputLines(path: string, stdin: AsyncIterable<Uint8Arr
   return new TextDecoder().decode(bytes).split(/(?:\r\n?|\n)\uFEFF?/)
 }
 
-/** `-` is standard input. */
+/** Reads one API token from a file. The path `-` means standard input. */
 export async function readToken(path: string, stdin: AsyncIterable<Uint8Array>): Promise<string> {
   const text = Buffer.from(await readBytes(path, stdin))
     .toString()
@@ -125,11 +128,11 @@ export async function readToken(path: string, stdin: AsyncIterable<Uint8Array>):
   return token
 }
 
-/** As in the API. */
+/** Parses a request timeout, with the same limits as the API. */
 export const parseTimeoutMs = duration(100, 60_000, 'Give 100ms to 60s, such as 500ms or 5s.')
-/** How long to wait for a node that may have to load a snapshot. */
+/** Parses how long to wait for a node. It allows an hour, because the node may have to load a snapshot. */
 export const parseWaitMs = duration(0, 3_600_000, 'Give at most 60m, such as 30s or 5m.')
-/** A timer of Node lasts at most 24 days. */
+/** Parses a duration of at most 24 days, which is as long as a Node.js timer lasts. */
 export const parseDurationMs = duration(
   0,
   24 * unitsMs.d,
@@ -152,7 +155,7 @@ export function parseMaxAge(text: string): string {
   return text === 'none' ? text : `${parse(text)}ms`
 }
 
-/** An option with this parser may be repeated. */
+/** Parses log indexes that are separated by commas. A repeated option adds to the `earlier` indexes. */
 export function parseIndexes(text: string, earlier: readonly number[] = []): readonly number[] {
   return [...earlier, ...text.split(',').map((each) => parseIndex(each.trim()))]
 }
@@ -161,7 +164,7 @@ export function parseLimit(text: string): number | 'none' {
   return text === 'none' ? text : wholeNumber(1, 'Give a number from 1 on, or none.')(text)
 }
 
-/** The sidecar knows which numbers it accepts. */
+/** Parses a number of voters. Any whole number passes here, because the sidecar checks it. */
 export function parseVoters(text: string): number {
   return wholeNumber(0, 'Give 3, 5, 7 or 9.')(text)
 }
@@ -204,7 +207,7 @@ export function parseUrl(text: string): URL {
   throw new InvalidArgumentError('Give a URL that begins with http:// or https://.')
 }
 
-/** Returns a parser for commander, whose error gives this advice. */
+/** Returns a commander parser for a duration within these limits. Its error gives `advice`. */
 function duration(minimumMs: number, maximumMs: number, advice: string) {
   return (text: string): number => {
     const durationMs = Math.round(readDurationMs(text))
@@ -213,7 +216,7 @@ function duration(minimumMs: number, maximumMs: number, advice: string) {
   }
 }
 
-/** The same for a whole number. */
+/** Returns a commander parser for a whole number within these limits. Its error gives `advice`. */
 function wholeNumber(minimum: number, advice: string, maximum = Number.MAX_SAFE_INTEGER) {
   return (text: string): number => {
     if (/^-?[0-9]{1,15}$/.test(text) && Number(text) >= minimum && Number(text) <= maximum) return Number(text)

@@ -20,7 +20,7 @@ import type { Printout } from './sidecar-call.ts'
 /** How program.ts declares a command that calls the sidecar. */
 export interface Builders {
   command(usage: string, description: string): Command
-  /** Also adds --timeout. */
+  /** Declares a command that calls the sidecar and has the option --timeout. */
   timed(usage: string, description: string, seconds?: number): Command
   call<Given extends unknown[]>(
     work: (client: Client, ...given: Given) => Printout,

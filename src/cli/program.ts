@@ -65,7 +65,7 @@ const jsonHelp = 'print each answer as one line of JSON; errors go to standard e
 
 type ProposalOptions = ProposeFlags & { readonly bytesFile?: string }
 
-/** Options of `restore` and `recover`. */
+/** Help text of --keep-as, for the commands that replace the files of a data directory. */
 const keepAsHelp =
   'name the directory for the current files, such as old-20300101T140500Z. A repeat with that name changes nothing'
 
@@ -155,7 +155,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
           survivesRestarts,
         ),
       )
-  /** For a command that needs no sidecar. Its module is loaded only when it runs. */
+  /** Wraps the action of a command that needs no sidecar. The command's module is loaded only when it runs. */
   const here =
     <Given extends unknown[]>(load: () => Promise<(...given: Given) => Printout>) =>
     async (...given: unknown[]) =>

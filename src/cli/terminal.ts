@@ -26,8 +26,8 @@ export function oneLine(text: string, maxLength = Number.POSITIVE_INFINITY): str
 }
 
 /**
- * The same JSON value on one line, without control characters. JSON allows those from U+007F on inside strings, and
- * tabs and line ends between tokens.
+ * Returns the same JSON value on one line, without control characters. Valid JSON may hold them: U+007F and above in
+ * strings, and tabs and line ends between tokens.
  */
 export function printableJson(json: string): string {
   return json.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (character) => (character < ' ' ? ' ' : escaped(character)))

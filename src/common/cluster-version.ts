@@ -37,9 +37,11 @@ export const since = {
   // Version 9, release 0.5.0.
   /** A job has a name, meta, settings of its own, and the time of its adding. */
   jobDetails: 9,
-  /** A transaction can test, take, change, snooze and block a job, draw a number, and publish. */
+  /**
+   * A transaction can test, take, change, snooze and block a job, get a queue's next job number, and publish an event.
+   */
   jobTransactions: 9,
-  /** A finish can change the meta, choose a place, name a failed step, and delete jobs. */
+  /** A job's finish can change its meta, move it to the front or back, name a failed step, and delete jobs. */
   finishOptions: 9,
   /** A job can have a unique key, and an add can replace the job that has this key. */
   uniqueJobs: 9,
@@ -49,7 +51,7 @@ export const since = {
   places: 9,
   /** A queue can number its jobs, as BullMQ does. */
   numberedJobs: 9,
-  /** Groups can take turns. */
+  /** The groups of a queue can take turns to start their jobs. */
   fairGroups: 9,
   /** A queue can limit its backlog, and the concurrency and the rate of each group. */
   queueLimits: 9,
@@ -57,7 +59,7 @@ export const since = {
   timedPauses: 9,
   /** A queue can be deleted. */
   deletingQueues: 9,
-  /** A chosen id outlasts its job, so limits drop jobs with such an id like any other. */
+  /** A queue remembers a caller's job id after the job is gone, so retention limits can drop such jobs too. */
   keptIds: 9,
   /** The newest done jobs keep their data. */
   keptData: 9,
@@ -69,13 +71,15 @@ export const since = {
   fairBlame: 9,
   /** The history of a job has the worker and the stack of each attempt. */
   attemptDetails: 9,
-  /** A cancelled attempt keeps its place while it stops. */
+  /** A cancelled attempt keeps its concurrency slot while its handler stops. */
   stoppingAttempts: 9,
   /** Backoffs differ a little from job to job. */
   backoffJitter: 9,
-  /** A silent session gets no jobs. */
+  /** A worker's session that has gone silent gets no new jobs. */
   silentSessions: 9,
-  /** Attempts may use a reserve of a full store. Their failures then leave no record. */
+  /**
+   * Running jobs may use extra room above the limit of a full store. Their failures are then left out of their history.
+   */
   reserve: 9,
   /** The log records that the leader's disk is full. */
   fullDisks: 9,
@@ -101,7 +105,10 @@ export const since = {
   // Version 10, release 0.6.0.
   /** The application has versions, and its instances are compared and repaired. */
   instances: 10,
-  /** A finish can name its step and its waits, an update can keep the steps, and a take can ask for a lock. */
+  /**
+   * Workflows: a job's finish can name its step and waits, an update can keep saved steps, and taking a job can lock
+   * it.
+   */
   workflows: 10,
   /** A job can receive messages. */
   messages: 10,
@@ -109,7 +116,7 @@ export const since = {
   failedSteps: 10,
   /** A parent keeps the outcome of a child that is retried or deleted. */
   fixedOutcomes: 10,
-  /** A job that begins to sleep while it has signals is blocked. */
+  /** A job that begins to sleep while it still awaits signals becomes blocked. */
   signalsInSleep: 10,
   /** A snooze does not copy the details of its job. */
   sharedDetails: 10,
@@ -125,13 +132,16 @@ export const since = {
   jobLocks: 10,
   /** A job keeps the `traceparent` of the request that added it. */
   jobTraces: 10,
-  /** In a fair queue, the jobs without a group keep their order when one of them is a suspect. */
+  /** In a fair queue, jobs without a group keep their order, even if one is suspected of crashing its worker. */
   sharedTurn: 10,
   /** The search for a free job number leaps over long runs of chosen ids. */
   leapingNumbers: 10,
-  /** A store that is short of room holds new jobs back, lets one family lead, and grows no history. */
+  /**
+   * A nearly full store holds new jobs back, lets only one job and its descendants grow, and adds no attempts to
+   * histories.
+   */
   roomRules: 10,
-  /** The size of the store counts what stays when a job is gone. */
+  /** The size of the store includes data that outlasts a job, such as the start times of its group. */
   countedRemains: 10,
 
   // Version 11, release 0.7.0.
@@ -139,9 +149,14 @@ export const since = {
   listeners: 11,
   /** A vote can say that its node is unconfirmed. Two nodes use this as soon as both support it. */
   unconfirmedVotes: 11,
-  /** The log records each instance that is restored from another member, whose finding it inherits. */
+  /**
+   * The log records each instance that is restored from another member. The instance inherits any record that this
+   * member has diverged.
+   */
   inheritedFindings: 11,
-  /** Entries and snapshots travel with the history of their sender, on each link whose ends both support it. */
+  /**
+   * Entries and snapshots carry the ids of their sender's recent terms, if both ends of the connection support that.
+   */
   histories: 11,
   /** One wait can list several messages. Of two messages, the one that is earlier in the log wins. */
   waitForAny: 11,
@@ -151,13 +166,15 @@ export const since = {
   endingBackoffs: 11,
   /** While a restore keeps a queue paused, its waits accept messages after their deadlines. */
   messagesAfterRestore: 11,
-  /** A follower can say that it waits for no commit, on each link whose ends both support it. */
+  /**
+   * A follower can tell the leader that it needs no prompt commit notices, if both ends of the connection support that.
+   */
   patientFollowers: 11,
 
   // Version 12.
   /** Release 0.8.0. A member that MEMBERS names does not depart after a day. */
   keptMembers: 12,
-  /** The store records how far the listeners are, and a part of the log without commands, which none of them needs. */
+  /** The store records each listener's progress, and a stretch of the log without commands, which no listener needs. */
   lulls: 12,
   /** An entry makes every member remove deleted data from its files. */
   erasures: 12,
@@ -169,7 +186,10 @@ export const since = {
   failureMarks: 12,
   /** The leader tells how much of its log is durable, and a follower commits what is durable on both. */
   earlyCommit: 12,
-  /** A follower that relays the log can be patient, because the leader tells it of each commit within a tick. */
+  /**
+   * A follower that relays the log can also do without prompt commit notices, because the leader's next tick brings
+   * them.
+   */
   patientSources: 12,
   /** A worker can hold a job, and starting over deletes the version to which a job is pinned. */
   workflowVersions: 12,
@@ -181,7 +201,10 @@ export const since = {
   resultLimits: 13,
   /** The store keeps a checksum for each numbered key, and compares a repeat by its meaning. */
   comparedMeanings: 13,
-  /** When the newest commands are skipped, the store remembers the command before them, at which listeners stand. */
+  /**
+   * When the newest commands are skipped, the store remembers the last command before them, which is the listeners'
+   * position.
+   */
   skippedEnds: 13,
   /** The store records when each member has last copied its backups to another machine. */
   backupCopies: 13,
@@ -193,7 +216,9 @@ export const since = {
   shelvedChildren: 13,
   /** One retry runs the failed children of several steps. */
   otherFailedSteps: 13,
-  /** A message is unread until a run after its wait has saved a step, or has ended in its own way. */
+  /**
+   * A message counts as unread until a run after its wait saves a step, or its handler returns, throws or waits again.
+   */
   unseenMessages: 13,
 } as const
 

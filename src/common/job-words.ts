@@ -22,7 +22,9 @@ interface Runs {
   readonly history: readonly { readonly outcome: string }[]
 }
 
-/** The place in the history of the run that has held the job, or -1. The store records that run as a snooze. */
+/**
+ * Returns the index in `history` of the run that put the job on hold, or -1. The store records that run as a snooze.
+ */
 export function heldRunOf({ held, history }: Runs): number {
   return held && history.at(-1)?.outcome === 'snoozed' ? history.length - 1 : -1
 }

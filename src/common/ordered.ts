@@ -4,16 +4,19 @@
 
 import { pushAll } from './lists.ts'
 
-/** Moving this many references takes no noticeable time. Smaller chunks would only make the array of chunks longer. */
+/**
+ * Most values in one chunk. Shifting this many takes no noticeable time, and smaller chunks would only lengthen the
+ * list of chunks.
+ */
 const maxChunkLength = 512
 const noValues: readonly never[] = []
 
 /**
- * `Place` is the part of a value that decides its position. It is unique, and must not change while the value is in the
+ * A sorted set of values. `Place` is a value's sort key. It is unique, and must not change while the value is in the
  * set.
  */
 export class Ordered<Value extends Place, Place = Value> {
-  /** No chunk is empty. */
+  /** The values in order, split into arrays. No chunk is empty. */
   readonly #chunks: Value[][] = []
   /**
    * Whether a copy may still read a chunk. Such a chunk is replaced instead of changed. Chunks that were appended after
@@ -44,7 +47,7 @@ export class Ordered<Value extends Place, Place = Value> {
     return this.#chunks[0]?.[this.#gap]
   }
 
-  /** Adds a value whose place is free. */
+  /** Adds a value. The set must not yet hold a value with the same sort key. */
   add(value: Value): void {
     this.#size++
     const last = this.#chunks.at(-1)
@@ -60,7 +63,7 @@ export class Ordered<Value extends Place, Place = Value> {
     if (chunk.length > maxChunkLength) this.#insertChunk(at + 1, chunk.splice(maxChunkLength / 2))
   }
 
-  /** Adds a value, or replaces the one at its place. */
+  /** Adds a value, or replaces the value with the same sort key. */
   put(value: Value): void {
     const at = this.#chunkOf(value)
     const chunk = this.#chunks[at] ?? []
@@ -127,7 +130,10 @@ export class Ordered<Value extends Place, Place = Value> {
     this.#gap = 0
   }
 
-  /** A chunk with a gap is never shared, because `#share` closes the gap first. */
+  /**
+   * Drops the empty slots at the start of the first chunk. That chunk needs no copy, because `#share` closes the gap
+   * before sharing.
+   */
   #closeGap(): void {
     if (this.#gap > 0) this.#chunks[0]?.splice(0, this.#gap)
     this.#gap = 0
@@ -147,7 +153,7 @@ export class Ordered<Value extends Place, Place = Value> {
     return count
   }
 
-  /** The value that has this many values before it. */
+  /** Returns the value at the zero-based position `count` in sort order. */
   at(count: number): Value | undefined {
     if (count < 0) return undefined
     let within = count + this.#gap
@@ -198,7 +204,7 @@ export class Ordered<Value extends Place, Place = Value> {
     }
   }
 
-  /** Like `copy`, for a reader that begins in the middle or goes backwards. */
+  /** Returns an unchanging view of the current values. Unlike `copy`, it can be read from the middle, or backwards. */
   frozen(): Pick<Ordered<Value, Place>, 'from' | 'before'> {
     const frozen = new Ordered<Value, Place>(this.#compare)
     for (const chunk of this.#share()) frozen.#chunks.push(chunk)
@@ -268,7 +274,7 @@ export function firstFrom<Place>(
   return low
 }
 
-/** By UTF-16 code units, whatever the locale. */
+/** Compares two strings by UTF-16 code units, so that the order does not depend on the locale. */
 export function compareTexts(a: string, b: string): number {
   return a < b ? -1 : a === b ? 0 : 1
 }

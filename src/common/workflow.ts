@@ -15,32 +15,32 @@ export const prefixes = {
   waitEnd: 'wait!',
   /** A wait for any of several messages that has ended. Unlike `waitEnd`, it closes no message. */
   anyEnd: 'any!',
-  /** A later run has passed by the saved step with this name. */
+  /** Marks a saved step that a later run of the handler has left out. */
   passed: 'pass!',
   /** The list of children that a step has announced. */
   childList: 'kids#',
   /** The children of a step have ended, and their outcomes are fixed. */
   childrenEnd: 'kids!',
-  /** The version of the job. This one entry has an empty name. */
+  /** The workflow version to which the job is bound. This prefix is the entry's whole name. */
   pin: 'path!',
-  /** A message. Unlike the other records, it survives new data. */
+  /** A message that was sent to the job. Unlike the other records, it stays when the job gets new data. */
   message: 'sent!',
 } as const
 
-/** The name of an entry has at most 200 characters. */
+/** Longest name of a step. With its prefix, it fits the 200 characters that the name of a meta entry may have. */
 export const maxStepNameLength = 195
-/** The open waits of one job. */
+/** Most waits that one job can have open. */
 export const maxWaits = 2000
-/** The messages that one wait lists. */
+/** Most messages that one wait can list. */
 export const maxAwaitedMessages = 100
-/** The text that says why a job is held. */
+/** Longest text that says why a job is held. */
 export const maxHoldReasonLength = 500
 
-/** `backoff` is the pause between two tries of a step. */
+/** What a workflow can wait for. `backoff` is the pause between two tries of a step. */
 export const waitKinds = ['sleep', 'message', 'backoff', 'children'] as const
 export type WaitKind = (typeof waitKinds)[number]
 
-/** Release 0.5 wrote neither numbers nor times. */
+/** The order and the times of a saved outcome. Both are missing in records of release 0.5. */
 interface Numbered {
   readonly n?: number
   /** Unix times of the start and the end. */
@@ -65,24 +65,36 @@ export interface StepError {
 }
 
 export interface Records {
-  /** Only a sleep has `until`. */
+  /** The record of a step that has succeeded, or of a sleep that has ended. Only a sleep has `until`. */
   readonly success: OfStep & { readonly attempts?: number; readonly result?: unknown; readonly until?: string }
   readonly failure: OfStep & { readonly attempts: number; readonly error: StepError }
   readonly tries: Omit<Records['failure'], 'n'>
   readonly waitEnd: Numbered & { readonly received: boolean }
-  /** `message` is the name of the winner. It is missing after a timeout. */
+  /**
+   * The end of a wait for several messages. `message` names the message that came first, and is missing after a
+   * timeout.
+   */
   readonly anyEnd: Numbered & { readonly message?: string }
   readonly passed: object
-  /** `list` is a hash after the tag of the client's language. */
+  /**
+   * The children that a step has announced. `list` is a tag for the client's language, followed by a hash of the
+   * children.
+   */
   readonly childList: Omit<OfStep, 'n'> & { readonly count: number; readonly list: string }
   readonly childrenEnd: Numbered
-  /** `waits` names the newest waits that every later run calls, because the store's records have no mark `sure`. */
+  /**
+   * The job's workflow version. `waits` names the newest waits that every later run must call, because wait records
+   * have no mark `sure`.
+   */
   readonly pin: { readonly version: number; readonly waits?: readonly string[] }
-  /** store/jobs/inbox.ts describes two marks that the store may add. */
+  /** A message that was sent to the job. store/jobs/inbox.ts describes two marks that the store may add. */
   readonly message: { readonly sentMs: number; readonly value: unknown }
 }
 
-/** Any client can write to the meta, so a pin without a valid version counts as version 1. */
+/**
+ * Returns the workflow version in a job's pin record. Any client can write to the meta, so an invalid version counts as
+ * 1.
+ */
 export function pinnedVersionOf(pin: unknown): number {
   const version: unknown = Object(pin).version
   return isWorkflowVersion(version) ? version : 1
@@ -92,7 +104,7 @@ export function isWorkflowVersion(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1
 }
 
-/** Release 0.5 reads the end of a sleep from `until`. */
+/** Builds the record of a sleep that has ended. It includes `until`, from which release 0.5 reads the end. */
 export function sleepRecord(n: number, ms: readonly [startMs: number, endMs: number]): Records['success'] {
   return { n, ms, until: isoTextOf(ms[1]) }
 }

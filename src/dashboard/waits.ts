@@ -8,7 +8,7 @@ type NamedWait = Pick<ShownWait, 'kind' | 'name' | 'until' | 'messages' | 'messa
 
 const maxNamed = 2
 
-/** The earliest first. */
+/** Returns the open waits of a job, the earliest first. */
 export function namedWaitsOf(job: ShownJob): readonly NamedWait[] {
   if (job.waits?.length) return job.waits
   if (job.state !== 'delayed' || job.error !== null) return []
@@ -29,7 +29,9 @@ export function receivedBy(
   return messages === undefined ? job.messages?.find((sent) => sent.name === name && !sent.unread)?.name : message
 }
 
-/** The store ends a wait only when the job starts. Until then, the record lists a wait that is over. */
+/**
+ * Whether the deadline `until` of a wait has passed. The store lists such a wait as open until the job starts again.
+ */
 export function isOver(job: ShownJob, until: string | null | undefined): boolean {
   return typeof until === 'string' && until !== (job.state === 'delayed' && job.at) && Date.parse(until) <= Date.now()
 }
@@ -41,7 +43,10 @@ export function awaitedMessages(job: ShownJob): readonly string[] {
     .flatMap(({ name, messages }) => messages ?? name)
 }
 
-/** Such as "waits for paid, 2 days left". A job may have 2,000 waits, so the later ones are only counted. */
+/**
+ * Describes the job's waits, such as "waits for paid, 2 days left". A job may have 2,000 waits, so those after the
+ * second are only counted.
+ */
 export function waitTexts(job: ShownJob): readonly string[] {
   const { held } = job
   if (held?.forNewerWorker) return ['is held for a newer worker']

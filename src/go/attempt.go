@@ -21,13 +21,13 @@ type attemptState int
 
 const (
 	attemptOpen attemptState = iota
-	// The worker stops, and releases the job when the handler has returned.
+	// attemptAborted means that the worker is stopping, and releases the job when the handler has returned.
 	attemptAborted
-	// The outcome is on its way.
+	// attemptFinishing means that the outcome is being sent to the cluster.
 	attemptFinishing
-	// The cluster wants no outcome, but keeps the place of the job until `freePlace`.
+	// attemptCancelled means that the cluster wants no outcome, but keeps the job's slot until `freePlace`.
 	attemptCancelled
-	// Nothing is left to send.
+	// attemptOver means that nothing is left to send to the cluster.
 	attemptOver
 )
 
@@ -37,14 +37,15 @@ type attempt struct {
 	job *RawJob
 	// givenData is the data of the job before Around could replace it.
 	givenData []byte
-	// openWaits is nil before cluster version 10, and for a job without meta and children.
+	// openWaits has the job's unfinished waits. It is nil before cluster version 10, and for a job without meta and
+	// children.
 	openWaits []wait
-	// isLast says that a failure would be final. The sidecar says so only for a job with meta.
+	// isLast says that this is the job's last attempt. The sidecar says so only for a job with meta.
 	isLast bool
-	// pin is as it was at the start of the attempt.
+	// pin is the job's saved workflow version record, as it was at the start of the attempt.
 	pin     pin
 	version int
-	// runEnd is when maxRun is over. It is zero if the sidecar has not said so.
+	// runEnd is when the attempt exceeds the queue's maxRun. It is zero if the sidecar has not sent that time.
 	runEnd time.Time
 	// worker and ctx are nil while the job has no slot.
 	worker *Worker
@@ -60,7 +61,8 @@ func (a *attempt) is(state attemptState) bool {
 	return a.state == state
 }
 
-// drop is for a job that the session no longer has. It needs the mutex.
+// drop ends the attempt of a job that the session has lost, and aborts the handler's context. The caller holds the
+// session's mutex.
 func (a *attempt) drop(state attemptState, reason *Error) {
 	if a.state == attemptCancelled || a.state == attemptOver {
 		return
@@ -77,7 +79,8 @@ func (a *attempt) endsWithin(limit time.Duration) bool {
 	return !a.runEnd.IsZero() && time.Until(a.runEnd) <= limit
 }
 
-// awaitTimeout lets the cluster record the timeout. It does not if the queue's maxRun was raised meanwhile.
+// awaitTimeout waits up to timeoutLag for the cluster to time the attempt out. No timeout comes if the queue's maxRun
+// was raised meanwhile.
 func (a *attempt) awaitTimeout() {
 	session := a.all.session
 	session.mutex.Lock()
@@ -93,11 +96,13 @@ func (a *attempt) report(err error) {
 	}
 }
 
-// outcomeOf returns nil when what the handler has returned does not count.
+// outcomeOf turns the handler's return values into the outcome to send. It returns nil if the attempt is no longer
+// open.
 func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	isOverdue := a.endsWithin(0)
 	suspension := own.closeAttempt(err)
-	// The handler may have ignored the error, but the other branches have not ended.
+	// An unsaved error in a branch of Together fails the attempt even if the handler ignored it, because other branches
+	// were stopped.
 	if interruption := a.steps.interruption; interruption != nil && allowsWait(err) {
 		err = interruption
 	}
@@ -145,7 +150,8 @@ func (a *attempt) finish(result *outcome) {
 }
 
 func (a *attempt) send(result *outcome) (isOver bool) {
-	// An attempt that waits for room may have to give up its slot. That is not a further error.
+	// While the store is full, the cluster may take the job away from this attempt. That is not reported as a second
+	// error.
 	lacksRoom := false
 	for wait, isReported := firstPause, false; ; {
 		_, err := a.all.transactions.send(context.Background(), result.transactionOf(a.key), sending{isOfAttempt: true})
@@ -155,7 +161,8 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 		}
 		switch {
 		case err.has(ErrJobFinished, ErrJobPassedOn) && result.kind == outcomeDone && result.changes.finishesOtherJob:
-			// The failure is refused too if the refusal was about this job.
+			// The refusal may be about the other job, so send a failure instead. If it was about this job, the failure
+			// is refused too.
 			result = result.replacement(err)
 		case err == nil || err.has(ErrJobFinished): // An earlier copy has arrived.
 			if result.kind == outcomeDone && result.changes.addsOwnID {

@@ -18,18 +18,19 @@ type batch struct {
 	count   int
 	// answered is called as soon as a line has its answer, or an error that no repeat can change.
 	answered func(at int, answer []byte, err *Error)
-	// givesUpWhenBusy: after a 429 without an effect, the lines may fit one by one.
+	// givesUpWhenBusy stops the repeats after a 429 that had no effect, because the lines may fit if sent one by one.
 	givesUpWhenBusy bool
 
 	// errors has the error of each line without an answer, with the outcome of all attempts.
 	errors     map[int]*Error
 	isDone     []bool
 	hasResults bool
-	// wasAccepted: an error of the whole request has said that its lines may have taken effect.
+	// wasAccepted says that an error for the whole request has reported that its lines may have taken effect.
 	wasAccepted bool
 }
 
-// send returns an error only if the sidecar has never looked at the lines.
+// send sends the batch, and repeats it after transient errors until the deadline. It returns an error only if no answer
+// had results for the lines.
 func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error {
 	b.errors, b.isDone = map[int]*Error{}, make([]bool, b.count)
 	b.request.contentType = ndjson
@@ -120,7 +121,7 @@ func problemOfLine(result []byte) *Error {
 	return &problem
 }
 
-// The errors in a batch of commands have no status. A call gets the one that it would have had alone.
+// statusOf returns the HTTP status that a single call would get for this code. Errors within a batch have no status.
 func statusOf(code Code) int {
 	switch code {
 	case ErrCommandSkipped, "idempotency-key-reused":
@@ -165,7 +166,8 @@ func writeTogether(c *caller, route request) together {
 	}
 }
 
-// The refusal may be about another call, so it must not tell this call that it is invalid.
+// refusedRepeat returns ErrNoAnswer for a call whose shared request was refused. Another call may be the invalid one,
+// so the refusal is not passed on.
 func refusedRepeat(refusal *Error) *Error {
 	const message = "The call got no result, and the sidecar refused the repeat of the request that it shared with others"
 	return &Error{Code: ErrNoAnswer, Message: message, Outcome: refusal.Outcome}

@@ -17,7 +17,8 @@ import (
 	"time"
 )
 
-// The sidecar needs less time to report a time-out, so its own answer arrives first.
+// answerGrace is how long the client waits beyond a request's timeout, so that the sidecar's own timeout error arrives
+// first.
 const answerGrace = 2 * time.Second
 
 type caller struct {
@@ -40,7 +41,7 @@ type exchange struct {
 	node   *node
 	cancel context.CancelFunc
 	timer  *time.Timer
-	// localPort is 0 for a unix socket.
+	// localPort is the client's TCP port of the connection, or 0 for a unix socket.
 	localPort                atomic.Int64
 	isConnected, hasTimedOut atomic.Bool
 	hasPlace                 bool
@@ -103,7 +104,7 @@ func (c *caller) callUntil(ctx context.Context, deadline time.Time, r *request) 
 	return text, err
 }
 
-// longLimit leaves some of the time for each other node.
+// longLimit returns the timeout for one attempt of a slow request: the remaining time, divided by the number of nodes.
 func (c *caller) longLimit(deadline time.Time) time.Duration {
 	return clamp(time.Until(deadline)/time.Duration(len(c.nodes.all)), shortestTimeout, longestTimeout)
 }
@@ -128,14 +129,14 @@ func (c *caller) writeUntil(ctx context.Context, deadline time.Time, r *request)
 	return text, err
 }
 
-// delete returns whether the thing existed.
+// delete sends a DELETE request, and returns whether its target existed.
 func (c *caller) delete(ctx context.Context, path string, names ...string) (bool, *Error) {
 	var answer struct{ Existed bool }
 	err := c.write(ctx, newRequest("DELETE", path, names...), &answer)
 	return answer.Existed, err
 }
 
-// askNow asks for the current state, at most once for each node.
+// askNow sends a GET request without waiting for a retry. If a node fails, it tries the next, each at most once.
 func (c *caller) askNow(ctx context.Context, path string, limit time.Duration, answer any) *Error {
 	r := &request{method: "GET", path: path, hasNoTimeout: true, isUrgent: true}
 	for tried := 1; ; tried++ {
@@ -149,7 +150,7 @@ func (c *caller) askNow(ctx context.Context, path string, limit time.Duration, a
 	}
 }
 
-// attempt asks the sidecar to answer within the limit.
+// attempt sends the request once, with `limit` as the sidecar's timeout, and returns the body of the answer.
 func (c *caller) attempt(ctx context.Context, r *request, limit time.Duration) ([]byte, *Error) {
 	query, patience := "timeout="+durationText(limit), limit+answerGrace
 	if r.hasNoTimeout {

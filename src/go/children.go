@@ -14,10 +14,12 @@ import (
 const (
 	maxChildren      = 100_000
 	childrenPageSize = 1000
-	// About as many children as one entry of the log takes.
+	// partsAtOnce is how many transactions that add children are sent in parallel. Together they fill about one log
+	// entry.
 	partsAtOnce = 7
 	listTag     = "go2:"
-	// Up to release 0.8, the order of keys counted. Those releases take the newer tag for another language.
+	// unsortedListTag marks a hash of children from release 0.8 or earlier, which depends on the order of JSON keys.
+	// Those releases take listTag for the tag of another language.
 	unsortedListTag = "go:"
 )
 
@@ -39,7 +41,7 @@ type ChildrenError struct {
 	Step   string
 	Failed []ChildInfo
 	Count  int // of all children
-	// ownStep is empty in an error that the application has made.
+	// ownStep is the step whose children failed. It is empty if the application has built this error itself.
 	ownStep string
 }
 
@@ -88,7 +90,8 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 	return results, nil
 }
 
-// completeChildren adds those that are missing. It returns all if they have ended, and otherwise the error of a wait.
+// completeChildren adds the children that do not exist yet. It returns all children if they have ended, and otherwise
+// the error that suspends the job.
 func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []AddJob) ([]ChildInfo, error) {
 	a, what := c.attempt, fmt.Sprintf("the children %q", step)
 	list, problem := childListOf(jobs)
@@ -109,7 +112,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	case !isSameList(earlier.List, list.List, jobs):
 		difference = "another list, or another order"
 	}
-	// A raised version ends the hold for another list: an older job keeps the children that it has.
+	// A changed list is an error, unless the worker's version was raised. Then an older job keeps the children that it
+	// has.
 	if difference != "" && a.version >= a.worker.version {
 		return nil, otherList(difference)
 	}
@@ -128,7 +132,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		return nil, err
 	}
 	if difference != "" {
-		// Another list does not say which children are missing.
+		// The list has changed, so the missing children of the earlier list cannot be added from it.
 		if len(found) < count {
 			advice = "Some children are missing, so keep the old list for the job's version"
 			return nil, otherList(difference)
@@ -171,7 +175,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	return nil, c.addWait(waiting)
 }
 
-// childListOf returns what a later run compares its list with.
+// childListOf validates the children, and returns a record with their count and hash. Later runs compare their list
+// with it.
 func childListOf(jobs []AddJob) (*record, *Error) {
 	if len(jobs) > maxChildren {
 		return nil, invalid("they are %d, so divide them into steps of at most %d", len(jobs), maxChildren)
@@ -185,7 +190,8 @@ func childListOf(jobs []AddJob) (*record, *Error) {
 	return &record{Ms: []int64{time.Now().UnixMilli()}, Count: len(jobs), List: listTag + hash}, err
 }
 
-// isSameList cannot compare the hash of another language, because each writes JSON in its own way.
+// isSameList says whether the saved hash of the children matches this run's list. A hash from another language always
+// matches, because each language writes JSON differently.
 func isSameList(saved, own string, jobs []AddJob) bool {
 	if strings.HasPrefix(saved, unsortedListTag) {
 		hash, _ := hashOf(jobs, encode)
@@ -206,7 +212,7 @@ func hashOf(jobs []AddJob, textOf func(any) ([]byte, *Error)) (string, *Error) {
 	return fmt.Sprintf("%.16x", hash.Sum(nil)), nil
 }
 
-// withSortedKeys keeps the order of the fields of a struct or of raw JSON from counting.
+// withSortedKeys encodes data as JSON with sorted keys, so that the order of fields does not change a hash.
 func withSortedKeys(data any) ([]byte, *Error) {
 	text, problem := encode(data)
 	if problem != nil {
@@ -224,7 +230,7 @@ func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, 
 	var positions []int
 	atOnce := partsAtOnce
 	for position, job := range jobs {
-		// Parts that travel together may overtake each other, but the children of a group must keep their order.
+		// Parallel transactions may overtake each other, but the children of a group must keep their order.
 		if job.Options.Group != "" {
 			atOnce = 1
 		}

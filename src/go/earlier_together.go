@@ -45,7 +45,8 @@ func (a *attempt) hasFailedUnsaved(step string) bool {
 	return false
 }
 
-// hasPassed says whether an earlier release has continued after the failure of this branch. It needs the mutex.
+// hasPassed says whether a worker of release 0.8 or earlier has already continued the job after this branch's failure.
+// The caller holds the steps' mutex.
 func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
 	ahead := a.entriesAhead()
 	if len(ahead) == 0 {
@@ -76,7 +77,8 @@ type entryAhead struct {
 	isWait bool
 }
 
-// entriesAhead returns the records and open waits without a mark whose calls this run has not made.
+// entriesAhead returns the saved records and open waits whose calls this run has not made yet. It leaves out records
+// marked Sure, Forked or Joins.
 func (a *attempt) entriesAhead() (ahead []entryAhead) {
 	isAhead := func(name string) bool {
 		name = strings.TrimSuffix(strings.TrimSuffix(name, "~step"), "~sleep")

@@ -92,7 +92,7 @@ type Error struct {
 func (e *Error) Error() string { return e.Message }
 func (e *Error) Unwrap() error { return e.cause }
 
-// Is matches the code.
+// Is lets errors.Is match the error's Code, and context.DeadlineExceeded if the call ran out of time.
 func (e *Error) Is(target error) bool {
 	return target == error(e.Code) || e.isTimeUp && target == context.DeadlineExceeded
 }
@@ -132,7 +132,7 @@ func (e *Error) after(prefix string) *Error {
 	return e.with(func(e *Error) { e.Message = prefix + e.Message })
 }
 
-// orNil keeps a nil *Error from becoming an error that is not nil.
+// orNil converts e to the type error. A nil *Error becomes a true nil, not a non-nil interface.
 func (e *Error) orNil() error {
 	if e == nil {
 		return nil
@@ -149,7 +149,7 @@ func (e *Error) has(codes ...Code) bool {
 	return false
 }
 
-// A proxy answers like this while the sidecar restarts, or when it limits requests.
+// isFromProxy says whether the answer looks like that of a proxy whose sidecar restarts, or that limits requests.
 func (e *Error) isFromProxy() bool {
 	return e.Code == ErrMalformedAnswer && (e.Status >= 500 || e.Status == 408 || e.Status == 429)
 }
@@ -158,7 +158,7 @@ func (e *Error) isAway() bool { return e.Code == ErrUnreachable || e.isFromProxy
 
 func (e *Error) isInvalid() bool { return e.has("invalid-command", "invalid-parameter") }
 
-// isOfNode says whether another node may do better.
+// isOfNode says whether the error is specific to one node, so that the request may succeed on another node.
 func (e *Error) isOfNode() bool {
 	return e.isAway() || e.has(ErrNoAnswer, ErrNoLeader, ErrSetAside, "shutting-down", "commit-timeout", "read-timeout")
 }
@@ -171,7 +171,8 @@ func (e *Error) isTransient() bool {
 		(e.Status == 429 || e.Status == 503) && e.hasRetryAfter
 }
 
-// afterEarlier combines the errors of two attempts. A refusal says nothing about what the earlier attempt did.
+// afterEarlier combines the errors of two attempts of a write. An earlier Unknown or Committed outcome stays, because a
+// later refusal does not disprove it.
 func afterEarlier(earlier, later *Error) *Error {
 	isAboutCommand := later.Outcome == Committed || later.has(ErrCommandSkipped, ErrConditionFailed)
 	if isAboutCommand || earlier == nil || earlier.Outcome != Unknown && earlier.Outcome != Committed {
@@ -180,7 +181,8 @@ func afterEarlier(earlier, later *Error) *Error {
 	return later.with(func(e *Error) { e.Outcome, e.Index, e.Term = earlier.Outcome, earlier.Index, earlier.Term })
 }
 
-// problemIn returns nil for anything but a problem document. The error page of a proxy may be JSON, too.
+// problemIn parses the sidecar's JSON error document. It returns nil for any other text, such as a proxy's JSON error
+// page.
 func problemIn(text []byte) *Error {
 	var problem Error
 	if json.Unmarshal(text, &problem) != nil || problem.Code == "" || problem.Message == "" {
@@ -200,7 +202,7 @@ func problemOf(status int, retryAfter string, text []byte, proposes bool) *Error
 		// The proxy may have passed the request on before it failed.
 		problem.Outcome = outcomeIf(proposes, Unknown)
 	}
-	// The client asks only for routes of its own release, and the node's words do not name that cause.
+	// An unknown route most likely means that the node is older than this client. The node's message does not say so.
 	if problem.has("method-not-allowed") || problem.Reason == "unknown-path" {
 		problem.Message += " If the node runs an earlier release than this client, upgrade it."
 	}

@@ -37,7 +37,8 @@ func (a *attempt) forNewerWorker() *outcome {
 	return Hold{Reason: reason, ForNewerWorker: true}.suspension()
 }
 
-// hold refuses further calls. It needs the mutex, and releases it meanwhile.
+// hold pauses the job for holdTime, reports why, and makes further steps and waits fail. The caller holds the steps'
+// mutex, which is released meanwhile.
 func (a *attempt) hold(hold Hold, advice string) {
 	steps := &a.steps
 	if a.endError() != nil {
@@ -52,14 +53,16 @@ func (a *attempt) hold(hold Hold, advice string) {
 	a.report(newError(ErrJobHeld, "The job is held, because %s. %s", hold.Reason, advice))
 }
 
-// abortIfHeld first lets the running steps be saved. Otherwise each hold would repeat their work. It needs the mutex.
+// abortIfHeld ends the attempt of a held job once no step is running. Aborting earlier would repeat those steps after
+// each hold. The caller holds the steps' mutex.
 func (a *attempt) abortIfHeld() {
 	if a.steps.holdError != nil && a.steps.working == 0 {
 		a.suspend(a.steps.suspension)
 	}
 }
 
-// endError is nil while the run may continue. It needs the mutex.
+// endError returns why the run must stop: its context has ended, or the job is held. Otherwise it returns nil. The
+// caller holds the steps' mutex.
 func (a *attempt) endError() error {
 	if err := Reason(a.ctx); err != nil {
 		return err
@@ -67,7 +70,8 @@ func (a *attempt) endError() error {
 	return a.steps.holdError.orNil()
 }
 
-// mistaken returns the error of a wrong call. The handler could take it for a failed step, and undo other steps.
+// mistaken handles a misuse of a step or wait, and returns the error for the handler. A worker with a Version holds the
+// job. Otherwise the handler could take the error for a failed step, and undo other steps.
 func (c *stepCall) mistaken(err error) error {
 	a := c.attempt
 	if a.worker.version == 0 {
@@ -90,14 +94,16 @@ func (c *stepCall) mistaken(err error) error {
 	return a.endError()
 }
 
-// spoilWork keeps the work that makes this call from being saved, even if it ignores the error. It needs the mutex.
+// spoilWork marks the step that encloses this call, so that its result is not saved even if it ignores the error. The
+// caller holds the steps' mutex.
 func (c *stepCall) spoilWork() {
 	if c.work != nil {
 		c.work.isSpoiled = true
 	}
 }
 
-// errorIfSpoiled is for when the work of this step has returned.
+// errorIfSpoiled returns the error that ends the run if the step's function has made an invalid call. Otherwise it
+// returns nil.
 func (c *stepCall) errorIfSpoiled(work *scope) error {
 	c.attempt.steps.mutex.Lock()
 	defer c.attempt.steps.mutex.Unlock()

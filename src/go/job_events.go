@@ -38,7 +38,7 @@ func (q Queue[Data, Result]) Events(ctx context.Context, take func(JobEvent[Resu
 
 // EventsOf is like Events, for one job.
 func (q Queue[Data, Result]) EventsOf(ctx context.Context, id string, take func(JobEvent[Result]) error) error {
-	// A page that shows one job must not get those of other users because its id is missing.
+	// An empty id would follow all jobs, so a page for one job could show the events of other users.
 	if id == "" {
 		return invalid("Cannot follow a job with an empty id: give one, or call Events")
 	}
@@ -54,7 +54,7 @@ func (q Queue[Data, Result]) follow(ctx context.Context, r *request, take func(J
 		if err := decode("an event of a job", data, &event); err != nil {
 			return err
 		}
-		// One job of another producer must not end the events of all.
+		// A result of the wrong type only sets WrongType, so that one job cannot end the event stream.
 		var result Result
 		event.Type, event.WrongType = name, decode("the result", event.Result, &result) != nil
 		if !event.WrongType {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// JobFilter matches the jobs that have all that is given.
+// JobFilter selects the jobs that match every field that is set.
 //
 // Name, Group, Unique and Search are pointers, so that a value that is empty by mistake is refused. Otherwise a missing
 // tenant would reach the jobs of all tenants. Write Group: Ptr(tenant).
@@ -21,9 +21,10 @@ type JobFilter struct {
 	From, To time.Time
 	// WaitsForMessage chooses the jobs with or without an open wait for a message.
 	WaitsForMessage *bool
-	// HasFailureJob chooses the failed jobs for which OnFailure has added a job, or all others.
+	// HasFailureJob, if true, selects the failed jobs for which OnFailure has added a job. False selects all other
+	// jobs.
 	HasFailureJob *bool
-	// Held chooses the held jobs, also while they try again, or all others.
+	// Held, if true, selects the held jobs, even while they try again. False selects all other jobs.
 	Held *bool
 }
 

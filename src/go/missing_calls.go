@@ -16,33 +16,36 @@ import (
 	"time"
 )
 
-// callKey has a kind, because a step that takes the name of a wait is another call.
+// callKey identifies a step or a wait. It includes the kind, because a step and a wait with the same name are different
+// calls.
 type callKey struct{ kind, name string }
 
 var kindsOfRecords = map[string]string{successPrefix: "step", failurePrefix: "step", triesPrefix: "step", childListPrefix: "children"}
 
-// missingCalls is guarded by the mutex of the steps.
+// missingCalls tracks the calls of earlier runs that this run has not repeated yet. The steps' mutex guards it.
 type missingCalls struct {
-	// sure has the id of the branch that has made each call.
+	// sure maps each call that this run must still repeat to the id of the branch that made it.
 	sure map[callKey]string
-	// No single forked call must be repeated, but a run must reach its goroutines again. So any such call stands for all.
+	// forked has the calls that earlier runs made in the application's own goroutines. Repeating any one of them
+	// satisfies all.
 	forked map[callKey]string
-	// isDoubtful is explained at doubtMarks.
+	// isDoubtful says that the saved Sure marks may be wrong, because the job has no pin or its goroutines have raced.
 	isDoubtful bool
 	// over is closed and becomes nil when no call is missing any more.
 	over chan struct{}
-	// watcher has room for the one blocked call that measures the time.
+	// watcher is a semaphore of size one. The blocked call that holds it times how long the run has stalled.
 	watcher chan struct{}
 	// moves counts the starts and ends of calls.
 	moves int
-	// blocked has the names of the calls that wait here, other than Together.
+	// blocked has the names of the steps and waits that are blocked until the missing calls are made.
 	blocked map[string]bool
-	// active has the branch ids of the direct goroutines that neither wait here nor for their branches.
+	// active has the ids of the branches that still run: they wait neither for missing calls nor for their own
+	// branches.
 	active       map[string]bool
 	hasOvertaken bool
 }
 
-// findMissingCalls runs before the handler.
+// findMissingCalls collects, before the handler starts, the saved calls that this run must repeat.
 func (a *attempt) findMissingCalls() {
 	a.steps.savedPin = a.pin
 	if a.worker.version == 0 || !a.hasSavedAny() {
@@ -93,7 +96,8 @@ func (m *missingCalls) clear() {
 	m.dropForked()
 }
 
-// setActive needs the mutex.
+// setActive records whether a branch is running, and so could still make a missing call. The caller holds the steps'
+// mutex.
 func (c *stepCall) setActive(branchID string, isActive bool) {
 	switch m := &c.attempt.steps.missing; {
 	case c.origin != originDirect || !m.exist():
@@ -120,7 +124,7 @@ func (m *missingCalls) belongToActiveBranches() bool {
 	return true
 }
 
-// first is the same in each run, and prefers a step to a wait.
+// first returns the missing call to name in a hold. The choice is the same in each run, and prefers a step to a wait.
 func (m *missingCalls) first() (first callKey) {
 	calls := m.sure
 	if len(calls) == 0 {
@@ -134,7 +138,7 @@ func (m *missingCalls) first() (first callKey) {
 	return first
 }
 
-// made is for a call whose arguments are right.
+// made records that this run has made a valid call, which is then no longer missing.
 func (c *stepCall) made(kind, name string) {
 	steps, key := &c.attempt.steps, callKey{kind, name}
 	steps.mutex.Lock()
@@ -154,7 +158,7 @@ func (c *stepCall) made(kind, name string) {
 	steps.missing.releaseIfNone()
 }
 
-// admit returns nil when new work may begin.
+// admit blocks a new step until the run has repeated the calls of earlier runs. It returns nil if the step may begin.
 func (c *stepCall) admit(name string) error {
 	a := c.attempt
 	if a.worker.version == 0 || c.origin == originNested {
@@ -174,7 +178,7 @@ func (c *stepCall) admit(name string) error {
 	return a.steps.interruption
 }
 
-// awaitMissing returns nil when the call may continue.
+// awaitMissing blocks while calls of earlier runs are missing. It returns nil if this call may continue.
 func (c *stepCall) awaitMissing(name string) error {
 	a, m := c.attempt, &c.attempt.steps.missing
 	a.steps.mutex.Lock()
@@ -203,8 +207,8 @@ func (c *stepCall) awaitMissing(name string) error {
 	return Reason(c.ctx)
 }
 
-// awaitMissingAtEnd is for a handler that has returned. A failure that leaves attempts is an ordinary one.
-// It needs the mutex, and releases it meanwhile.
+// awaitMissingAtEnd holds the job if its handler has returned without repeating the calls of earlier runs. A failure
+// that will be retried causes no hold. The caller holds the steps' mutex, which is released meanwhile.
 func (a *attempt) awaitMissingAtEnd(err error) {
 	m := &a.steps.missing
 	if m.dropForked(); !m.exist() {
@@ -228,7 +232,8 @@ func (a *attempt) isSequential() bool {
 // stop says where a run has stopped: what the handler has done, the call that it has reached, and more words for the hold.
 type stop struct{ action, call, detail string }
 
-// newCallBeside prefers a stopped call that no earlier run has made to the given one. It needs the mutex.
+// newCallBeside returns the name of a blocked call or wait that no earlier run has saved, or `call` if there is none.
+// The caller holds the steps' mutex.
 func (a *attempt) newCallBeside(call string) string {
 	stopped := []string{call}
 	for name := range a.steps.missing.blocked {
@@ -245,8 +250,8 @@ func (a *attempt) newCallBeside(call string) string {
 	return call
 }
 
-// holdIfStalled returns when the caller may continue, the job is held, or a context has ended.
-// It needs the mutex, and releases it meanwhile.
+// holdIfStalled waits for the missing calls, and holds the job if they do not come. It also returns when a context
+// ends. The caller holds the steps' mutex, which is released meanwhile.
 func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 	m, patience := &a.steps.missing, &a.worker.patience
 	await := func(turn chan<- struct{}, tick <-chan time.Time) bool {

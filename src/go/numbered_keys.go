@@ -10,7 +10,8 @@ import (
 	"sync"
 )
 
-// One request that hangs holds the floor down. After this many later requests or commands, a new series begins.
+// A request that hangs keeps the cluster from forgetting later keys. After this many later requests or commands, the
+// client starts a new series of keys.
 const (
 	maxRequestsAboveFloor = 1000
 	maxCommandsAboveFloor = 20_000
@@ -30,7 +31,8 @@ type keySeries struct {
 
 func randomName() string { return base64.RawURLEncoding.EncodeToString(randomBytes(12)) }
 
-// Two processes that were resumed from one memory image share a name. The one that is refused takes a new name.
+// noteError starts a new series of keys if the sidecar says that a key was reused. That happens when two processes are
+// resumed from one memory image.
 func (k *numberedKeys) noteError(key string, err *Error) {
 	if !err.has("idempotency-key-reused") {
 		return

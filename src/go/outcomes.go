@@ -11,12 +11,13 @@ import (
 
 const (
 	firstPause = 250 * time.Millisecond
-	// A refusal by the store is an entry in the log, so repeats slow down.
+	// longestPause caps the growing pause between repeats of a write. Repeats slow down, because each refusal adds a
+	// log entry.
 	longestPause = 2 * time.Second
-	// The sidecar keeps no more.
+	// maxErrorBytes is the longest error text that the sidecar keeps.
 	maxErrorBytes = 2000
 	maxStackBytes = 8000
-	// For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error.
+	// shortErrorBytes is the size to which an error is cut if the whole text exceeds the sidecar's MAX_COMMAND_BYTES.
 	shortErrorBytes = 100
 )
 
@@ -25,7 +26,7 @@ type outcomeKind int
 const (
 	outcomeDone outcomeKind = iota
 	outcomeFailed
-	// The attempt ends without being spent.
+	// outcomeSuspended ends the attempt for a wait, a snooze or a hold. It does not count against the job's attempts.
 	outcomeSuspended
 	outcomeReleased
 )
@@ -33,34 +34,36 @@ const (
 type outcome struct {
 	kind outcomeKind
 
-	// When it is done:
+	// Fields for outcomeDone:
 	result  []byte
 	changes *finishChanges
 
-	// When it has failed:
+	// Fields for outcomeFailed:
 	error, stack, retryIn string
-	// step is the cause. With failedStep, no attempt follows, and a retry runs that step or its children again.
+	// step names the step that caused the failure. If failedStep is set, the job fails for good, and a retry runs that
+	// step or its children again.
 	step, failedStep string
 	deleteMeta       []string
 
-	// When it is suspended. `what` names the call in messages.
+	// Fields for outcomeSuspended. `what` names the wait, snooze or hold in messages.
 	what  string
 	write func(*object)
 
 	// forOlderCluster is what to send instead to a cluster that does not know the fields of this outcome.
 	forOlderCluster *outcome
-	// plain replaces a suspension that is refused for another reason. Without it, the job fails.
+	// plain is a simpler suspension to send if the sidecar refuses this one. If plain is nil, a refusal fails the job.
 	plain *outcome
 }
 
-// finishChanges are those that OnFinish has collected for a job or a step.
+// finishChanges are the changes that OnFinish has collected for a job or a step.
 type finishChanges struct {
 	list                        changeList
 	addsOwnID, finishesOtherJob bool
 	isClosed                    bool
 }
 
-// transactionOf puts the finish first, so that a repeat is refused with `job-finished`, whatever else has changed.
+// transactionOf builds the transaction that ends the attempt. The finish comes first, so that a repeat is always
+// refused with `job-finished`.
 func (o *outcome) transactionOf(key attemptKey) *object {
 	var finish object
 	var changes changeList
@@ -121,7 +124,7 @@ func cut(text string, size int) string {
 func isFinal(err *Error) bool {
 	return err != nil && (err.isInvalid() || err.Status == 413 ||
 		err.has(ErrKeyNotFound, ErrSessionEnded, "meta-too-large", ErrInvalidArgument) ||
-		// These may pass, but maxRun would run the job again meanwhile.
+		// These errors may go away, but the job would exceed maxRun and run again while the worker waits.
 		err.has("too-many-queues", "job-ambiguous", ErrJobNotFound, "job-not-failed", "job-not-waiting") ||
 		err.has("job-running", "job-ended", "unique-in-use"))
 }
@@ -160,7 +163,8 @@ func (o *outcome) replacement(refusal *Error) *outcome {
 	return &simpler
 }
 
-// unstorable fails the job, because another attempt would repeat work that has succeeded, and end the same way.
+// unstorable returns a permanent failure for a successful handler whose result cannot be stored. Another attempt would
+// repeat the work, and end the same way.
 func unstorable(reason string) *outcome {
 	return failureOf(Permanent(errors.New("The handler has succeeded, but " + reason)))
 }

@@ -7,9 +7,10 @@ import "sync"
 // overlappedQueues has the names of the queues that this process has warned of.
 var overlappedQueues sync.Map
 
-// overlaps needs the mutex. A wait returns immediately, but stays open.
+// overlaps says whether this call runs in parallel with another call outside Together. An open wait counts, although
+// its call has returned. The caller holds the steps' mutex.
 func (c *stepCall) overlaps() bool {
-	// A work or a branch may have passed an outer context.
+	// A step's function or a branch may have passed an outer context, whose open calls are no real overlap.
 	if c.work != c.enclosingWork || c.branch == nil && c.branchID() != "" {
 		return false
 	}

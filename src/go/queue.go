@@ -17,7 +17,7 @@ type Queue[Data, Result any] struct {
 	name   string
 }
 
-// NewQueue sends nothing, because a queue needs no declaration.
+// NewQueue returns a handle for the named queue. It sends no request, because a queue needs no declaration.
 func NewQueue[Data, Result any](client *Client, name string) Queue[Data, Result] {
 	return Queue[Data, Result]{client, name}
 }
@@ -42,7 +42,7 @@ const (
 // HasEnded says whether the job is done, failed or cancelled.
 func (s JobState) HasEnded() bool { return s == Done || s == Failed || s == Cancelled }
 
-// Added is the answer to an add.
+// Added is the result of adding a job.
 type Added struct {
 	ID string `json:"id"`
 	// Existed says that the id or the unique key had a job, so nothing was added. ID is that job.
@@ -55,7 +55,7 @@ type JobInfo[Data, Result any] struct {
 	ID    string   `json:"id"`
 	Name  string   `json:"name"`
 	State JobState `json:"state"`
-	// At is when it got its state. While it is delayed, it is when it is due.
+	// At is when the job entered its state. For a delayed job, it is when the job is due.
 	At      time.Time  `json:"at"`
 	AddedAt *time.Time `json:"addedAt"`
 	// Version changes with the job. JobIs can test it.
@@ -63,7 +63,7 @@ type JobInfo[Data, Result any] struct {
 	Group    string `json:"group"`
 	Priority int    `json:"priority"`
 	Unique   string `json:"unique"`
-	// Settings has those that replace the settings of its queue.
+	// Settings has the job's own settings, which override those of its queue.
 	Settings     map[string]any `json:"settings,omitempty"`
 	Parent       *Parent        `json:"parent,omitempty"`
 	OpenChildren int            `json:"openChildren,omitempty"`
@@ -79,21 +79,21 @@ type JobInfo[Data, Result any] struct {
 	IsFailureUsed bool `json:"isFailureUsed,omitempty"`
 	// Error says why the last failed attempt has failed.
 	Error string `json:"error"`
-	// FailedStep is the step of that error.
+	// FailedStep names the step that caused Error.
 	FailedStep string `json:"failedStep,omitempty"`
 	// WorkflowVersion is the version that a workflow keeps once it has begun.
 	WorkflowVersion int `json:"workflowVersion,omitempty"`
-	// Held is set while its last attempt has ended with a hold.
+	// Held says why the job is held. It is nil unless the job's last attempt ended with a hold.
 	Held *Hold `json:"held,omitempty"`
-	// Waits has what it waits for now, the earliest first.
+	// Waits has the job's open waits, the earliest first.
 	Waits    []WaitInfo    `json:"waits,omitempty"`
 	Messages []MessageInfo `json:"messages,omitempty"`
-	// Timeline has its steps and waits in the order of their starts. Only Get gives it.
+	// Timeline has the job's steps and waits in the order of their starts. Only Get fills it.
 	Timeline []TimelineEntry            `json:"timeline,omitempty"`
 	History  []AttemptInfo              `json:"history"`
 	Progress json.RawMessage            `json:"progress,omitempty"`
 	Meta     map[string]json.RawMessage `json:"meta,omitempty"`
-	// Data is zero when the job is cancelled, or done and beyond KeepData.
+	// Data is the job's input. It is zero if the job is cancelled, or is done and too old for KeepData.
 	Data   Data   `json:"data"`
 	Result Result `json:"result"`
 }
@@ -205,7 +205,7 @@ func (q Queue[Data, Result]) AddEach(ctx context.Context, list []Data, optionsOf
 	return added, nil
 }
 
-// Get returns ErrJobNotFound if the queue has no such job.
+// Get returns the record of a job, or ErrJobNotFound if the queue has no such job.
 func (q Queue[Data, Result]) Get(ctx context.Context, id string) (job JobInfo[Data, Result], _ error) {
 	var text json.RawMessage
 	err := q.client.caller.call(ctx, newRequest("GET", "/v1/jobs/*/*", q.name, id), &text)
@@ -233,7 +233,7 @@ func (q Queue[Data, Result]) Result(ctx context.Context, id string) (result Resu
 	return result, err.orNil()
 }
 
-// Update returns ErrJobNotFound, or a code that names the state that forbids the change.
+// Update changes a job. It fails with ErrJobNotFound, or with a code that names the state that forbids the change.
 func (q Queue[Data, Result]) Update(ctx context.Context, id string, update JobUpdate) error {
 	_, err := q.client.Transact(ctx, Transaction{Then: []Change{UpdateJob{q.name, id, update}}})
 	return err

@@ -46,7 +46,7 @@ type record struct {
 type errorRecord struct {
 	Name    string `json:"name"`
 	Message string `json:"message"`
-	// Other languages also write numbers.
+	// Code is raw JSON, because clients in other languages may write a number instead of a string.
 	Code  json.RawMessage `json:"code,omitempty"`
 	Stack string          `json:"stack,omitempty"`
 }
@@ -63,7 +63,8 @@ func (a *attempt) recordOf(prefix, name string) *record {
 	return &saved
 }
 
-// nameFor keeps a step from taking the record of a sleep after a deployment, and a sleep from taking that of a step.
+// nameFor returns the name under which a step or sleep is saved. It adds a suffix if the other kind already has a
+// record with that name, as after a deployment.
 func (a *attempt) nameFor(kind, name string) string {
 	if saved := a.recordOf(successPrefix, name); saved == nil || (saved.Until != "") == (kind == "sleep") {
 		return name
@@ -93,7 +94,7 @@ func (a *attempt) takeNumber() int64 {
 	return a.steps.lastNumber
 }
 
-// historyOf has the times and the tries of a step whose work has just returned. `earlier` may be nil.
+// historyOf returns a record with the times and the number of tries of a step that has just run. `earlier` may be nil.
 func historyOf(earlier *record, start time.Time) record {
 	own := record{Ms: []int64{start.UnixMilli(), time.Now().UnixMilli()}, Attempts: 1}
 	if earlier != nil {

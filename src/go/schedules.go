@@ -47,7 +47,8 @@ type ScheduleInfo struct {
 	IsPausedByRestore bool            `json:"isPausedByRestore,omitempty"`
 }
 
-// Schedule keeps the due times if the timing is the same as before. So every instance can call it at each start.
+// Schedule creates or replaces a schedule. An unchanged timing keeps its due times, so every instance can call it at
+// each start.
 func (c *Client) Schedule(ctx context.Context, name string, schedule Schedule) (Scheduled, error) {
 	answer, err := c.schedule(ctx, name, schedule)
 	return answer, err.orNil()
@@ -117,7 +118,8 @@ func (c *Client) PauseSchedule(ctx context.Context, name string) (bool, error) {
 	return c.changePause(ctx, "/v1/schedules/*/pause", name)
 }
 
-// ResumeSchedule returns whether such a schedule was paused. The schedule then follows its rule for missed runs.
+// ResumeSchedule resumes a schedule, and returns whether it was paused. The schedule then follows its rule for missed
+// runs.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (bool, error) {
 	return c.changePause(ctx, "/v1/schedules/*/resume", name)
 }

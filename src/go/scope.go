@@ -19,32 +19,37 @@ type scopeKey struct{}
 // scope is a handler, the work of a step, or a branch of Together.
 type scope struct {
 	attempt *attempt
-	// step is the name of the step within whose work this is.
+	// step names the step whose function this scope runs in. It is empty outside a step.
 	step string
-	// branch ends when this branch of Together begins to wait. `outer` is the scope that has called Together.
+	// branch is the context of a branch of Together, and ends when the branch begins to wait. `outer` is the scope that
+	// called Together.
 	branch *abortable
 	outer  *scope
-	// enclosingWork is the work of a step that this scope is or belongs to, also if Together got an outer context.
+	// enclosingWork is the scope of the step's function that contains this scope, even if Together got an outer
+	// context.
 	enclosingWork *scope
 
 	// The mutex of the steps guards these:
 	changes *finishChanges
-	// waiting is the error of a wait in this scope or its branches. It refuses later calls, which would take it for a
-	// failure, also while other steps keep the attempt from ending.
+	// waiting is the error of a wait that has begun in this scope or its branches. Later calls get it too, so that code
+	// that mistakes the wait for a failure starts no step.
 	waiting *Error
 	// unsavedStep is the last step whose error was not saved.
 	unsavedStep string
-	// undoable has the entries of the saved failures that this branch has got since its last call.
+	// undoable has the meta entries of the step failures that this branch has seen since its last call. A retry may
+	// delete them.
 	undoable []string
 	// claims counts the steps and waits that have got the context of this scope, and openCalls the calls in progress.
 	claims, openCalls int
-	// calls has its steps and waits, and those of its branches that have ended.
+	// calls has the steps and waits that this scope has made, and those of its finished branches.
 	calls []callKey
-	// workInterruption is for a work what `interruption` is for the handler.
+	// workInterruption is an unsaved error that has ended a branch of Together within this step's function. It fails
+	// the step.
 	workInterruption error
-	// isSpoiled is for a work that has made a wrong call.
+	// isSpoiled says that this step's function has made an invalid call, so its result must not be saved.
 	isSpoiled bool
-	// These show a race, which sure_calls.go explains. The numbers count calls in progress.
+	// These fields detect a race between the handler and its own goroutines: see sure_calls.go. The numbers count calls
+	// in progress.
 	hasForked                   bool
 	forkedCalls, callsAfterFork int
 }
@@ -53,10 +58,10 @@ type scope struct {
 type stepCall struct {
 	*scope
 	ctx context.Context
-	// name is empty unless it is valid.
+	// name is the name of the step or wait. It stays empty until the name has passed validation.
 	name   string
 	origin origin
-	// direct is set for a direct call, and work for a nested one.
+	// direct is set if the handler's goroutine or a branch makes the call. `work` is set if a step's function makes it.
 	direct *directGoroutine
 	work   *scope
 	// isRepeated says that later runs get as far as this call.
@@ -81,18 +86,20 @@ type steps struct {
 	// lastNumber is 0 until the first outcome needs a number.
 	lastNumber int64
 	unsaved    []unsavedError
-	// undoable has the entries of the saved failures that no later call relies on. Its key is the step whose work got
-	// them, or empty for the handler.
+	// undoable has the meta entries of the step failures that a retry may delete, because no later call relies on them.
+	// Its key is the enclosing step, or empty for the handler.
 	undoable map[string][]string
 	// futile has the failed steps that a retry must not run again, because another branch would fail nonetheless.
 	futile []string
-	// unsavable refuses later calls. The work of a step has happened, and they must not undo it as if it had failed.
+	// unsavable is the error of a step that ran, but could not be saved. Later calls get it too, so that they do not
+	// compensate that step as if it had failed.
 	unsavable error
 	// interruption is an error that is not saved, and has ended a branch of Together. It fails the attempt.
 	interruption error
-	// inProgress counts the calls that work or write. `working` leaves out those of Together.
+	// inProgress counts the steps, waits and Together calls that have not returned. `working` leaves out the Together
+	// calls.
 	inProgress, working int
-	// idle is set when the handler has returned before them.
+	// idle is closed when the last call in progress ends. It is set only if the handler has returned before its calls.
 	idle              chan struct{}
 	suspension        *outcome
 	warning           *time.Timer
@@ -105,7 +112,8 @@ func scopeOf(ctx context.Context) *scope {
 	return own
 }
 
-// enterScope counts the call as in progress, until `leave`.
+// enterScope begins a step, a wait or Together, unless the run may not continue. The call counts as in progress until
+// `leave`.
 func enterScope(ctx context.Context, call string) (*stepCall, error) {
 	own := scopeOf(ctx)
 	if own == nil {
@@ -153,8 +161,8 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 	return c, nil
 }
 
-// leave begins no wait after a failure, because the handler may want to fail the attempt with it.
-// It returns the error for the caller.
+// leave ends the call, and returns the error for the caller. The last call in progress suspends the job for its open
+// waits, unless that call failed.
 func (c *stepCall) leave(err error) error {
 	// A refused save is wrapped, and is not a wrong call.
 	if own, _ := err.(*Error); own != nil && own.isMistake {
@@ -187,9 +195,10 @@ func (c *stepCall) leave(err error) error {
 
 func allowsWait(err error) bool { return err == nil || is(err, ErrJobSuspended) }
 
-// addWait returns the error that the handler must pass on.
+// addWait registers a wait for the job, and returns the error that the handler must pass on.
 func (c *stepCall) addWait(one wait) error {
-	// Together does this for its branches, because one may wait for the end of another.
+	// Branches do not wait for missing calls here, because one may depend on the end of another. Together waits for
+	// them.
 	if c.branch == nil || c.origin == originForked {
 		if err := c.awaitMissing(one.Name); err != nil {
 			return err
@@ -220,14 +229,16 @@ func suspendedError(what string) *Error {
 	return newError(ErrJobSuspended, "The attempt has ended for %s: return this error", what)
 }
 
-// beginWaits needs the mutex.
+// beginWaits suspends the job if it has registered waits, and the run is not held, interrupted or missing calls. The
+// caller holds the steps' mutex.
 func (s *scope) beginWaits() {
 	if a := s.attempt; len(a.steps.waits) > 0 && a.endError() == nil && !a.steps.missing.exist() && a.steps.interruption == nil {
 		a.suspend(suspensionFor(a.steps.waits, a.takeNumber(), a.metaOfSuspension()))
 	}
 }
 
-// suspend needs the mutex.
+// suspend ends the attempt for a wait, a snooze or a hold, by aborting the handler's context. The caller holds the
+// steps' mutex.
 func (a *attempt) suspend(suspension *outcome) {
 	what := suspension.what
 	if a.ctx.Err() != nil {
@@ -243,8 +254,8 @@ func (a *attempt) suspend(suspension *outcome) {
 	a.ctx.abort(suspendedError(what))
 }
 
-// closeAttempt is for when the handler has returned. It waits for the steps that still run, so that they are saved, and
-// do not run beside the next attempt. It returns the wait that has ended the attempt, or nil.
+// closeAttempt runs after the handler has returned. It waits for the steps that still run, so that they are saved, and
+// do not overlap the next attempt. It returns the suspension that has ended the attempt, or nil.
 func (s *scope) closeAttempt(err error) *outcome {
 	steps := &s.attempt.steps
 	mayWait := allowsWait(err)

@@ -16,7 +16,8 @@ import (
 
 const (
 	maxWarnings = 100
-	// One change takes a limited number of entries.
+	// maxUndone is the most saved step failures that one write deletes, because a change takes a limited number of meta
+	// entries.
 	maxUndone = 1000
 )
 
@@ -29,22 +30,22 @@ type StepError struct {
 	Code    Code // may be empty
 
 	stack string
-	// attempt is nil in an error that the application has made.
+	// attempt is the attempt that produced this error. It is nil if the application has built the error itself.
 	attempt *attempt
 }
 
 func (e *StepError) Error() string { return e.Message }
 
-// Is matches the code.
+// Is lets errors.Is match the Code of the saved failure.
 func (e *StepError) Is(target error) bool { return e.Code != "" && target == error(e.Code) }
 
-// unsavedError is an error of a step, and is not among the records.
+// unsavedError is a step's error that was not saved in the job's meta, so a later run repeats the step.
 type unsavedError struct {
 	step string
 	err  error
 }
 
-// mistake is an error that another attempt would get too.
+// mistake returns an error for a misuse of the API, which another attempt would repeat.
 func mistake(format string, values ...any) *Error {
 	return invalid(format, values...).asMistake()
 }
@@ -60,7 +61,7 @@ func as[Target error](err error) (target Target, isFound bool) {
 	return target, isFound
 }
 
-// is does the same for errors.Is.
+// is works like errors.Is, and survives an Is or Unwrap method that panics.
 func is(err, target error) (matches bool) {
 	_ = protect(func() error {
 		matches = errors.Is(err, target)
@@ -74,7 +75,7 @@ func isMistake(err error) bool {
 	return own != nil && own.isMistake
 }
 
-// retryInOf is 0 if the error chooses no pause.
+// retryInOf returns the retry delay that a *JobError in err asks for, or 0 if there is none.
 func retryInOf(err error) time.Duration {
 	if chosen, _ := as[*JobError](err); chosen != nil {
 		return chosen.RetryIn
@@ -100,7 +101,8 @@ func errorRecordOf(err error) *errorRecord {
 	return saved
 }
 
-// finalError is made of the record alone, so that every run gets the same.
+// finalError returns the permanent error of a failed step. It uses only the saved record, so that every run gets the
+// same error.
 func (s *scope) finalError(step string, saved *errorRecord) error {
 	failure := &StepError{Step: step, attempt: s.attempt}
 	if saved != nil {
@@ -120,7 +122,8 @@ func (s *scope) noteUndoable(step string) {
 	s.addUndoable(failurePrefix + step)
 }
 
-// addUndoable needs the mutex, as do the four methods below.
+// addUndoable notes a saved step failure that a retry may delete. The caller holds the steps' mutex, as for the four
+// methods below.
 func (s *scope) addUndoable(entry string) {
 	all := s.attempt.steps.undoable
 	if len(all[s.step]) < maxUndone && !contains(all[s.step], entry) {
@@ -131,13 +134,14 @@ func (s *scope) addUndoable(entry string) {
 	}
 }
 
-// relyOnFailures is for when the scope begins a step or a wait.
+// relyOnFailures is called when the scope begins a step or a wait. That call may rely on earlier step failures, so a
+// retry must keep them.
 func (s *scope) relyOnFailures() {
 	s.claims++
 	s.keepFailures()
 }
 
-// keepFailures keeps a retry from undoing the saved failures so far.
+// keepFailures makes the step failures that are saved so far permanent, so that a retry does not run those steps again.
 func (s *scope) keepFailures() {
 	delete(s.attempt.steps.undoable, s.step)
 	for ; s != nil; s = s.outer {
@@ -145,7 +149,8 @@ func (s *scope) keepFailures() {
 	}
 }
 
-// keepUndoable is for the end of Together. The later calls of one branch do not rely on the failures of another.
+// keepUndoable passes the branches' undoable failures to this scope when Together ends. The later calls of one branch
+// do not rely on the failures of another.
 func (s *scope) keepUndoable(branches []*scope) {
 	for _, inner := range branches {
 		for _, entry := range inner.undoable {
@@ -161,8 +166,8 @@ func (s *scope) claimsAround() (count int) {
 	return count
 }
 
-// finalFailureIn returns nil if no step of this attempt has caused the error with its saved failure.
-// With a version, failed children count as such a step.
+// finalFailureIn returns the saved step failure of this attempt that err wraps, or nil. With a Version, failed children
+// count as a failed step.
 func (a *attempt) finalFailureIn(err error) *StepError {
 	if failure, _ := as[*StepError](err); failure != nil && failure.attempt == a {
 		return failure
@@ -173,7 +178,7 @@ func (a *attempt) finalFailureIn(err error) *StepError {
 	return nil
 }
 
-// noteUnsaved returns the error.
+// noteUnsaved records that the step has failed without saving its error, and returns err unchanged.
 func (s *scope) noteUnsaved(step string, err error) error {
 	steps := &s.attempt.steps
 	steps.mutex.Lock()
@@ -182,7 +187,8 @@ func (s *scope) noteUnsaved(step string, err error) error {
 	return err
 }
 
-// warnIfUnsaved is for when the scope begins a step or a wait, or has succeeded.
+// warnIfUnsaved warns if the handler continues after a step's error that was not saved. A later run may then take
+// another path.
 func (s *scope) warnIfUnsaved() {
 	a := s.attempt
 	a.steps.mutex.Lock()
@@ -196,7 +202,8 @@ func (s *scope) warnIfUnsaved() {
 	}
 }
 
-// isFirstWarning keeps every job from repeating a warning. The steps of a loop differ only in their numbers.
+// isFirstWarning says whether the worker has not yet given this warning for this step, and records it. Digits are
+// ignored, so the steps of a loop warn once.
 func (w *Worker) isFirstWarning(code Code, step string) bool {
 	key := string(code) + strings.Join(strings.FieldsFunc(step, unicode.IsDigit), "")
 	w.all.session.mutex.Lock()
@@ -217,7 +224,7 @@ func contains(list []string, wanted string) bool {
 	return false
 }
 
-// unsavedStepOf returns the step that has caused the error without saving it, or nothing.
+// unsavedStepOf returns the name of the step whose unsaved error caused err, or an empty string.
 func (a *attempt) unsavedStepOf(err error) string {
 	_, hasPanicked := as[*PanicError](err)
 	// Several steps may have returned the same value, such as io.EOF.
@@ -229,7 +236,8 @@ func (a *attempt) unsavedStepOf(err error) string {
 	return ""
 }
 
-// failureOf also names the step that has caused the error. It needs the mutex while a step is in progress.
+// failureOf turns the handler's error into a failed outcome that names the step that caused it. The caller holds the
+// steps' mutex if a step is in progress.
 func (a *attempt) failureOf(err error) *outcome {
 	failure, final, undoable := failureOf(err), a.finalFailureIn(err), a.steps.undoable[""]
 	if a.worker.version > 0 && !contains(undoable, failurePrefix+failure.failedStep) {
@@ -262,7 +270,7 @@ func (a *attempt) failureOf(err error) *outcome {
 	older := *failure
 	failure.step, failure.forOlderCluster = step, &older
 	if failure.failedStep != "" {
-		// The retry of such a cluster does not delete the saved failure.
+		// On an older cluster, a retry does not delete the saved failures, so this finish deletes them.
 		older.deleteMeta = undoable
 		// The branches of Together often fail for the same reason. Each would otherwise need its own retry.
 		for _, entry := range undoable {

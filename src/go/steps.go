@@ -18,12 +18,13 @@ const (
 	defaultMaxBackoff = time.Hour
 )
 
-// errPanicked stands for the outcome of a call that a panic is leaving.
+// errPanicked is the placeholder error of a step whose function has panicked instead of returning.
 const errPanicked Code = "panicked"
 
 // StepOptions give a step its own attempts. They spend none of the job's attempts, and the pauses free its slot.
 type StepOptions struct {
-	// When the last try has failed, the failure is saved, and every run gets it as a *StepError. With 0, it is like Step.
+	// Attempts is the most tries of the step. The last failure is saved, and every run gets it as a *StepError. With 0,
+	// StepWith behaves like Step.
 	Attempts int
 	// The pause doubles from MinBackoff to MaxBackoff: by default from 1 s to 1 h. RetryIn chooses another one.
 	MinBackoff, MaxBackoff time.Duration
@@ -83,7 +84,7 @@ func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions
 	if options.Attempts < 0 || hasIdlePauses || options.MinBackoff > longestWait || options.MaxBackoff > longestWait {
 		return nil, mistake("Cannot run the step %q: give it at least 1 attempt, and pauses of at most ten years", name)
 	}
-	// Its pause and the outer step would wait for each other.
+	// A nested step cannot retry: its backoff and the outer step would wait for each other.
 	if options.Attempts > 1 && c.step != "" {
 		return nil, mistake("Cannot repeat the step %q within the step %q: give the attempts to the outer step", name, c.step)
 	}
@@ -104,7 +105,7 @@ func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions
 	return c.try(ctx, name, options, work)
 }
 
-// try runs the work once, and saves what has come of it.
+// try runs the step's function once, and saves its result or failure.
 func (c *stepCall) try(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
 	a, start := c.attempt, time.Now()
 	inner := &scope{attempt: a, step: name, changes: &finishChanges{}}
@@ -166,7 +167,7 @@ func (s *scope) saveStep(prefix, name string, own *record, further *changeList) 
 	a := s.attempt
 	conditions, deleted := []Condition{a.isRunning()}, []string(nil)
 	if prefix != triesPrefix {
-		// A repeat fails this condition if an earlier copy has arrived.
+		// This condition fails if an earlier copy of the request has saved the step, so a repeat changes nothing.
 		conditions = append(conditions, JobIs{Queue: a.key.Queue, ID: a.key.ID, LacksMeta: prefix + name})
 		if a.job.Meta[triesPrefix+name] != nil {
 			deleted = append(deleted, triesPrefix+name)
@@ -212,7 +213,7 @@ func (c *stepCall) claim(call, name string) error {
 		return err
 	}
 	c.name = name
-	// A later attempt would skip the work of the step, and the wait with it.
+	// A wait inside a step is refused, because a later attempt would skip the saved step, and the wait with it.
 	if call != "Step" && c.step != "" {
 		return mistake("%s within the step %q: call it before or after the step", cannot, c.step)
 	}
@@ -251,7 +252,7 @@ func (a *attempt) write(what string, body *object) error {
 		case err == nil && (result.Failed == nil || result.Failed.Condition != 0):
 			return nil
 		case err == nil:
-			// The event of the session may come later than the refusal.
+			// The attempt has lost the job. Abort now, because the session's event about that may come later.
 			a.ctx.abort(passedOnError())
 		case a.ctx.Err() != nil:
 		case err.has(ErrClosed, ErrUpgradePending):

@@ -20,7 +20,7 @@ type origin int
 const (
 	originDirect origin = iota
 	originForked
-	// The work of a step makes the call, whichever context it has passed.
+	// originNested is a call from within a step's function, whichever context that function has passed.
 	originNested
 )
 
@@ -55,7 +55,8 @@ func isGoroutineOfHandler() bool {
 	return false
 }
 
-// newCall needs the mutex, as do the methods below.
+// newCall creates a call, and finds its origin: direct, forked or nested. The caller holds the steps' mutex, as for the
+// methods below.
 func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 	a, path := s.attempt, &s.attempt.steps.path
 	c := &stepCall{scope: s, ctx: ctx, work: s.enclosingWork, origin: originForked}
@@ -89,7 +90,7 @@ func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 	return c
 }
 
-// count takes 1 when the call begins, and -1 when it ends.
+// count updates the counters of calls in progress. `change` is 1 when the call begins, and -1 when it ends.
 func (c *stepCall) count(change int) {
 	steps := &c.attempt.steps
 	steps.inProgress += change
@@ -112,8 +113,8 @@ func (c *stepCall) count(change int) {
 
 func (p *runPath) noteRace() { p.hasRaced, p.mayDiffer = true, true }
 
-// doubtMarks is for a place from which the order of goroutines may matter. A job without a pin may be of release 0.7,
-// which marks calls beyond that place as sure.
+// doubtMarks stops comparing this run with earlier runs if the job's Sure marks are doubtful. It is called where the
+// order of goroutines begins to matter, because release 0.7 marked later calls as sure.
 func (a *attempt) doubtMarks() {
 	if a.steps.missing.isDoubtful {
 		a.stopComparing()
@@ -125,7 +126,8 @@ func (a *attempt) stopComparing() {
 	a.steps.missing.clear()
 }
 
-// noteCancellation is for branches of Together that the application cancels, which stops each run at another call.
+// noteCancellation stops comparing this run with earlier runs if the application has cancelled a branch of Together. A
+// cancellation stops each run at a different call.
 func (a *attempt) noteCancellation(ctx context.Context) {
 	if Reason(ctx) == context.Canceled {
 		a.stopComparing()
@@ -136,7 +138,8 @@ func (c *stepCall) isSure() bool {
 	return c.isRepeated && c.origin == originDirect && !(c.followsFork && c.attempt.steps.path.hasRaced)
 }
 
-// mark takes the mutex itself.
+// mark sets the record's flags that tell later runs whether they must repeat this call. It locks the steps' mutex
+// itself.
 func (c *stepCall) mark(own *record) {
 	c.attempt.steps.mutex.Lock()
 	defer c.attempt.steps.mutex.Unlock()

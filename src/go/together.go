@@ -62,8 +62,9 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 	return err
 }
 
-// undoAllOrNone keeps a retry from shipping an order that another branch has refunded. A branch's own error may follow
-// a refund too, so it counts as a failure that no retry undoes. It needs the mutex.
+// undoAllOrNone lets a retry undo the failures of all branches, or of none. Otherwise a retry could ship an order that
+// another branch has refunded. A branch's own error may follow a refund too, so no retry undoes it. The caller holds
+// the steps' mutex.
 func (c *stepCall) undoAllOrNone(branches []*scope, errs []error) {
 	a, isFutile := c.attempt, false
 	var causes []string
@@ -97,7 +98,8 @@ func (s *scope) undoableStepOf(err error) string {
 	return ""
 }
 
-// mayNotRepeat is for the error that has ended this branch. It needs the mutex.
+// mayNotRepeat says whether the error that has ended this branch is unsaved, so that the next run may not get it. The
+// caller holds the steps' mutex.
 func (s *scope) mayNotRepeat(err error) bool {
 	return s.unsavedStep != "" || s.attempt.unsavedStepOf(err) != "" || isMistake(err)
 }
@@ -144,7 +146,8 @@ func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ erro
 	return "", failure
 }
 
-// interruptIfUnsaved is for a branch whose error may not come again in the next run. It needs the mutex.
+// interruptIfUnsaved stops further steps if a branch has failed with an error that the next run may not get again. The
+// caller holds the steps' mutex.
 func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope) {
 	a, interruption := c.attempt, c.interruption()
 	if allowsWait(err) || inner.waiting != nil || *interruption != nil {
@@ -159,7 +162,8 @@ func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope
 	}
 }
 
-// interruption is that of the work that makes this call, or that of the handler.
+// interruption points to the field for a branch's unsaved error: in the enclosing step if there is one, and otherwise
+// in the attempt.
 func (c *stepCall) interruption() *error {
 	if c.work != nil {
 		return &c.work.workInterruption
@@ -190,7 +194,8 @@ func (c *stepCall) runBranch(id string, inner *scope, branch func(context.Contex
 	return err
 }
 
-// beginBranches returns their ids, which are empty unless the call is direct.
+// beginBranches marks the branches of a Together as active, and returns their ids. The ids are empty unless the
+// handler's goroutine or a branch has called Together.
 func (c *stepCall) beginBranches(count int) []string {
 	ids := make([]string, count)
 	if c.origin != originDirect {

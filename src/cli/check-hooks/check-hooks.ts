@@ -15,7 +15,7 @@ import { SampleLog } from './log.ts'
 import { type CheckFlags, type Options, readFlags } from './options.ts'
 import { Subject } from './subject.ts'
 
-/** Resolves with the exit code. */
+/** Runs the checks against the application at `target`, prints the findings, and resolves with the exit code. */
 export async function checkHooks(target: string, flags: CheckFlags, environment: CliEnvironment): Promise<number> {
   const options = await readFlags(target, flags, environment.stdin)
   const say = (line: string) => void environment.stdout(`${printable(line)}\n`)
@@ -36,7 +36,9 @@ export async function checkHooks(target: string, flags: CheckFlags, environment:
 }
 
 interface Progress {
-  /** Called before the first write. */
+  /**
+   * Called before the checks first write to the application. `overwritten` names the URLs whose state they overwrite.
+   */
   begin(start: number, overwritten: string): void
   found(finding: Checked): void
 }
@@ -83,7 +85,7 @@ async function startListener(route: ListenerRoute, log: SampleLog): Promise<Subj
   const plain = new Subject(route, log, { position: null, ...undescribed })
   const batch = log.append(3)
   const outcome = await plain.deliver(batch)
-  // Every run needs --allow-reset, so that option does not show that the user knows of this data.
+  // Every listener check needs --allow-reset, so that option does not prove that the user knows of the listener's data.
   if (outcome.type === 'elsewhere' && outcome.position > 0)
     throw usageError(
       `${route.url} is at position ${outcome.position}, so it holds data, and the checks have stopped. Start a new instance with an empty database`,
@@ -95,7 +97,7 @@ async function startListener(route: ListenerRoute, log: SampleLog): Promise<Subj
   throw new Failure(`A batch after a gap must get a 2xx, or a 409 with the position. ${afterGap.reason}`)
 }
 
-/** Throws every error that is not a Failure. */
+/** Turns a Failure at the start of the checks into a failed finding. Rethrows any other error. */
 function failedStart(check: string, error: unknown, hooks: HookCaller): Checked {
   if (!(error instanceof Failure)) throw error
   const hint = hooks.lacksSecret ? '; give its secret with --secret' : ''
@@ -103,8 +105,8 @@ function failedStart(check: string, error: unknown, hooks: HookCaller): Checked 
 }
 
 /**
- * Null, with a finding, when the application does not answer correctly. Throws when its state must not be
- * overwritten.
+ * Reads the application's position, and returns the application to check. After a wrong answer, it reports a finding
+ * and returns null. Throws if the application's state must not be overwritten.
  */
 async function start(hooks: HookCaller, options: Options, found: (finding: Checked) => void): Promise<Subject | null> {
   let introduction: PositionReply

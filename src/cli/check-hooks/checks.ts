@@ -31,7 +31,10 @@ export const allChecks: readonly Check[] = [
 
 const ofMachine: ReadonlySet<Check> = new Set([...versions, ...digests, ...exactResults])
 
-/** Only an application that answers with `machine` gets the checks of what that field guarantees. */
+/**
+ * Returns the checks for this application. Versions, digests and exact results are checked only if its answer to GET
+ * /position has the field `machine`.
+ */
 export function checksFor({ machine }: Description): readonly Check[] {
   return machine === null ? allChecks.filter((check) => !ofMachine.has(check)) : allChecks
 }

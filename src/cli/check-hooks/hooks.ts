@@ -25,14 +25,14 @@ import { sign, signatureHeaders } from './signature.ts'
 
 export interface HookCallerOptions {
   readonly url: string
-  /** Null: requests are not signed. */
+  /** The secret that signs the requests, or null to send them unsigned. */
   readonly secret: string | null
   readonly timeoutMs: number
 }
 
 /** The answer to GET /position. */
 export interface PositionReply extends Description {
-  /** Null: the application does not offer the hook. */
+  /** Index of the last command that the application has applied. Null if it has no position hook. */
   readonly position: number | null
 }
 
@@ -49,7 +49,7 @@ export interface FetchedSnapshot {
 export interface OpenedSnapshot {
   readonly position: number
   readonly headers: IncomingMessage['headers']
-  /** The state, without the text of `raft-end`. */
+  /** Reads the snapshot's body, without the end marker that the header `raft-end` asks for. */
   read(): Promise<Buffer>
 }
 
@@ -78,7 +78,7 @@ export class HookCaller {
     this.#agent = new URL(options.url).protocol === 'https:' ? new HttpsAgent(keptAlive) : new HttpAgent(keptAlive)
   }
 
-  /** Without its secrets. */
+  /** The application's URL for messages, with its secrets removed. */
   get url(): string {
     return this.target('').shownUrl
   }
@@ -88,7 +88,7 @@ export class HookCaller {
     return this.#lastStatus === 401 && this.#options.secret === null
   }
 
-  /** Null: the application does not offer the hook. `apart`: uses a new connection. */
+  /** Asks the application for its position. Null if it has no position hook. `apart` uses a new connection. */
   async position({ apart = false } = {}): Promise<number | null> {
     return (await this.describe({ apart })).position
   }
@@ -101,7 +101,9 @@ export class HookCaller {
     return { position, ...(position === null ? undescribed : descriptionIn(answer)) }
   }
 
-  /** Uses a new connection, so that it can overtake a batch. */
+  /**
+   * Asks the application for the digest of its state. Uses a new connection, so that the request can overtake a batch.
+   */
   async digest(): Promise<DigestAnswer> {
     const headers = this.signed(this.#freshId('digest'), nothing)
     const answer = await this.#ask({ method: 'GET', hook: '/digest', headers, sizeBytes: null }, nothing)
@@ -112,12 +114,12 @@ export class HookCaller {
     return judgeApplyAnswer(answer, commands, Date.now())
   }
 
-  /** Sends any body. `commands` determine the id of the request. */
+  /** Signs `body` and posts it to /apply. `commands` only determine the id of the request. */
   applyBody(body: Buffer, commands: readonly Entry[]): Promise<HookAnswer> {
     return this.applyAs(this.signed(this.applyId(commands), body), body)
   }
 
-  /** Sends the given headers instead of a signature. */
+  /** Posts `body` to /apply with the given headers instead of a valid signature. */
   applyAs(headers: Headers, body: Buffer): Promise<HookAnswer> {
     const call = { method: 'POST', hook: '/apply', headers: { ...json, ...headers }, agent: this.#agent } as const
     return this.#ask({ ...call, sizeBytes: body.length }, body)
@@ -135,7 +137,7 @@ export class HookCaller {
     return this.judgeApply(await answerOf(exchange), commands)
   }
 
-  /** Null: the application does not offer the hook. The caller reads the body. */
+  /** Requests a snapshot, and leaves its body for the caller to read. Null if the application has no snapshot hook. */
   async openSnapshot(): Promise<OpenedSnapshot | null> {
     const end = randomUUID()
     const headers = { ...this.signed(this.#freshId('snapshot'), nothing), 'raft-end': end }
@@ -156,7 +158,7 @@ export class HookCaller {
     return opened === null ? null : { position: opened.position, body: await opened.read() }
   }
 
-  /** `version` is null for an application that does not describe itself. */
+  /** Asks the application to restore the snapshot. `version` is null if the application reports no version. */
   async restore(snapshot: FetchedSnapshot, version: number | null): Promise<RestoreOutcome> {
     return judgeRestoreAnswer(await this.putSnapshot(snapshot, version), true, Date.now())
   }
@@ -168,8 +170,8 @@ export class HookCaller {
   }
 
   /**
-   * Sends the body in chunks and signs only the position, as a sidecar does, because it does not know the whole state
-   * in advance.
+   * Begins a restore request, whose body the caller writes in chunks. Only the position is signed, because a real
+   * sidecar does not know the whole state in advance.
    */
   beginRestore({ position, version }: { readonly position: number; readonly version: number | null }): HookExchange {
     const headers = {
@@ -203,7 +205,7 @@ export class HookCaller {
     return await this.#ask({ ...call, sizeBytes: body.length }, body)
   }
 
-  /** Headers of the signature. None without a secret. */
+  /** Returns the signature headers for a request, or no headers if there is no secret. */
   signed(id: string, body: Uint8Array): Headers {
     const { secret } = this.#options
     if (secret === null) return {}

@@ -14,7 +14,7 @@ import type { SampleLog } from './log.ts'
 
 /** The state of an application as far as its hooks show it. */
 export interface State {
-  /** Null: the application does not report its position. */
+  /** Index of the last applied command. Null if the application does not report it. */
   readonly position: number | null
   /** Digest of the snapshot. Null: there are no snapshots, or two snapshots of the same state differ. */
   readonly digest: string | null
@@ -35,7 +35,7 @@ export class Subject {
   restoresWell = false
   /** Whether the check `digest` has passed, so that other checks can compare digests. */
   digestsWell = false
-  /** Null: not known yet. */
+  /** Cached answer of `snapshotsAreRepeatable`. Null until its first call. */
   #snapshotsAreRepeatable: boolean | null = null
   #bytesShowState: boolean | null = null
 
@@ -69,7 +69,10 @@ export class Subject {
     return this.hooks.judgeApply(await this.hooks.applyBody(this.bodyOf(commands), commands), commands)
   }
 
-  /** Throws Failure unless the application has applied the commands. */
+  /**
+   * Returns the results of a batch, and remembers each command's first result. Throws Failure unless the application
+   * has applied the batch.
+   */
   resultsOf(outcome: ApplyOutcome, commands: readonly Entry[]): readonly unknown[] {
     if (outcome.type !== 'applied') throw new Failure(notTaken(outcome, this.log.before(first(commands)), commands))
     const results: readonly unknown[] = outcome.results.map((text) => JSON.parse(text))
@@ -108,13 +111,16 @@ export class Subject {
     return { position, digest: (await this.snapshotsAreRepeatable()) ? await this.#digest() : null }
   }
 
-  /** An application may notice a closed connection late. The requests on new connections give it time for that. */
+  /**
+   * Reads the application's state after a check has cut a connection. Three extra requests first give the application
+   * time to notice the cut.
+   */
   async stateAfterCut(): Promise<State> {
     for (let asked = 0; asked < 3; asked++) await this.hooks.position({ apart: true })
     return await this.state()
   }
 
-  /** Throws Skip when the application offers no snapshots. */
+  /** Requests a snapshot without reading its body. Throws Skip if the application offers no snapshots. */
   async openSnapshot(): Promise<OpenedSnapshot> {
     const opened = await this.hooks.openSnapshot()
     if (opened !== null) return opened
@@ -128,7 +134,10 @@ export class Subject {
     return { position, body: await read() }
   }
 
-  /** Throws Skip when the application cannot restore snapshots. */
+  /**
+   * Makes the application restore the snapshot. Throws Skip if it has no restore hook, and Failure if the restore
+   * fails.
+   */
   async restore(snapshot: FetchedSnapshot): Promise<void> {
     const outcome = await this.hooks.restore(snapshot, this.log.versionAt(snapshot.position))
     if (outcome.type === 'restored') return
@@ -183,7 +192,8 @@ export class Subject {
   async #snapshotsHoldHistory(): Promise<boolean> {
     const current = await this.snapshot()
     if (current.body.toString('latin1', 0, 16) === 'SQLite format 3\0') return true
-    // A text that changes with each restore shows a fault, such as old rows that were not deleted.
+    // A text snapshot has no counters or free pages. If a restore changes it, the application has a bug, such as
+    // undeleted old rows.
     if (isUtf8(current.body) && !current.body.includes(0)) return false
     await this.restore(current)
     const once = await this.#digest()
@@ -210,7 +220,7 @@ export function last(commands: readonly Entry[]): Entry {
   return commands.at(-1) ?? first(commands)
 }
 
-/** `12`, or `12 to 14`. */
+/** Formats the indexes of a batch for a message, such as `12` or `12 to 14`. */
 export function range(commands: readonly Entry[]): string {
   const [from, to] = [first(commands).index, last(commands).index]
   return from === to ? String(from) : `${from} to ${to}`

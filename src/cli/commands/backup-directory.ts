@@ -11,14 +11,22 @@ import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
 import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
 
-/** These names sort by time. The end `.part` marks a download that is in progress, or was killed. */
+/**
+ * Matches the names of backup files, which sort by time. `.part` marks a download that is in progress, or was killed.
+ */
 const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z(\.unconfirmed)?\.snapshot(\.part|\.\d+\.invalid)?$/
-/** A download fails after a minute without data, so it never leaves its file unchanged for this long. */
+/** A `.part` file that is unchanged for this long is abandoned: a live download fails after a minute without data. */
 const abandonedMs = 5 * 60_000
-/** Share of the disk that backups leave free. Below `wanted`, the node deletes old segments of its past log. */
+/**
+ * Share of the disk that backups leave free: `wanted` if possible, and always `least`. Below `wanted`, the node deletes
+ * old log segments that it keeps only for restores.
+ */
 const freeShare = { wanted: 0.2, least: 0.1 }
 const alwaysKept = 2
-/** The node closes a download that reads nothing for a minute. */
+/**
+ * How a download polls for free disk space. The total stays below a minute, after which the node closes an idle
+ * download.
+ */
 const pastWait = { everyMs: 200, times: 200 }
 
 interface DatedFile {
@@ -30,12 +38,12 @@ interface DatedFile {
 export class BackupDirectory {
   readonly #client: Client
   readonly #path: string
-  /** Where the new backup goes. */
+  /** Path of the new backup file. */
   readonly file: string
   /** Number of backups that `makeRoom` has deleted. */
   deletedForRoom = 0
   #hasRotated = false
-  /** Size of the past segments that the node would delete on this disk, as `makeRoom` has found it. */
+  /** Bytes of old log segments on this disk that the node deletes when space runs short. `makeRoom` sets it. */
   #pastBytes = 0
 
   constructor(client: Client, path: string) {
@@ -85,7 +93,10 @@ export class BackupDirectory {
     this.deletedForRoom += paths.length
   }
 
-  /** Slows a download that needs the space of past segments, so that the node deletes them before the disk is full. */
+  /**
+   * Passes a download on, and pauses it while the disk is nearly full. That gives the node time to delete old log
+   * segments.
+   */
   async *paced(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const bytes of body) {
       for (let waits = 0; this.#pastBytes > 0; waits++) {
@@ -115,7 +126,10 @@ export class BackupDirectory {
     }
   }
 
-  /** Tells the cluster which backups are left, so that its status offers no restore from a deleted one. */
+  /**
+   * Returns the lowest index of the remaining backups, and whether any were deleted. The cluster gets this report, so
+   * that its status offers no restore from a deleted backup.
+   */
   async describe(): Promise<Pick<BackupReport, 'kept'>> {
     const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
     const { readSnapshotHead } = await import('../../server/storage/snapshots/stored-snapshot.ts')
@@ -131,7 +145,10 @@ export class BackupDirectory {
     return Number.isFinite(oldestIndex) ? { kept: { oldestIndex, hasDeleted } } : {}
   }
 
-  /** Files of other runs, oldest first. For a directory that is missing, the download reports the error. */
+  /**
+   * Lists the backup files of other runs, oldest first. A missing directory gives an empty list, because the download
+   * reports that error.
+   */
   async #others(): Promise<readonly DatedFile[]> {
     const names = await readdir(this.#path).catch((error: unknown) => {
       if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return []

@@ -14,7 +14,7 @@ export interface BackupTarget {
   readonly path: string
   /** Whether an existing file is replaced, which is atomic. */
   readonly force: boolean
-  /** The name during the download. Default: the path and `.part`. */
+  /** Path of the temporary file during the download. Default: `path` plus `.part`. */
   readonly part?: string
 }
 
@@ -59,7 +59,7 @@ async function* withChecksums({ body, index, term }: Backup, path: string): Asyn
   }
 }
 
-/** What is wrong with a row of the store, as a sentence, or null. */
+/** Checks the store's rows in a backup file. Returns the first problem as a sentence, or null if all rows are valid. */
 async function rowProblem(path: string): Promise<string | null> {
   // Other commands start faster without the modules of storage and of the store.
   const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
@@ -98,7 +98,10 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-/** A missing directory is not created: if its volume is not mounted, backups would fill the wrong disk. */
+/**
+ * Builds the error for a backup file that cannot be written. A missing directory is reported, not created: if its
+ * volume is not mounted, backups would fill the wrong disk.
+ */
 export function cannotWrite(path: string, cause: Error): FatalError {
   const { code } = cause as NodeJS.ErrnoException
   let reason = messageOf(cause)

@@ -18,7 +18,7 @@ export interface SnapshotFlags {
   readonly copied?: boolean
 }
 
-/** For backups with --keep. It suits a daily timer, too. */
+/** Default of --max-age for backups with --keep. 26 hours leave some slack for a daily timer. */
 export const defaultMaxAge = '26h'
 
 type Saved = Printed & { readonly json: Omit<Backup, 'body' | 'filename'> & { readonly file: string } }
@@ -70,7 +70,7 @@ async function report(client: Client, outcome: BackupReport): Promise<string | n
     return null
   } catch (error) {
     const { kept, ...known } = outcome
-    // A node before release 0.8 refuses that field.
+    // A node before release 0.8 refuses the field `kept`, so report again without it.
     if (kept && error instanceof SidecarError && error.status === 400) return await report(client, known)
     // Earlier releases and cluster versions keep no reports, so their status claims nothing about backups.
     const isEarlier = error instanceof SidecarError && (error.status === 404 || error.code === 'upgrade-pending')
@@ -100,7 +100,7 @@ async function save(backup: Backup, target: BackupTarget): Promise<Saved> {
   return { json: { file: target.path, index, term, sizeBytes, warning, unconfirmedAfter }, text }
 }
 
-/** Adds a backup to a directory. If it is confirmed, deletes the oldest ones that this command has added. */
+/** Adds a backup to a directory. If a majority has confirmed the backup, deletes all but the newest `keep` backups. */
 async function addBackup(client: Client, directory: BackupDirectory, keep: number): Promise<Saved> {
   const download = new AbortController()
   const begin = () => client.openBackup({ signal: download.signal })

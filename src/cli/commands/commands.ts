@@ -15,7 +15,7 @@ import { memberTable } from './member-table.ts'
 import { isCritical, statusScreen, whyScreen } from './status-screen.ts'
 
 export interface TimeoutOption {
-  /** In milliseconds. */
+  /** The value of --timeout, in milliseconds. */
   readonly timeout: number
 }
 
@@ -48,9 +48,9 @@ export interface ReadFlags extends TimeoutOption {
 
 export interface StatusOptions {
   readonly watch?: boolean
-  /** How long to wait until the node is ready. True for the default. */
+  /** Milliseconds to wait until the node is ready. True means the default time. */
   readonly wait?: number | true
-  /** Whether to wait for a listener too. */
+  /** Whether `--wait` also waits until the node's listener has received all committed commands. */
   readonly delivered?: boolean
   readonly instance?: string
 }
@@ -58,9 +58,11 @@ export interface StatusOptions {
 /** Interval between two requests of `status --watch` and `status --wait`. */
 const statusEveryMs = 500
 const defaultWaitMs = 60_000
-/** The application of a ready node is less than this far behind. */
+/**
+ * Longest wait for the application to catch up in one readiness check. A ready node's application lags less than this.
+ */
 const barrierMs = 10_000
-/** Most waits are shorter, and need no explanation. */
+/** `status --wait` says why it waits only after this time, because most waits are shorter. */
 const quietMs = 3_000
 /** The node gives this advice while it catches up. A user of `status --wait` has already followed it. */
 const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
@@ -76,7 +78,7 @@ function hasAnswered({ listener }: Status, withinMs: number): boolean {
   return listener === undefined || (listener.lastAnswer?.agoMs ?? Number.POSITIVE_INFINITY) <= withinMs
 }
 
-/** Yields once, or repeatedly with `watch`. */
+/** Yields the status screen once, or repeatedly with `watch`. */
 export async function* showStatus(
   client: Client,
   { watch = false, wait, delivered = false, instance }: StatusOptions,
@@ -92,7 +94,8 @@ export async function* showStatus(
   const reason = timeoutMs === undefined ? null : await waitUntilReady(check, timeoutMs, waiting)
   for (;;) {
     const status = await client.status()
-    // A rolling restart uses `--wait`, and is how a full store gets a higher limit.
+    // `--wait` ignores critical problems: a rolling restart uses it, and a full store needs that restart for a higher
+    // limit.
     const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && reason === null
     const exitCode = isWell ? cliExitCodes.ok : cliExitCodes.refused
     const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
@@ -114,7 +117,10 @@ export interface Waiting {
   hasFailed(): boolean
 }
 
-/** Repeats `check` until it returns null. Otherwise it resolves with the last reason why the node is not ready. */
+/**
+ * Repeats `check` until it returns null, which means ready. After a timeout or a failed service, resolves with the last
+ * reason why the node is not ready.
+ */
 async function waitUntilReady(
   check: (leftMs: number) => Promise<string | null>,
   timeoutMs: number,
@@ -133,7 +139,7 @@ async function waitUntilReady(
   }
 }
 
-/** `advice` follows the reason while the sidecar cannot be reached. */
+/** Returns why the node is not ready, or null if it is. `advice` is appended if the sidecar cannot be reached. */
 function whyNotReady(client: Client, advice: string): Promise<string | null> {
   return client.ready().then(
     ({ ready, detail }) => (ready ? null : (/^\[-\](.*)/m.exec(detail)?.[1] ?? 'the node is not ready')),
@@ -143,8 +149,9 @@ function whyNotReady(client: Client, advice: string): Promise<string | null> {
 }
 
 /**
- * A node stays ready for up to a second after its idle application has restarted. A barrier makes it ask at once, and
- * waits for the replay. The replay may show that the application differs, so readiness is checked again.
+ * Returns why the application is not ready, or null. A node notices the restart of an idle application up to a second
+ * late. A barrier makes the node check immediately, and waits for the replay. The replay may show that the application
+ * differs, so readiness is checked again.
  */
 async function whyApplicationIsNotReady(client: Client, advice: string): Promise<string | null> {
   if ((await client.status()).application === null) return null
@@ -152,7 +159,10 @@ async function whyApplicationIsNotReady(client: Client, advice: string): Promise
   return (await whyNotReady(client, advice)) ?? failure
 }
 
-/** Null for a node without a listener, so that one script serves all machines. */
+/**
+ * Returns why the listener is not up to date, or null if it is. A node without a listener also gives null, so that one
+ * script serves all machines.
+ */
 async function whyNotDelivered(client: Client, leftMs: number, startMs: number): Promise<string | null> {
   const waitedMs = performance.now() - startMs
   const { listener } = await client.status()
@@ -272,7 +282,7 @@ export async function setKey(client: Client, key: string, value: string, options
 }
 
 export async function sendTransaction(client: Client, text: string, { timeout }: TimeoutOption): Promise<Printed> {
-  // The sidecar checks all else.
+  // Check only the outer shape here. The sidecar validates the rest of the transaction.
   const transaction: Transaction = Object(parseDocument(text, 'The transaction'))
   if (!Array.isArray(transaction.then) || transaction.then.some((change) => change !== Object(change)))
     throw usageError(

@@ -31,12 +31,15 @@ export function givenFilter(options: JobFilter): JobFilter {
   return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held })
 }
 
-/** A node of an earlier release refuses a filter that it does not know. */
+/** Whether the error says that the node does not know the filter `name`, because it runs an earlier release. */
 export function lacksFilter(error: unknown, name: keyof JobFilter): boolean {
   return error instanceof SidecarError && error.reason === 'unknown-field' && error.field === name
 }
 
-/** A duration is that long ago. The sidecar checks a time. */
+/**
+ * Parses --from or --to. A duration such as `2h` becomes the time that long ago. Other text is left for the sidecar to
+ * check.
+ */
 function parseTime(text: string): string {
   if (!/^[\d.]+ ?(ms|s|m|h|d)/.test(parseName(text))) return text
   return new Date(Date.now() - parseDurationMs(text)).toISOString()

@@ -96,7 +96,10 @@ export async function retry(client: Client, name: string, id: string | undefined
   }
 }
 
-/** If the failure may have been compensated, a person is asked first, and a script gets a warning. */
+/**
+ * Retries one job. If its failure may have been compensated, such as by a refund, a person must confirm first, and a
+ * script gets a warning.
+ */
 async function retryOne(queue: Queue, id: string, { timeout, json, confirm, stderr }: RetryOptions): Promise<JobCount> {
   const call = { timeoutMs: timeout }
   const job = await queue.get(id, call)
@@ -136,7 +139,8 @@ async function agreedRetries(
   })
   if (count === undefined) return filter
   if (count === 0) {
-    // A job may fail after the count. Other queues keep the faster retry without a filter.
+    // A job may fail after the count, so filter out jobs with an `onFailure` job. Queues without `onFailure` keep the
+    // faster, unfiltered retry.
     const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
     return settings.onFailure ? { ...filter, hasFailureJob: false } : filter
   }
@@ -169,13 +173,16 @@ export async function runNow(
   return { json: answer, text: textOf(answer) + (wait === undefined ? '' : `. ${oneLine(endText(wait))}`) }
 }
 
-/** Asks a person before waits for messages time out. */
+/**
+ * Returns the filter for `run-now`. Asks the person at the terminal first if the command would time out waits for
+ * messages.
+ */
 async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnvironment['confirm']): Promise<JobFilter> {
   if (confirm === null || filter.waitsForMessage !== undefined) return filter
   const count = await queue.count({ ...filter, waitsForMessage: true }).catch((error) => {
     if (!lacksFilter(error, 'waitsForMessage')) throw error
   })
-  // A job may begin such a wait after the count.
+  // A job may begin to wait for a message after the count, so leave such jobs out.
   if (count === 0) return { ...filter, waitsForMessage: false }
   const jobs = count === undefined ? 'these jobs' : counted(count, 'job')
   if (await confirm(`This can time out the wait for a message in ${jobs} of ${queue.name}. Continue?`)) return filter
@@ -204,13 +211,13 @@ export async function cancel(client: Client, name: string, id: string | undefine
   const answer = await queue.removeAll(filter)
   const left = skippedOf(answer, state === 'cancelled' ? keptForRetry : undefined)
   const jobs = counted(answer.count, `${state} job`)
-  // The count includes the ids that have outlasted their jobs.
+  // The count includes kept ids: ids that the queue still remembers after it has dropped their jobs.
   const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
   const reuse = keptIds > 0 ? '. Jobs with these ids can be added again' : ''
   return { json: answer, text: `${verbFor(state)} ${what} of ${name}${reuse}${left}` }
 }
 
-/** The events of one job end with the job. */
+/** Yields the events of a queue. With `id`, yields only that job's events, and stops when the job ends. */
 export async function* followJobs(client: Client, name: string, id: string | undefined): AsyncGenerator<Printed> {
   for await (const event of client.queue(name).events(id === undefined ? {} : { job: id })) {
     if (event.type === 'missing') throw noJob(name, event.data.id)
@@ -236,7 +243,10 @@ function eventLine(queue: string, event: Exclude<JobEvent, { type: 'missing' }>)
   return cells.flatMap((cell) => (cell === null ? [] : oneLine(cell, 200))).join('  ')
 }
 
-/** `flag` is the command's way to name many jobs without another filter. */
+/**
+ * Throws a usage error unless the user gave either a job id or filters. `flag` is the option that the error suggests,
+ * such as `--all`.
+ */
 function requireOneChoice(id: string | undefined, options: AllOptions, flag: string): void {
   const meansMany = options.all === true || Object.keys(givenFilter(options)).length > 0
   if (meansMany === (id !== undefined))

@@ -25,7 +25,7 @@ export interface EditOptions extends TimeoutOption {
   readonly at?: string
 }
 
-/** A step may have megabytes. --json shows all of it. */
+/** Most characters shown of one value, because a step's result may have megabytes. --json shows the whole value. */
 const maxValueLength = 200
 
 export async function* showJob(
@@ -74,7 +74,7 @@ function clearedStepsText(before: JobResponse | null): string {
   return `\nWithout --keep-steps, it starts over. These finished steps run again: ${names}`
 }
 
-/** A node of an earlier release leaves out the fields that it does not know. */
+/** Formats the whole record of a job as text. Fields may be missing if the node runs an earlier release. */
 function recordOf(job: JobResponse): string {
   const { state, worker, parent, openChildren, settings = {} } = job
   const summary = fieldLines({
@@ -105,7 +105,10 @@ function recordOf(job: JobResponse): string {
   return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
 }
 
-/** The timeline shows the records of a workflow. A node of an earlier release has none. */
+/**
+ * Returns table rows for the job's meta, without the workflow records that the timeline already shows. A node of an
+ * earlier release sends no timeline.
+ */
 function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (readonly string[])[] {
   const hidden = (timeline ?? messages) === undefined ? [prefixes.pin] : Object.values(prefixes)
   return Object.entries(meta)

@@ -74,7 +74,10 @@ async function* overdueTable(waits: readonly OverdueWait[], heading: string): As
   })
 }
 
-/** With --json, the answer stays one object. */
+/**
+ * Runs `act`, and then lists the overdue waits that now time out. --json omits the list, so the output stays one
+ * object.
+ */
 async function* withTimeouts(
   overdue: Promise<readonly OverdueWait[]>,
   act: () => Promise<Printed>,

@@ -35,7 +35,7 @@ export async function showSafeToStop(client: Client): Promise<Printed> {
   const status = await client.status()
   const verdict = judgeStop(status)
   const { safeToStop } = verdict
-  // Most stops are the first half of a restart.
+  // Most stops are the first half of a restart, so also name the problems that could break the next start.
   const noStart = status.problems.filter(
     ({ name }) =>
       name === 'token-file-unusable' ||
@@ -61,8 +61,8 @@ function judgeCredentials({ problems }: Status): Verdict | null {
 }
 
 /**
- * A member whose instance is set aside, stopped or outdated still votes, but its clients get no answers. Null unless
- * that leaves this node with the last instance that works.
+ * Returns a "no" if this node has the last working instance of the application, and otherwise null. A member whose
+ * instance is set aside, stopped or outdated still votes, but its clients get no answers.
  */
 function judgeInstances(status: Status): Verdict | null {
   const impaired = status.members.flatMap((member) => {
@@ -102,7 +102,10 @@ function judgeVotes(status: Status): Verdict {
   return no('voters-unwell', `Without ${id}, writes would stop: ${[...new Set(doubts)].join(' ')}`)
 }
 
-/** An earlier release does not report its certificates. They were probably issued together with the others. */
+/**
+ * Whether the member's certificates may have expired. An earlier release reports none, so it is judged by the other
+ * members' certificates, which were probably issued with its own.
+ */
 function mayHaveExpired({ report }: Member, { members }: Status): boolean {
   return (report?.dueCertificates ?? members.flatMap((each) => each.report?.dueCertificates ?? [])).some(
     failsHandshakes,

@@ -49,7 +49,7 @@ async function pauseSchedule(client: Client, name: string, { timeout }: TimeoutO
   return { json: answer, text }
 }
 
-/** As with a queue, it is not an error if the schedule already runs. */
+/** Resumes a schedule. As with a queue, it is not an error if the schedule was not paused. */
 async function resumeSchedule(client: Client, name: string, { timeout }: TimeoutOption): Promise<Printed> {
   const answer = await client.resumeSchedule(name, { timeoutMs: timeout })
   if (answer.count > 0) return { json: answer, text: `Resumed the schedule ${name}` }
@@ -79,7 +79,9 @@ function notFound(name: string): CliFailure {
   return new CliFailure(cliExitCodes.notFound, 'schedule-not-found', `The schedule ${name} does not exist`)
 }
 
-/** Commander has refused the options that exclude each other. */
+/**
+ * Returns when the schedule is due, from --cron, --every or --at. Commander has already refused combinations of them.
+ */
 function timingOf({ cron, timezone, every, at }: ScheduleOptions) {
   if (cron !== undefined) return { cron, ...given({ timezone }) }
   if (every !== undefined) return { every }

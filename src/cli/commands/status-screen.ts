@@ -27,12 +27,15 @@ const screen = { columns: 80, lines: 24 }
 const margin = 10
 const maxQueues = { status: 5, why: 30 }
 const maxParts = 10
-/** Lines for members. Voters and this node always get one. */
+/** Most rows in the member table of each command. Voters and this node get a row even beyond this limit. */
 const maxMembers = { status: 8, why: 60 }
 
 type Queue = NonNullable<Status['store']>['queues'][number]
 
-/** Fits the screen with up to seven voters. Problems, queues and members that have no room are only counted. */
+/**
+ * Returns the text of `status`, which fits 80 by 24 characters with up to seven voters. Problems, queues and members
+ * that do not fit are only counted.
+ */
 export function statusScreen(status: Status, nowMs: number): string {
   const queues = status.store?.queues ?? []
   const problems = joinEqualProblems(status)
@@ -42,9 +45,9 @@ export function statusScreen(status: Status, nowMs: number): string {
   if (status.members.length + instances.length < fewMembers) pushAll(rest, copyFacts(status))
   const members = memberReports(status, maxMembers.status, nowMs)
   const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...nodeFacts(status), ...indexes, ...rest])]
-  // Two lines above the problems, one that points to `why`, and the prompt of the shell.
+  // Four lines are reserved: two above the problems, one that points to `why`, and the prompt of the shell.
   const roomAbove = (lines: readonly string[]) => screen.lines - lines.length - 4
-  // Queues, many members and a long problem take the room of the indexes, which `why` still shows.
+  // Leave out the log indexes if queues, many members or a long problem need their lines. `why` still shows them.
   const whole = belowWith(logFacts(status))
   const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
   const short = belowWith(isCrowded ? [] : [['Application', applicationOf(status)]])
@@ -113,7 +116,10 @@ function text(lines: readonly string[]): string {
   return printable(`${lines.join('\n')}\n`)
 }
 
-/** A broken part of the status may hide a critical problem, so it counts as one. */
+/**
+ * Whether writes fail or a problem is critical. A broken part of the status also counts, because it may hide a critical
+ * problem.
+ */
 export function isCritical({ acceptsWrites, problems }: Status): boolean {
   const isIncomplete = problems.some(({ parts }) => parts?.some((part) => part.startsWith('status')))
   return !acceptsWrites || isIncomplete || problems.some(({ severity }) => severity === 'critical')
@@ -154,7 +160,7 @@ function wrapped(sentence: string, width: number): readonly string[] {
   return [...lines, line]
 }
 
-/** The first queues, which are those that need attention. */
+/** Returns a table of the first `maxRows` queues. The node lists the queues that need attention first. */
 function queueLines(queues: readonly Queue[], maxRows: number): readonly string[] {
   const ifBlocked = <Cell>(cell: Cell) => (queues.some(({ blocked }) => blocked) ? [cell] : [])
   const rows = queues.slice(0, maxRows).map((queue) => {
@@ -194,7 +200,10 @@ function queueState(queue: Queue): string {
   return openFailuresOf(queue) > 0 ? 'FAILED JOBS' : reason
 }
 
-/** The members side by side, with what each says about itself. Of many, the healthy and the lost ones are counted. */
+/**
+ * Returns the table of members, with what each reports about itself. In a large cluster, healthy and lost non-voters
+ * are only counted.
+ */
 function memberReports(status: Status, maxRows: number, nowMs: number): readonly string[] {
   const { members } = status
   const named = membersWithProblem(status)
@@ -301,7 +310,10 @@ function logFacts(status: Status): Facts {
   ]
 }
 
-/** A node without an application, or of release 0.5, has no line. */
+/**
+ * Returns the status rows about the application's instances. Empty for a node without an application, or of release
+ * 0.5.
+ */
 function instanceFacts(status: Status): Facts {
   const { machine } = status
   if (machine === undefined) return []
@@ -320,7 +332,10 @@ function storeFacts({ store }: Status): Facts {
   return [data, ['Sessions', `${sessions}, with ${counted(locks.held, 'lock')} held and ${locks.awaited} awaited`]]
 }
 
-/** The first line says all but the reason of the last failure. A cluster without any report has no line. */
+/**
+ * Returns the status rows about backups: a summary, and then the reason of the last failure. Empty if no backup was
+ * reported.
+ */
 function backupFacts({ store }: Status): Facts {
   const { newest = null, lastFailure = null } = store?.backups ?? {}
   const ago = ({ ageMs, member }: { readonly ageMs: number; readonly member: string }) =>
@@ -333,7 +348,10 @@ function backupFacts({ store }: Status): Facts {
   ]
 }
 
-/** A cluster without regular backups has no line, and neither has one with an earlier release. */
+/**
+ * Returns the status row that says how far back a restore can go. Empty without regular backups, or on an earlier
+ * cluster version.
+ */
 function restoreFacts({ id, store, clusterVersion }: Status): Facts {
   if (clusterVersion < since.pastSegments) return []
   const { earliestRestore: earliest, maxAgeMs = null } = store?.backups ?? {}
@@ -347,7 +365,10 @@ function restoreFacts({ id, store, clusterVersion }: Status): Facts {
   ]
 }
 
-/** The cluster knows only of the copies that are reported to it. */
+/**
+ * Returns the status row that says which machines copy their backups elsewhere. The cluster knows only of reported
+ * copies.
+ */
 function copyFacts({ store, members }: Status): Facts {
   const copies = store?.backups?.copies ?? null
   if (copies === null) return []

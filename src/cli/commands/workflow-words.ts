@@ -12,7 +12,7 @@ const verbs = { message: 'waits for', sleep: 'sleeps in', backoff: 'retries', ch
 const headings = { step: 'Step', sleep: 'Sleep', message: 'Wait', children: 'Children' }
 const maxWaitsShown = 2
 
-/** Such as `waits for paid, 2 days left`. Null for a job that has no waits. */
+/** Describes what a job waits for, such as `waits for paid, 2 days left`, or that it is held. Otherwise null. */
 export function waitsText({ waits = [], state, held }: JobResponse, nowMs: number): string | null {
   if (held && state !== 'running')
     return held.forNewerWorker ? 'held for a newer worker' : `held${held.step === undefined ? '' : ` at ${held.step}`}`
@@ -44,12 +44,15 @@ export function jobErrorText({
   return step !== undefined && typeof message === 'string' ? `step ${step}: ${message}` : null
 }
 
-/** The wait that a new due time moves. A job that has only snoozed may have open waits, too. */
+/**
+ * Returns the wait that ends when the delayed job becomes due. Undefined if the delay has another cause, such as a
+ * snooze.
+ */
 export function nextWait({ state, at, waits }: JobResponse): Wait | undefined {
   return state === 'delayed' && waits?.[0]?.until === at ? waits[0] : undefined
 }
 
-/** What it means that the wait ends now. */
+/** Returns the sentence that tells the user how `run-now` has ended this wait. */
 export function endText({ kind, name, messages = [name] }: Wait): string {
   const awaited = messages.map((message) => JSON.stringify(message)).join(' or ')
   if (kind === 'message') return `Its wait for the message ${awaited} has timed out`

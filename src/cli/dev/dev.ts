@@ -21,9 +21,12 @@ import { LocalNode } from './local-node.ts'
 import { MachineEdits } from './machine-edits.ts'
 import { type DevOptions, type PlannedNode, planPlaces } from './plan.ts'
 
-/** Workers give their jobs 25 s by default. */
+/** Time that the application gets to stop before it is killed. Workers give their jobs 25 s by default. */
 const graceMs = 30_000
-/** After an edit, the jobs of the copies are about to be deleted. */
+/**
+ * Time that the application gets to stop after its state machine was edited. It is short, because all jobs are about to
+ * be deleted.
+ */
 const graceAfterEditMs = 1000
 
 interface Run {
@@ -40,7 +43,10 @@ interface Run {
   readonly edits: MachineEdits
 }
 
-/** Resolves with the exit code. When all copies end on their own, it is that of the first one that has failed. */
+/**
+ * Runs `raft-sidecar dev`, and resolves with its exit code. If all application processes end on their own, the first
+ * failed one gives the code.
+ */
 export async function dev(command: readonly string[], options: DevOptions, environment: CliEnvironment) {
   const failure = command[0] === undefined ? null : programFailure(command[0])
   if (failure !== null) throw failure
@@ -68,7 +74,10 @@ export async function dev(command: readonly string[], options: DevOptions, envir
   }
 }
 
-/** Runs the nodes and the copies until `dev` ends, or until a machine is edited. Then it deletes the temporary data. */
+/**
+ * Runs the nodes and the application's processes until `dev` ends, or a state machine is edited. Then deletes the
+ * temporary data.
+ */
 async function runCluster(run: Run, onReady: () => Promise<void>): Promise<number> {
   const { command, options, places, temporary, guard, log, stop, edits } = run
   const stopNodes = new AbortController()
@@ -90,7 +99,8 @@ async function runCluster(run: Run, onReady: () => Promise<void>): Promise<numbe
       tasks,
       nodes.map((node) => node.run(guard, temporary, stopNodes.signal).catch(fail)),
     )
-    // The nodes would warn about the copies that are being stopped.
+    // Stop the nodes right after an edit. Otherwise they would warn about the application processes that are being
+    // stopped.
     edits.found.addEventListener('abort', () => stopNodes.abort())
     await Promise.all(nodes.map((node) => node.ready(ending)))
     if (!ending.aborted) await onReady()
@@ -106,7 +116,10 @@ async function runCluster(run: Run, onReady: () => Promise<void>): Promise<numbe
   return exitCode
 }
 
-/** A program that starts `dev` holds its standard input, so that even a crash of that program ends `dev`. */
+/**
+ * Aborts `stop` at the first signal, and `hurry` at the second. With `followsInput`, the end of standard input also
+ * stops `dev`, so `dev` ends when its parent crashes.
+ */
 function listenForEnd(stop: AbortController, hurry: AbortController, followsInput: boolean): () => void {
   const isCopy = copyDetector()
   const stopListening = onSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], () => {
@@ -154,7 +167,7 @@ async function announce({ places, command, options, log }: Run, { stdout }: CliE
   for (const line of lines) await log.write('dev', line)
 }
 
-/** Resolves when all copies have ended. */
+/** Runs one copy of the application for each node. Resolves with an exit code when all copies have ended. */
 async function runCopies(run: Run, signal: AbortSignal): Promise<number> {
   const { command, places, guard, log, stop, hurrying, edits } = run
   const tell = () => void log.inform('dev', 'Stopping the application first. Press Ctrl-C again to kill it')
@@ -178,7 +191,10 @@ async function runCopies(run: Run, signal: AbortSignal): Promise<number> {
   return exitCode
 }
 
-/** Each pause begins when all nodes are back, so the cluster keeps its majority. */
+/**
+ * Kills the leader repeatedly, `everyMs` apart. Each interval starts when the killed node is back, so the cluster keeps
+ * its majority.
+ */
 async function killLeaders(
   nodes: readonly LocalNode[],
   everyMs: number,

@@ -13,7 +13,7 @@ import { printable } from '../terminal.ts'
 import { type CombinedLog, followOutput } from './combined-log.ts'
 import type { PlannedNode } from './plan.ts'
 
-/** Longer than an election, so that another node takes over. */
+/** How long a killed node stays down. It is longer than an election, so that another node takes over. */
 const downMs = 3000
 const pollMs = 10
 const startMs = 5000
@@ -27,7 +27,7 @@ export class LocalNode {
   readonly #isVerbose: boolean
   readonly #client: Client
   #program: GuardedProgram | null = null
-  /** Until the node says so, another program may be what answers at its port. */
+  /** Whether the node has logged that it has started. Before that, another program may be answering at its port. */
   #isListening = false
   /** Warnings about an application that does not listen yet, by the activity that they concern. */
   readonly #heldBack = new Map<string, string>()
@@ -43,7 +43,7 @@ export class LocalNode {
   /** Runs until the signal aborts, and rejects when the node fails. `cwd` must not hold a file `.env`. */
   async run(guard: Guard, cwd: string, signal: AbortSignal): Promise<void> {
     const env = childEnvironment(this.#place.settings)
-    // A node loses nothing by SIGKILL, and no other node stays that it could hand over to.
+    // SIGKILL is safe: a node loses no data by it, and all nodes stop, so none could take over as leader.
     const kill = () => this.kill()
     signal.addEventListener('abort', kill)
     try {
@@ -79,7 +79,10 @@ export class LocalNode {
     return this.#isListening && (await this.#client.isLeader().catch(() => false))
   }
 
-  /** A new cluster refuses jobs until its leader has written the version. */
+  /**
+   * Whether the node knows a leader and a cluster version. A new cluster refuses jobs until its leader has written the
+   * version.
+   */
   async #acceptsWrites(signal: AbortSignal): Promise<boolean> {
     const status = this.#isListening ? await this.#client.status({ signal }).catch(() => null) : null
     return status !== null && status.leader !== null && status.clusterVersion > 0
@@ -103,7 +106,10 @@ export class LocalNode {
       return this.#log.inform(this.id, text)
   }
 
-  /** The application starts after its node, which is worth a warning only if it takes long. */
+  /**
+   * Delays a warning that the application refuses connections, and drops it if the application answers in time. The
+   * application always starts after its node.
+   */
   #holdBack(activity: string, text: string): void {
     this.#heldBack.set(activity, text)
     void delay(startMs, null, { ref: false }).then(() => {

@@ -42,7 +42,7 @@ export const askNodes: AskNodes = async (asking, addresses) => {
   return answers
 }
 
-/** Whether anything accepts connections there. */
+/** Whether any process accepts TCP connections at this address. */
 function isListening({ host, port }: Address): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: connectTimeoutMs })
@@ -57,8 +57,8 @@ function isListening({ host, port }: Address): Promise<boolean> {
 }
 
 /**
- * A node that accepts the connection but does not answer may be alive, and so may one whose name cannot be resolved in
- * time.
+ * Resolves with a node's answer, or with `unclear` after `ms`. A node that is slow to answer, or whose name resolves
+ * slowly, may still be alive.
  */
 async function atMost(ms: number, asked: Promise<Asked>): Promise<Asked> {
   let timer: NodeJS.Timeout | undefined

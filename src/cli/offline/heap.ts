@@ -9,7 +9,10 @@ import { oldSpaceBytes } from '../../server/node/shared/heap.ts'
 import type { NextTurn } from '../../server/store/snapshot.ts'
 
 const MiB = 1024 * 1024
-/** Shares of the heap limit. From `collect` on, garbage is collected. The command fails if `refuse` is still in use. */
+/**
+ * Shares of the heap limit. Use above `collect` forces a garbage collection. The command fails if use then stays above
+ * `refuse`.
+ */
 const shares = { collect: 0.85, refuse: 0.75 }
 
 /** The returned function rejects with FatalError once the heap is nearly full. */

@@ -11,11 +11,11 @@ import { giveToOwner, nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import type { Printed } from '../sidecar-call.ts'
 
 export interface Replacement extends HeldDirectory {
-  /** Name of the old directory for the current files. */
+  /** Name of the `old-…` or `--keep-as` subdirectory into which the current files are moved. */
   readonly oldName: string
-  /** Its path, or null when there are no files to keep. */
+  /** Path of the subdirectory that keeps the replaced files, or null if there are no files to keep. */
   readonly oldDirectory: string | null
-  /** Set with `--keep-as`. */
+  /** The command to record, so that a repeat with the same `--keep-as` is recognised. Null without `--keep-as`. */
   readonly named: Pick<ReplacingOptions, 'command' | 'choice'> | null
 }
 
@@ -47,7 +47,10 @@ export interface ReplacingOptions {
   readonly warn: (sentence: string) => void
 }
 
-/** For a command that replaces the files. It finds them as they were before any interrupted command. */
+/**
+ * Locks the data directory, rolls back any interrupted command, and calls `use` to replace the files. A repeat with the
+ * same `--keep-as` skips `use`.
+ */
 export function replacing(
   directory: string,
   options: ReplacingOptions,

@@ -18,7 +18,7 @@ import { holding, type Replacement } from './holding.ts'
 export interface Target extends Pick<NewCluster, 'isPaused' | 'others' | 'segmentBytes' | 'sources'> {
   readonly directory: string
   readonly identity: Omit<NewCluster['identity'], 'incarnation'>
-  /** Null: the directory must be unused. */
+  /** How the directory's current files are replaced and kept. Null means that the directory must be unused. */
   readonly replacement: Replacement | null
 }
 
@@ -37,7 +37,7 @@ export function replayOptions(warn: (sentence: string) => void): ReplayOptions {
   }
 }
 
-/** Resolves with the entry after which the new log begins. */
+/** Writes the data directory of the planned new cluster. Resolves with the entry after which its log begins. */
 export function carryOut(
   plan: ClusterPlan,
   { directory, identity, replacement, ...options }: Target,
@@ -55,7 +55,10 @@ export function carryOut(
   return replacement === null ? holding(directory, begin) : begin(replacement)
 }
 
-/** The answer of a command that began no cluster because of the others. `json` has the other fields of its answer. */
+/**
+ * Returns the output of a `restore` or `recover` that refused, because other nodes may have a cluster. `json` has the
+ * other output fields.
+ */
 export function refusedFor(objections: readonly string[], json: Readonly<Record<string, unknown>>): Printed {
   const text = `Nothing was changed, because the new cluster would not be the only one:
 ${objections.map((objection) => `- ${objection}`).join('\n')}

@@ -3,10 +3,10 @@
 import type { Point } from '../../server/recovery/until.ts'
 import { usageError } from '../failure.ts'
 
-/** systemd prints the weekday first. */
+/** Matches a date, a time and the text of a zone. A weekday may come first, as systemd prints it. */
 const timeForm =
   /^(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?(\d{4}-\d\d-\d\d)(?:T|,? +)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)? *(.*)$/i
-/** Go prints the name of the zone after the offset. The name alone is ambiguous, as in CST. */
+/** Matches UTC or an offset, which a zone name may follow, as Go prints it. A name alone, such as CST, is ambiguous. */
 const zoneForm = /^(?:Z|UTC|GMT|(?:UTC|GMT)? ?([-+])(\d\d?)(?::?(\d\d))?(?: (?![AP]M)[A-Z]{3,5})?)$/i
 
 export function parsePoint(given: string): Point {

@@ -24,9 +24,9 @@ export interface RecoverOptions {
   /** Whether a new cluster begins even if other members have one. */
   readonly force?: boolean
   readonly replace?: boolean
-  /** Name of the old directory for `replace`. */
+  /** Name of the subdirectory into which `replace` moves the current files. */
   readonly keepAs?: string
-  /** Entries at which the store throws, and which the new cluster leaves out. */
+  /** Indexes of log entries that the new cluster leaves out, because applying them makes the store throw. */
   readonly without?: readonly number[]
   readonly askNodes: AskNodes
   /** Prints a sentence before anything is changed. */
@@ -38,7 +38,7 @@ export interface RecoverOptions {
   readonly settings: () => DirectoryConfig
 }
 
-/** The default of SEGMENT_BYTES. Segments of different sizes may follow each other. */
+/** Segment size of the new log: the default of SEGMENT_BYTES. The node may use another size for later segments. */
 const segmentBytes = 16 * 1024 * 1024
 
 export async function recover(from: string, to: string | undefined, options: RecoverOptions): Promise<Printed> {
@@ -47,7 +47,7 @@ export async function recover(from: string, to: string | undefined, options: Rec
   if (options.keepAs !== undefined && to !== undefined) throw usageError('--keep-as needs --replace')
   const source = resolve(from)
   if (to === undefined) {
-    // Holding a directory would create it.
+    // Check first, because locking a missing directory would create it.
     if (!existsSync(source)) throw new FatalError(exitCodes.ioError, `Cannot recover ${source}: it does not exist.`)
     return replacing(source, { ...options, command: 'recover' }, (replacement) =>
       recoverTo({ source, target: source, replacement }, options),
@@ -142,7 +142,10 @@ function askMembers({ identity, recovered }: Survivor, { askNodes, settings }: R
   return askNodes({ cluster, name: nodeName(nodeId), peerAddress: own, peerCredentials, peerInsecure }, [...others])
 }
 
-/** Null when there are no settings for this cluster. Without credentials, the command still learns which nodes run. */
+/**
+ * Returns the node's settings, or null if they are missing or for another cluster. Even without their credentials,
+ * `recover` learns which nodes run.
+ */
 function settingsOf(settings: () => DirectoryConfig, cluster: string): DirectoryConfig | null {
   try {
     const config = settings()

@@ -16,7 +16,10 @@ import { replacing, whatIsKept } from './holding.ts'
 
 type Warn = (sentence: string) => void
 
-/** Many messages suggest a plain `raft-sidecar reset`, but a shell does not have the settings of a service. */
+/**
+ * Loads the node's settings for `reset`. On failure it suggests --instance, because a shell lacks the settings of a
+ * systemd service.
+ */
 export function settingsOf(environment: CliEnvironment, instance: string | null): DirectoryConfig {
   try {
     return environment.directoryConfig(instance)
@@ -46,7 +49,10 @@ export function reset(
   })
 }
 
-/** `wanted` is the name or the path of an old directory. Null: the files from before the last command. */
+/**
+ * Puts replaced files back from the old directory that `wanted` names. Null means the files from before the last
+ * command.
+ */
 export function undo({ nodeId: name, dataDir }: DirectoryConfig, wanted: string | null, warn: Warn): Promise<Printed> {
   return replacing(dataDir, { command: 'reset', warn }, async (replacement) => {
     const { disk, oldName, oldDirectory } = replacement
@@ -73,7 +79,10 @@ export function undo({ nodeId: name, dataDir }: DirectoryConfig, wanted: string 
   })
 }
 
-/** A node that was emptied cannot tell whether another machine has begun a new cluster, so every undo says this. */
+/**
+ * The warning about fencing tokens. Every undo prints it, because an emptied node cannot tell whether another machine
+ * has begun a new cluster.
+ */
 const lowerTokens = `Undoing a restore or a recovery lowers fencing tokens, so a database that has seen higher ones refuses every holder.
 To keep them rising, run \`recover\` on the node with the newest log before any node starts. The others then join after \`reset\`.`
 

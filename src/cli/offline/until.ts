@@ -21,7 +21,7 @@ export interface UntilSettings {
   readonly log?: string | undefined
   /** Only says what would be kept and lost. The nodes may still run. */
   readonly dryRun?: boolean
-  /** Prints a sentence before the command has ended. */
+  /** Prints a warning or progress line while the command still runs. */
   readonly warn: (sentence: string) => void
 }
 
@@ -30,7 +30,10 @@ export type ReadPlan = (RestorePlan | UntilPlan) & {
   readonly losesCurrent?: boolean
 }
 
-/** `backups` is a file or a directory. `replaced` is the data directory for `--replace`. Changes nothing. */
+/**
+ * Plans a restore without changing any file. `backups` is a file or a directory. `replaced` is the data directory for
+ * `--replace`.
+ */
 export async function readPlan(
   backups: string,
   { until, log, warn, dryRun }: UntilSettings,

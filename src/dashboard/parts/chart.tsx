@@ -12,7 +12,7 @@ export interface Line {
   /** The name of a colour in style/base.css. */
   readonly tone: string
   readonly values: Values
-  /** Stands beside the name while the pointer is elsewhere. */
+  /** Text that the legend shows beside the line's name while the pointer is not over the chart. */
   readonly summary: string
 }
 
@@ -28,7 +28,10 @@ interface ChartProps {
 const height = 150
 const darkness = matchMedia('(prefers-color-scheme: dark)')
 
-/** The steps before a node has begun to count, which a chart leaves out. Some stay, so that no bar is very wide. */
+/**
+ * Returns how many leading time steps a chart leaves out, because the node had not begun to count. At least 15 steps
+ * stay, so that no bar is very wide.
+ */
 export function unknownSteps(done: Values = []): number {
   return Math.max(
     Math.min(
@@ -126,7 +129,7 @@ function optionsOf(
       {},
       ...lines.map(({ tone }): uPlot.Series => {
         if (hasBars && bars) return { paths: bars, fill: colour(tone), width: 0, points: { show: false } }
-        // A value between two gaps has no line.
+        // A value between two gaps has no line, so it is drawn as a point.
         const lone = ({ data }: uPlot, series: number) => {
           const values = data[series] as Values
           return values.flatMap((value, at) =>

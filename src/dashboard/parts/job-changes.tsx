@@ -34,21 +34,21 @@ export const changes = {
 } as const
 export type JobAction = keyof typeof changes
 
-/** "Run now" for all that match reads this many jobs, to name their waits. */
+/** Most jobs that "Run now" reads for its confirmation dialog, which names the waits that would end. */
 const maxChecked = 1000
 
 export function changesFor(state: ShownJobState | undefined): readonly JobAction[] {
   return (Object.keys(changes) as JobAction[]).filter((name) => changes[name].states.some((each) => each === state))
 }
 
-/** The jobs that a question is about. `seen` may be only some of them. */
+/** The jobs that a confirmation dialog asks about. `seen` holds the loaded jobs, which may be fewer than `count`. */
 interface Concerned {
   readonly count: number
   readonly seen: readonly ShownJob[]
   readonly filter?: Query
-  /** How many of all that match wait for a message. */
+  /** Number of matching jobs that wait for a message. */
   readonly messageWaits?: number
-  /** For how many of them `onFailure` has added a job. */
+  /** Number of failed jobs for which `onFailure` has added a job. */
   readonly withFailureJob: number
   /** Number of child jobs whose parent has already acted on their failure. A retry of all matching jobs skips them. */
   readonly usedFailures?: number
@@ -167,7 +167,10 @@ function outcomeOf(change: JobAction, count: number, skipped: number, why: strin
   return skipped === 0 ? done : `${done} Left ${quantity(skipped, 'job')} alone. ${why}`
 }
 
-/** A job that has left the state in which the viewer saw it stays as it is. Asks first, unless little is at stake. */
+/**
+ * Retries, runs or cancels the given jobs, and skips those whose state has changed since they were shown. Returns a
+ * confirmation dialog first, except for one job without risk.
+ */
 export async function changeJobs(
   change: JobAction,
   shown: readonly ShownJob[],
@@ -176,7 +179,7 @@ export async function changeJobs(
   const all = change === 'retry' ? await withPresentRisks(shown) : shown
   async function run(jobs: readonly ShownJob[]): Promise<string> {
     const lines = jobs.map(({ queue, id, state, version }) => {
-      // A job that is delayed again may be in another wait than the one that the question has named.
+      // "Run now" tests the version, because a job that is delayed again may be in another wait than the dialog named.
       const condition = { job: id, queue, ...(change === 'run' ? { version } : { state }) }
       return JSON.stringify({ if: [condition], then: [{ ...changes[change].change(id), queue }] })
     })
@@ -204,7 +207,10 @@ export async function changeJobs(
   })
 }
 
-/** Counts the jobs first. The change ends at the newest of them, so that it does not reach jobs that come later. */
+/**
+ * Counts the jobs that match, and returns the dialog that confirms their change. The change skips jobs that are newer
+ * than those counted.
+ */
 export async function changeMatching(change: JobAction, queue: string, filter: Query): Promise<string | Question> {
   const limit = change === 'run' ? String(maxChecked) : '1'
   const read = (query: Query) =>
@@ -241,7 +247,9 @@ export async function changeMatching(change: JobAction, queue: string, filter: Q
   )
 }
 
-/** A job may have gone on to its next wait while the question was open. */
+/**
+ * Throws if "Run now" would end a wait that the dialog did not name. A job may have reached its next wait meanwhile.
+ */
 function refuseOtherWaits(before: readonly ShownJob[], now: readonly ShownJob[]): void {
   const named = new Set(waitEndsOf(before).map(({ sentence }) => sentence))
   if (waitEndsOf(now).some(({ sentence }) => !named.has(sentence)))

@@ -172,7 +172,10 @@ export function applicationOf(member: ShownMember, status: ShownStatus) {
   }[applicationState(member, status)]
 }
 
-/** ZONE may name a host, so the smallest zones share a row. */
+/**
+ * Groups the members by zone. Beyond `maxZones`, the smallest zones share a row, because ZONE may be different for each
+ * host.
+ */
 function zonesOf(members: readonly ShownMember[]): readonly Zone[] {
   const zoneOf = ({ zone }: ShownMember) => zone ?? 'no zone known'
   const zones = [...new Set(members.map(zoneOf))]

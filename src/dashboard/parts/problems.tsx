@@ -26,7 +26,7 @@ export function isAboutApplication({ name }: Pick<Problem, 'name'>): boolean {
   return /^(application|command|instances?|listener|machine|outbox|repair|replay|results)-/.test(name)
 }
 
-/** Which calls through this node fail, in lower case. Null when none do. */
+/** Returns a lower-case phrase that says which calls through this node fail, or null if none fail. */
 export function outageWords(status: ShownStatus): string | null {
   const outage = outageOf(status)
   const words = {
@@ -37,7 +37,7 @@ export function outageWords(status: ShownStatus): string | null {
   return outage && words[outage]
 }
 
-/** The node puts the worst one first. */
+/** Lists the problems with their remedy buttons, in the node's order: the worst problem first. */
 export function Problems({ problems, openQueue, isInApplication = false }: ProblemsProps) {
   const { seesJobs } = useAccess()
   const isOffered = ({ action, queue }: RemedyProps) => seesJobs && (action !== 'show-workers' || queue !== openQueue)

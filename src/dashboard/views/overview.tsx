@@ -76,7 +76,8 @@ interface QueuesProps {
 
 function Queues({ queues, total, search }: QueuesProps) {
   const { seesJobs } = useAccess()
-  // The node sorts by what happens this second. Rows that swap places under the pointer cause wrong clicks.
+  // Sort the queues here, because the node's order changes every second. Rows that move under the pointer cause wrong
+  // clicks.
   const needsAttention = (queue: ShownQueue) =>
     Number(queue.isStuck) * 2 + Number(openFailuresOf(queue) > 0 || Boolean(queue.fullAt))
   const rows = queues.toSorted((a, b) => needsAttention(b) - needsAttention(a) || a.name.localeCompare(b.name))
@@ -145,7 +146,7 @@ function Queues({ queues, total, search }: QueuesProps) {
 }
 
 function whyNoQueues(total: number, search: string | undefined): string {
-  // Other views ask for a status that only counts the queues. It stays until the node answers again.
+  // The last status may come from another view, which asks only for the number of queues.
   if (total > 0) return 'The list of queues appears when the node answers.'
   return search ? 'No queue has this text in its name.' : 'A queue appears here with its first job or worker.'
 }

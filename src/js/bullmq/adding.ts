@@ -1,4 +1,4 @@
-// Adding jobs. One without a parent and without deduplication needs no read.
+// BullMQ's methods that add jobs. A job without a parent and without deduplication is added without reading first.
 
 import type { IQueueBackend, JobJson } from 'bullmq'
 import { pushAll } from '../../common/lists.ts'
@@ -39,7 +39,10 @@ function isSimple({ parentKey, deduplicationId }: JobJson): boolean {
   return !parentKey && !deduplicationId
 }
 
-/** Nothing is sent before all entries are converted, so an invalid one adds none. */
+/**
+ * Splits a bulk add into parts, and yields a function that sends each part. The caller converts all entries first, so
+ * an invalid entry adds no job.
+ */
 function* partsOfBulk(queue: SidecarQueue, entries: readonly Entry[]) {
   const run: { readonly text: string; readonly id: string | undefined; readonly at: number }[] = []
   function* endRun() {
@@ -87,7 +90,10 @@ async function addTogether(queue: SidecarQueue, changes: readonly string[]): Pro
   return ids
 }
 
-/** With `checksJobs`, it resolves with false and tells nothing if a job is gone, or waits for the rest of its flow. */
+/**
+ * Publishes a `duplicated` event for each job. With `checksJobs`, it publishes nothing and resolves with false if a job
+ * is gone, or waits for the rest of its flow.
+ */
 async function tellDuplicates(queue: SidecarQueue, jobs: readonly { readonly id: string }[], checksJobs: boolean) {
   const conditions = checksJobs
     ? jobs.map(({ id }) => ({ job: id, queue: queue.storeName, lacksMeta: restOfFlow }))

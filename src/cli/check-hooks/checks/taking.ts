@@ -10,7 +10,10 @@ import { withOddTexts } from '../odd-texts.ts'
 import { last, type Subject } from '../subject.ts'
 
 const largestBatch = 1000
-/** Each text of a sample costs several requests, and a file may have thousands of samples. */
+/**
+ * Most sample commands that are also sent with odd strings. Each string of a sample costs several requests, and a file
+ * may have thousands of samples.
+ */
 const maxVariedSamples = 50
 
 /**
@@ -107,7 +110,10 @@ export const taking: readonly Check[] = [
   largeBatch(1.5),
 ]
 
-/** APPLY_BATCH_BYTES is 1 MiB by default. Base64 and the other fields of each command make the body larger. */
+/**
+ * Returns the check that the application accepts a batch of `sizeMiB`. APPLY_BATCH_BYTES is 1 MiB by default, but
+ * Base64 and the other fields of each command make the body larger.
+ */
 export function largeBatch(sizeMiB: number): Check {
   return {
     name: 'large-batch',
@@ -125,7 +131,7 @@ export function largeBatch(sizeMiB: number): Check {
 
 interface Foreign extends LoggedFields {
   readonly what: string
-  /** Replaces the usual advice. */
+  /** Advice to print if the application does not accept this command. It replaces the default advice. */
   readonly remedy?: string
 }
 
@@ -136,7 +142,10 @@ const remedies = {
   text: 'Check each text before it reaches your database: clean it, or accept the command without a change',
 }
 
-/** Makes each command just before it is sent, so that it has a number of its own. */
+/**
+ * Yields unexpected JSON, and then the samples with odd strings. Each sample is built just before it is sent, so that
+ * it gets a unique number.
+ */
 function* oddCommands({ log }: Subject, samples: readonly string[]): Iterable<Foreign> {
   for (const text of oddities) yield { kind: 'json', payload: Buffer.from(text), what: 'unexpected JSON' }
   for (const sample of samples.slice(0, maxVariedSamples))
@@ -145,14 +154,14 @@ function* oddCommands({ log }: Subject, samples: readonly string[]): Iterable<Fo
 }
 
 /**
- * An application may reject such a command with 422. The check then passes with a remark, because delivery stops at the
- * command.
+ * Sends unexpected commands one by one, and throws Failure if the application fails on a command. A rejection with 422
+ * passes, but returns a remark, because delivery would stop there.
  */
 async function takeForeign(subject: Subject, commands: Iterable<Foreign>): Promise<string | undefined> {
   const refused: string[] = []
   for (const { what, remedy = remedies[subject.hooks.kind], ...fields } of commands) {
     const batch = [subject.log.appendOne(fields)]
-    // An application that crashes gives no answer, and its developer must still learn the command.
+    // An application that crashes gives no answer. Catch that, so that the report still names the command.
     const outcome = await subject.deliver(batch).catch((error: unknown) => {
       if (!(error instanceof Failure)) throw error
       return { type: 'failed', reason: error.message } as const

@@ -53,7 +53,9 @@ export function ListenerList({
   )
 }
 
-/** The age in the report of an unreachable member is out of date. */
+/**
+ * Describes the listener's last HTTP answer and its age. Null for an unreachable member, whose report is out of date.
+ */
 function lastAnswerOf({ reachable, report }: ShownMember): string | null {
   const answer = report?.listener?.lastAnswer
   if (!answer || !reachable) return null

@@ -17,7 +17,7 @@ const outcomes: Readonly<Record<ShownJob['history'][number]['outcome'], readonly
   snoozed: ['delayed', 'Paused'],
   blocked: ['blocked', 'Began to wait for its children or for signals'],
 }
-/** The store keeps no more. */
+/** Most attempts that the store keeps in the history of a job. */
 const maxHistory = 10
 
 export function AttemptList({ job }: { readonly job: ShownJob }) {

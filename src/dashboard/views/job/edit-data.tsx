@@ -9,7 +9,7 @@ import type { Question } from '../../parts/action.tsx'
 import { refuseNewRisks } from '../../parts/job-changes.tsx'
 import { withTypedJson } from './typed-json.ts'
 
-/** A failed job is also tried again. */
+/** Returns the dialog that edits a job's data. Saving also retries the job if it has failed. */
 export function editData(job: ShownJob): Question {
   const { queue, id, state, version, data } = job
   const text = JSON.stringify(data, null, 2)
@@ -84,7 +84,10 @@ function StepChoice({ job }: { readonly job: ShownJob }) {
   )
 }
 
-/** A saved failure stays if the handler has gone on after it, because the later steps rely on that failure. */
+/**
+ * Whether this step runs again if the finished steps are kept. A step with a saved failure does not if later steps have
+ * begun, because they rely on that failure.
+ */
 function runsAgain({ state, failedStep, timeline = [], meta }: ShownJob, item: TimelineItem): boolean {
   if (item.state === 'retrying') return true
   if (item.state !== 'failed' || state !== 'failed' || item.name !== failedStep) return false

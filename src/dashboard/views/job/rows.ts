@@ -16,9 +16,9 @@ export interface Row extends Item {
   readonly key: string
   readonly tone: string
   readonly words: string
-  /** The job has failed here, or waits here. */
+  /** Whether the job has failed at this row, or currently waits at it. */
   readonly isCurrent: boolean
-  /** The bar. Null if the worker has saved no time. */
+  /** Start and end of the row's bar in the timeline. Null if the worker has saved no time. */
   readonly span: { readonly fromMs: number; readonly toMs: number } | null
   /** The end of a wait that is not over. */
   readonly untilMs: number | null
@@ -62,7 +62,10 @@ function messageOf(job: ShownJob, item: Item): string | undefined {
   return item.kind === 'message' && item.state !== 'abandoned' ? receivedBy(job, item) : undefined
 }
 
-/** An unread message stands at the time when it was sent. So a person sees one that has a misspelt name. */
+/**
+ * Returns the timeline's items, plus unread messages and the held call, by time. Unread messages are shown so that a
+ * person can spot a misspelt name.
+ */
 function itemsOf(job: ShownJob): readonly Item[] {
   const { timeline = [], messages = [] } = job
   const awaited = new Set(timeline.map((item) => messageOf(job, item)))

@@ -1,4 +1,4 @@
-// The form that puts a filter of jobs into the address.
+// The form that filters a queue's jobs. It keeps the filter in the page's URL.
 
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { go, jobsLink, type Query } from '../../address.ts'
@@ -16,7 +16,7 @@ const times = [
 export function Filters({ queue, filter }: { readonly queue: string; readonly filter: Query }) {
   const form = useRef<HTMLFormElement>(null)
   const fieldOf = (name: string) => form.current?.elements.namedItem(name) as HTMLInputElement
-  // Only a new address fills the fields, so that an update does not replace what the viewer is typing.
+  // Fill the fields only when the URL changes, so that a refresh does not replace what the viewer is typing.
   useLayoutEffect(() => {
     for (const [name] of texts) fieldOf(name).value = filter[name] ?? ''
     for (const [name] of times) fieldOf(name).value = localTimeOf(filter[name])
@@ -52,7 +52,7 @@ export function Filters({ queue, filter }: { readonly queue: string; readonly fi
   )
 }
 
-/** As a field of the type datetime-local takes it. */
+/** Formats a time for an input of the type datetime-local. Returns an empty string for an invalid time. */
 function localTimeOf(time: string | undefined): string {
   const date = new Date(time ?? '')
   if (Number.isNaN(date.getTime())) return ''

@@ -1,4 +1,4 @@
-// The jobs of a queue that match the filter in the address, and changes of the selected ones or of all.
+// Lists the jobs of a queue that match the filter in the URL, with buttons to change the selected jobs or all.
 
 import { useState } from 'preact/hooks'
 import { jobsLink, type Query } from '../../address.ts'
@@ -89,7 +89,7 @@ function List({ queue, filter, after }: ListProps) {
   const order = changesFor(state as ShownJobState).includes('cancel') ? 'oldest' : 'newest'
   const paged = { ...filter, order, after, limit: jobsPerPage, count: isSearch ? undefined : 'true' }
   const live = useLive<JobPage>(localPath(['jobs', queue], paged), { isSearch })
-  // The count of a search passes every job, so the page does not wait for it.
+  // Counting a search scans every job, so the count is a separate request that does not delay the page.
   const needsCount = isSearch && live.value !== undefined && (live.value.more || after !== undefined)
   const counting = useLive<JobPage>(
     needsCount ? localPath(['jobs', queue], { ...filter, limit: '1', count: 'true' }) : null,
@@ -160,7 +160,9 @@ function List({ queue, filter, after }: ListProps) {
   )
 }
 
-/** The form has no field for an error or a unique key, so an empty list names them. */
+/**
+ * The message for an empty job list. It names a filter by error or unique key, because the form does not show those.
+ */
 function NoJobs({ queue, filter }: Omit<ListProps, 'after'>) {
   const { state, held, ...narrowing } = filter
   const { error, unique } = narrowing
@@ -174,7 +176,10 @@ function NoJobs({ queue, filter }: Omit<ListProps, 'after'>) {
   )
 }
 
-/** A list of all states offers a change for each state that it shows, because each change counts one state. */
+/**
+ * Buttons that change all jobs that match the filter. Each listed state gets its own buttons, because a change applies
+ * to one state.
+ */
 function AllThatMatch({ queue, filter, jobs }: Omit<ListProps, 'after'> & { readonly jobs: readonly ShownJob[] }) {
   const isNarrowed = Object.values(filter).some(Boolean)
   const states = isNarrowed ? [...new Set(jobs.map(({ state }) => state))].sort() : []
