@@ -45,7 +45,7 @@ export const cleaning = {
     if (!info.settings.paused) throw new Error('Cannot obliterate non-paused queue')
     if (info.running > 0 && !force) throw new Error('Cannot obliterate queue with active jobs')
     await Promise.all([settleFlows(queue, 'now'), metricsSaved(queue)])
-    // A parent in another queue would otherwise wait indefinitely.
+    // Remove the jobs whose parent is in another queue first. That parent would otherwise wait indefinitely.
     const states = (['running', 'delayed', 'waiting', 'blocked', 'failed'] as const).filter((state) => info[state])
     const sections = states.map((state) => ({ state }))
     const hasParentElsewhere = ({ meta }: JobRecord) => meta?.parent && meta.parent.queueKey !== queue.qualifiedName
@@ -60,7 +60,10 @@ export const cleaning = {
     return 0
   },
 
-  /** A job of the store is always in one state. But flows can be cut off, and claims can lose their jobs. */
+  /**
+   * Removes partly added flows, and claims whose job is gone. A job itself is always in a state, so it is never
+   * orphaned.
+   */
   async removeOrphanedJobs(queue) {
     await settleFlows(queue, 'after its lease')
     await removeKeylessFlows(queue)
@@ -74,7 +77,8 @@ export const cleaning = {
     for await (const records of pagesOf(queue, [until({ state: type === 'failed' ? type : 'done' }, latestMs)])) {
       const whole = records.filter(({ data }) => data !== undefined)
       withoutData += records.length - whole.length
-      // All reads come first, because a job that waited for one would lose its place among the retried jobs.
+      // Read all parents first. A job that waited for the read of its parent would lose its place among the retried
+      // jobs.
       parents = await readParents(queue, whole, parents)
       await Promise.all(whole.map((record) => retry(queue, record, parents.get(parentKeyOf(record)) ?? null)))
     }
@@ -101,20 +105,25 @@ function usedUntil(latestMs: number): (record: JobRecord) => boolean {
   }
 }
 
-/** Without its next job, a scheduler would stop. */
+/**
+ * Returns the records except those that are the next job of a scheduler. Without that job, the scheduler would stop.
+ */
 async function unscheduled(queue: SidecarQueue, records: readonly JobRecord[]): Promise<JobRecord[]> {
   const areNext = await Promise.all(records.map((record) => isNextOfScheduler(queue, record)))
   return records.filter((_, at) => !areNext[at])
 }
 
-/** Records by their `parentKeyOf`. */
+/** The records of parent jobs, by the `parentKeyOf` of their children. */
 type Parents = ReadonlyMap<string, JobRecord | null>
 
 function parentKeyOf({ meta }: JobRecord): string {
   return meta?.parent === undefined ? '' : `${meta.parent.queueKey}:${meta.parent.id}`
 }
 
-/** The children of a large parent fill many pages, so it is taken from `known`, the parents of the page before. */
+/**
+ * Reads the parents of these children. It reuses `known`, the parents of the previous page, because one parent's
+ * children may fill many pages.
+ */
 async function readParents(queue: SidecarQueue, children: readonly JobRecord[], known: Parents): Promise<Parents> {
   const oneOfEach = new Map(children.map((child) => [parentKeyOf(child), child]))
   const read = async ([key, child]: [string, JobRecord]) =>
@@ -158,7 +167,10 @@ function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
   })
 }
 
-/** A job that was edited since the list is read again. Resolves with its id, or with none if it has left its state. */
+/**
+ * Applies the changes that `decide` plans for a listed job, and rereads a job that was edited since the listing.
+ * Resolves with a list of the job's id, which is empty if the job has left its state.
+ */
 async function changeListed(
   queue: SidecarQueue,
   listed: JobRecord,

@@ -1,5 +1,5 @@
-// Adds jobs with `deduplication`. Each needs a number, a read and a transaction of its own. So that those share their
-// requests, adds that follow each other in a queue take one turn together.
+// Adds jobs with `deduplication`. Each add needs a job number, a read and its own transaction. Consecutive adds to a
+// queue run as one group, so that they share requests.
 
 import type { JobJson } from 'bullmq'
 import { maxChanges } from '../../common/transaction-limits.ts'
@@ -13,20 +13,24 @@ import { type SidecarQueue, yieldToRivals } from './sidecar-queue.ts'
 interface Add {
   readonly job: JobJson
   readonly addition: ApiFields
-  /** The program's id, or the number once it is drawn. */
+  /** The job's id: the one that the application gave, or otherwise the job's number once the queue has assigned it. */
   id: string | undefined
   hasFailed: boolean
   readonly resolve: (id: string) => void
   readonly reject: (error: unknown) => void
 }
 
-/** The transactions of a turn fit into one request, so they keep their order. */
+/**
+ * Limit on the job data in one group of adds. The group's transactions then fit into one request, and keep their order.
+ */
 const maxLength = 128 * 1024
 
-/** The adds of each turn that has not begun, by its function. */
+/** The groups of adds that have not started and can still grow, by the function that will send the group. */
 const groups = new WeakMap<object, { readonly adds: Add[]; length: number }>()
 
-/** Resolves with the id of the job, or with that of the job that keeps it out. */
+/**
+ * Adds the job unless it is a duplicate. Resolves with its id, or with the id of the existing job that it duplicates.
+ */
 export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: string | undefined): Promise<string> {
   const { promise, resolve, reject } = deferred<string>()
   const add = { job, addition: addChangeOf(queue.storeName, job, id), id, hasFailed: false, resolve, reject }
@@ -49,7 +53,7 @@ export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: str
 async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> {
   // In a new queue, each transaction would otherwise check the limits first, and those checks end in any order.
   await queue.connection.limits.lift(queue.storeName, queue.callOptions)
-  // The key must name the job in the transaction that adds it, so its number is needed earlier.
+  // Get the job numbers first, because the transaction that adds a job also writes its id into the deduplication key.
   const unnamed = adds.filter(({ id }) => id === undefined)
   const numbers =
     unnamed.length === 0
@@ -70,7 +74,7 @@ async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> 
   }
 }
 
-/** How many of the first adds can be planned from the same state. */
+/** Returns how many adds at the start of the list can be planned from the same state of the store. */
 function countIndependent(adds: readonly Add[]): number {
   const earlier = new Map<string | undefined, boolean>()
   for (const [at, { job }] of adds.entries()) {
@@ -91,12 +95,15 @@ async function planAdd(queue: SidecarQueue, { job, addition, id = '', hasFailed 
   }
   const holder = await planDeduplication(queue, job, id, plan)
   if (holder === undefined) plan.changes.push({ ...addition, id, numbered: undefined })
-  // If that removes the holder, a condition of the plan fails.
+  // If this wait removes the job that holds the deduplication key, a condition of the plan fails.
   else await awaitFlowOf(queue, holder.record)
   return { id: holder?.id ?? id, plan }
 }
 
-/** Settles the add, unless a condition fails. Without a plan, it has been rejected. */
+/**
+ * Sends the planned transaction and settles the add's promise. If a condition fails, it sets `hasFailed` instead. An
+ * add without a plan has been rejected already.
+ */
 async function send(queue: SidecarQueue, add: Add, planned: { id: string; plan: Plan } | undefined): Promise<void> {
   add.hasFailed = false
   if (!planned) return

@@ -18,27 +18,36 @@ interface Lines {
   readonly sizes: readonly number[]
 }
 
-/** Calls that arrive while an earlier edit is on its way are sent together. */
+/**
+ * Log lines and progress values of one job that are sent together, because they arrived while an earlier edit was in
+ * progress.
+ */
 interface Notes {
   readonly lines: string[]
   readonly progress: JobProgress[]
   readonly keep: number
   length: number
-  /** The number of lines before these. Null if the job does not exist. */
+  /** Resolves with the number of log lines that precede these lines, or with null if the job does not exist. */
   readonly saved: Promise<number | null>
 }
 
 const prefix = 'log:'
-/** Half of the room in a meta. The rest must stay free, or the job could not record its failure. */
+/**
+ * Limit on the size of a job's log: half of the room in its meta. The rest stays free, so the job can record its
+ * failure.
+ */
 const maxBytes = 8 * 1024 * 1024
 const maxNotes = 100
 const maxNotesLength = 128 * 1024
 /** One change sets or deletes at most 2,000 entries. */
 const maxDeleted = 1800
 
-/** The notes that still take calls, by the function of their turn. */
+/** The batches of notes that further calls can still join, by the function that will send the batch. */
 const open = new WeakMap<object, Notes>()
-/** What this process has last written, so that a handler does not read its whole log for each line. */
+/**
+ * The state of each running job's log after this process last wrote to it. So a handler does not reread the whole log
+ * for each line.
+ */
 const written = new WeakMap<TakenJob, Lines>()
 
 export const jobLogs = {
@@ -71,7 +80,10 @@ export const jobLogs = {
   },
 } satisfies Methods
 
-/** `keep` is missing for progress, which can join any lines. */
+/**
+ * Returns the batch that a new log line or progress value joins. Progress passes no `keep`, so it can join a batch with
+ * any `keep`.
+ */
 function notesOf(queue: SidecarQueue, id: string, length: number, keep?: number): Notes {
   const last = lastEditOf(queue, id)
   const joined = last && open.get(last.act)
@@ -92,7 +104,10 @@ function notesOf(queue: SidecarQueue, id: string, length: number, keep?: number)
   return notes
 }
 
-/** Resolves like `Notes.saved`. With null for `keep`, it leaves the lines alone. */
+/**
+ * Writes log lines and progress to the job, and resolves like `Notes.saved`. If `keep` is null, the log stays
+ * unchanged.
+ */
 async function save(
   queue: SidecarQueue,
   id: string,
@@ -127,7 +142,7 @@ async function save(
   return before.sizes.length
 }
 
-/** Resolves with false if the job does not exist. */
+/** Sends one progress value. Resolves with false if the job does not exist. */
 async function report(queue: SidecarQueue, id: string, progress: unknown): Promise<boolean> {
   const { storeName, connection } = queue
   const plan = {
@@ -176,7 +191,7 @@ function textsOf(meta: BullMeta = {}): { readonly first: number; readonly texts:
   return { first: numbers[0] ?? 0, texts: numbers.map((number) => String(meta[prefix + number])) }
 }
 
-/** At least what the store counts for the line. */
+/** Returns an upper bound on the bytes that the store counts for the log line. */
 function sizeOf(line: string): number {
   return 200 + 2 * JSON.stringify(line).length
 }

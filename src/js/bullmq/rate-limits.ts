@@ -36,7 +36,8 @@ async function applyLimiter(queue: SidecarQueue): Promise<void> {
   if (rate === null && current === null) return
   if ((await queueMetadata.getQueueMetaField(queue, 'max')) !== null) return
   const { kv } = queue.connection
-  // The sidecar shows a rate in its own words, so the key has both forms.
+  // The sidecar normalizes the text of a rate. So the key stores both the requested text and the text that the sidecar
+  // shows.
   const [asked, shown] = (await kv.get<readonly string[]>(rateKey, queue.callOptions))?.value ?? []
   if (rate === null) {
     // A rate that an operator has set stays.

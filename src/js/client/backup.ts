@@ -27,8 +27,8 @@ export interface Backup extends Snapshot {
   /** Suggested name for the file, with cluster and index. */
   readonly filename: string
   /**
-   * Read it to its end, or leave the loop with `break`. Reading fails when the connection ends early, or when no data
-   * arrives for a minute.
+   * The bytes of the backup. Read them to the end, or leave the loop with `break`. Reading fails when the connection
+   * ends early, or when no data arrives for a minute.
    */
   readonly body: AsyncIterable<Uint8Array>
 }

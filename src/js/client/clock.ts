@@ -11,12 +11,14 @@ export type Cancel = () => void
 
 // Fake timers replace the globals, and some also the exports of node:timers. These copies stay as they are.
 const { setTimeout, clearTimeout, setImmediate } = timers
-/** False when this file is loaded while timers are faked, such as after the set-up file of a test runner. */
+/**
+ * Whether the timers are real. They are fake if a test runner's set-up file has faked them before this file was loaded.
+ */
 const areReal = Object.entries({ setTimeout, clearTimeout, setImmediate }).every(
   ([name, timer]) => timer.name === name && !('clock' in timer),
 )
 
-/** Node's timers fire immediately for any longer time. This one is 24 days. */
+/** The longest delay that Node's timers support, 24 days. With a longer delay, they fire immediately. */
 const longestTimerMs = 2 ** 31 - 1
 
 /** Milliseconds since the start of the process. */
@@ -25,7 +27,10 @@ export function nowMs(): number {
 }
 
 const { bigint: hostNs } = process.hrtime
-/** In this order, an error only makes locks end earlier. */
+/**
+ * Reads the machine's clock minus `nowMs`. `nowMs` is read first, so a delay between the readings only makes locks end
+ * earlier.
+ */
 const readOffsetMs = () => -nowMs() + Number(hostNs()) / 1e6
 /** Under Bun, Deno and fake timers, `hrtime` begins with the process. */
 const hasHostClock = readOffsetMs() > 1000
@@ -70,7 +75,10 @@ function start(delayMs: number, act: () => void, keepsAlive: boolean): Cancel {
   return () => clearTimeout(timer)
 }
 
-/** No tool fakes the time-out of a socket. It keeps no process alive, but an open port does. */
+/**
+ * Runs a timer on a socket's timeout, which no test tool fakes. That timeout does not keep the process alive, so an
+ * open message port does.
+ */
 function startWithoutTimers(delayMs: number, act: () => void, keepsAlive: boolean): Cancel {
   const port = keepsAlive ? new MessageChannel().port1.on('message', () => {}) : null
   const socket = new Socket()

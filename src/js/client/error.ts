@@ -261,7 +261,7 @@ export class JobError extends Error {
 }
 
 export interface FailedChild {
-  /** Its place in the list that `children` got, from 0. */
+  /** The child's position in the list that was passed to `children`, from 0. */
   readonly position: number
   readonly queue: string
   readonly id: string

@@ -17,7 +17,7 @@ import { type HeldLock, type LockOptions, lockPath, SessionLocks } from './sessi
 import { type CurrentSession, Session } from './session/session.ts'
 import type { Transactions } from './transactions.ts'
 
-/** Give one of `cron`, `every` and `at`, and one of `command` and `job`. */
+/** The definition of a schedule. Give one of `cron`, `every` and `at`, and one of `command` and `job`. */
 export type Schedule = Omit<ScheduleRequest, 'every' | 'at' | 'job'> & {
   /**
    * The job to add at each due time. Its id is `NAME@DUE`: the name of the schedule, and the due time in Unix
@@ -128,7 +128,7 @@ export function createJobAndLockCalls(
 
   async function close(): Promise<void> {
     if (session.isIdle) caller.close()
-    // Workers come first, because a job within its grace may need a lock.
+    // Close the workers first, because a job may still need a lock during its grace period.
     await workers.close()
     const ended = locks.close().then(async () => {
       await session.close()
@@ -152,7 +152,7 @@ export function createJobAndLockCalls(
     },
     async setSchedules(prefix, schedules, options) {
       refuseUnknown('setSchedules', options, retried)
-      // A Map or a promise has no entries, so all schedules would be deleted.
+      // A Map or a promise would look like an empty object, so all schedules would be deleted.
       if (typeof prefix !== 'string' || Object.prototype.toString.call(schedules) !== '[object Object]')
         throw new TypeError(
           'Cannot call setSchedules like this: give a prefix, and an object with a schedule for each name',

@@ -19,7 +19,7 @@ export interface RepairOptions extends CallOptions {
 }
 
 export interface AcceptOptions extends CallOptions {
-  /** Default: all members. */
+  /** The member whose answers are accepted. Default: all members. */
   readonly member?: string
 }
 
@@ -63,8 +63,8 @@ export interface Operations {
 
 export function createOperations(caller: Caller): Operations {
   /**
-   * These requests have no idempotency key. A second repair would name a file that lacks the replaced state, and a
-   * second acceptance would hide a difference that the operator has never seen.
+   * Posts a request without retries, because it has no idempotency key. A second repair would name a file that lacks
+   * the replaced state. A second acceptance would hide a difference that the operator has never seen.
    */
   async function postOnce<Answer, Options extends CallOptions>(
     name: string,
@@ -76,7 +76,7 @@ export function createOperations(caller: Caller): Operations {
   }
 
   async function sendOnce<Answer>(request: ApiRequest, options: OnceOptions | undefined): Promise<Answer> {
-    // The sidecar takes 100ms to 60s.
+    // The sidecar accepts timeouts from 100 ms to 60 s.
     const timeoutMs = Math.round(Math.min(Math.max(options?.timeoutMs ?? defaultTimeoutMs, 100), 60_000))
     return (await caller.attempt(request, timeoutMs, options?.signal)) as Answer
   }

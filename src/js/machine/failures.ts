@@ -6,7 +6,7 @@ import type { CommandMeta } from '../client/hooks.ts'
 import { thrownText, timerError } from './log-commands.ts'
 import type { SavedError } from './snapshots/format.ts'
 
-/** A later repeat of a call rejects without the cause. */
+/** Number of command errors that are kept. A repeated call whose error has been dropped rejects without the cause. */
 const maxKeptErrors = 10_000
 const reportForMs = 24 * 60 * 60 * 1000
 
@@ -47,12 +47,16 @@ export class FailureLog {
     }
     this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
     this.#keep({ index, atMs, error: labelsOf(error) }, error)
-    // Each call of this library has a key. Any other caller gets only the code of the error.
+    // Report the error here if the command has no idempotency key. Its caller does not use this library, and gets only
+    // the error's code.
     if (key === null && atMs >= this.#startedMs)
       this.#report(new Error(`The command ${command} at index ${index} has failed: ${message}`, { cause: error }))
   }
 
-  /** Messages are left out, because they may quote data that an erasure must remove from all snapshots. */
+  /**
+   * Returns the recent errors for a snapshot. Messages are left out, because they may quote data that an erasure must
+   * remove from all snapshots.
+   */
   save(): readonly SavedError[] {
     return Array.from(this.#byIndex.values(), ({ saved }) => saved).filter(
       (saved) => isRecent(saved) && Object.keys(saved.error).length > 0,

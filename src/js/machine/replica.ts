@@ -101,7 +101,7 @@ export class Replica {
     })
   }
 
-  /** Changes nothing when it throws. */
+  /** Replaces the state with the snapshot. Changes nothing when it throws. */
   restore(snapshot: Buffer): void {
     const contents = readContents(snapshot)
     if (contents !== null) refuseUnknownRules(this.#rules, { version: contents.version, names: [...contents.names] })
@@ -155,7 +155,7 @@ export class Replica {
       }
       case 'upgrade':
         if (command.version <= contents.version) return ''
-        // Only the version in force is known to every instance.
+        // Refuse a version above the one in force, because some instances may not know it.
         if (command.version > versionInForce) return failure('invalid-command')
         this.#effects = upgrade(
           { rules: this.#rules, contents, declared: command, nowMs },
@@ -218,7 +218,7 @@ export class Replica {
     const attempt = this.#attempt(contents, owner, (state) => {
       const returned = effects.during((context) => run.call(this.#rules.self, state, args, context), owner)
       refuseNonJson(returned, 'return its result', 'result')
-      // The result may be a part of the state, which the next command changes.
+      // Serialize the result now, because it may be a part of the state, which the next command changes.
       return JSON.stringify(returned) as string | undefined
     })
     if ('error' in attempt) {
@@ -247,7 +247,7 @@ export class Replica {
     return attempt
   }
 
-  /** Null when the log has not declared this name. */
+  /** Returns the function of the command with this name, or null when the log has not declared the name. */
   #find({ names, version }: Contents, name: string): RunCommand | null {
     if (!names.has(name)) return null
     const run = this.#rules.commands.get(name)

@@ -31,7 +31,7 @@ def _wrapped(value: Any) -> Any:
 
 
 class AddedJob(Answer):
-    """With `existed`, the id or the unique key had a job, so nothing was added."""
+    """The answer to `add`. With `existed`, a job had this id or unique key already, so nothing was added."""
 
     id: str
     existed: bool
@@ -80,12 +80,12 @@ class Message(Answer):
     """What a wait has received. The value of a message that was sent without one is None."""
 
     name: str | None
-    """Only `wait_for_any` gives it."""
+    """The name of the message. Only `wait_for_any` sets it."""
     value: Any
 
 
 class SentMessage(Answer):
-    """With `unread`, this is a duplicate, and the job has ended without receiving the first message."""
+    """The answer to `send`. `unread` marks a duplicate whose job has ended without receiving the first message."""
 
     status: str
     unread: bool | None

@@ -83,7 +83,7 @@ class WrongTypeError(TypeError):
 
 
 class JobSuspended(BaseException):
-    """A wait or a snooze ends the attempt with it. Like a cancellation, it passes `except Exception`."""
+    """Ends the attempt for a wait or a snooze. Like a cancellation, it is not caught by `except Exception`."""
 
 
 class ChildrenError(Exception):
@@ -112,7 +112,7 @@ def closed_error() -> SidecarError:
 
 
 def changed(error: SidecarError, message: str | None = None, **fields: Any) -> SidecarError:
-    """A copy. Each call needs its own, because an exception collects the frames that it passes."""
+    """Returns a copy of the error. Each call needs its own, because an exception collects the frames that it passes."""
     other = copy.copy(error)
     other.args = (message or str(error),)
     other.__cause__ = error.__cause__

@@ -21,7 +21,7 @@ export interface JobName {
 }
 
 interface Entry {
-  /** Only for a key that does not fit into the name of the entry. */
+  /** The child's job key. It is stored here only if it does not fit into the name of the meta entry. */
   readonly key: string | undefined
   /** The result, or the reason of the failure. */
   readonly value: unknown
@@ -54,7 +54,7 @@ export function entryName(kind: Bucket, key: string): string {
   return prefixes[kind] + (storableKey.test(key) ? key : createHash('sha256').update(key).digest('hex'))
 }
 
-/** The part of a meta that holds this child. */
+/** Returns the entry that records this child in its parent's meta. */
 export function entryOf(kind: Bucket, key: string, value?: unknown): Record<string, Entry> {
   return { [entryName(kind, key)]: { key: storableKey.test(key) ? undefined : key, value } }
 }
@@ -75,7 +75,7 @@ export function childKeysOf(meta: BullMeta | undefined, kind: Bucket): string[] 
   return childrenOf(meta, kind).map(([key]) => key)
 }
 
-/** A flow may have more jobs than should be requested at once. */
+/** Calls `act` for all items, 50 at a time, because a flow may have too many jobs to request at once. */
 export async function inGroups<Item, Result>(items: readonly Item[], act: (item: Item) => Promise<Result>) {
   const results: Result[] = []
   for (let at = 0; at < items.length; at += 50) pushAll(results, await Promise.all(items.slice(at, at + 50).map(act)))

@@ -27,7 +27,7 @@ export interface Found extends JobName {
   readonly record: JobRecord
 }
 
-/** Each takes up to four changes, and the parent takes one. */
+/** Jobs deleted per transaction. Each job takes up to four of the transaction's changes, and the parent takes one. */
 const maxJobs = 30
 
 export const flowRemoval = {
@@ -52,12 +52,12 @@ export function isInFlow({ meta }: JobRecord): boolean {
   return meta?.parent !== undefined || kinds.some((kind) => childKeysOf(meta, kind).length > 0)
 }
 
-/** Resolves with false when one of the jobs runs. */
+/** Removes a job, optionally with its descendants. Resolves with false when one of these jobs is running. */
 export function removeTree(root: JobName, withChildren: boolean): Promise<boolean> {
   return removeTreeWhere(root, (job) => withChildren || keyOf(job) === keyOf(root))
 }
 
-/** A job that `includes` refuses stays with its descendants. */
+/** Like `removeTree`, but keeps each job for which `includes` returns false, and that job's descendants. */
 export async function removeTreeWhere(root: JobName, includes: (job: Found) => boolean): Promise<boolean> {
   let isRemoved = true
   await untilDone(async () => {
@@ -83,7 +83,7 @@ async function find(jobs: readonly JobName[]): Promise<Found[]> {
   return jobs.flatMap((job, at) => (records[at] ? { ...job, record: records[at] } : []))
 }
 
-/** Each parent comes before its children. */
+/** Lists the root and its descendants, each parent before its children. */
 async function treeOf(root: Found, followed: readonly Bucket[], includes: (child: Found) => boolean): Promise<Found[]> {
   const tree = new Map([[keyOf(root), root]])
   for (const [key, { queue, record }] of tree) {
@@ -97,7 +97,7 @@ async function treeOf(root: Found, followed: readonly Bucket[], includes: (child
   return [...tree.values()]
 }
 
-/** Resolves with false when one of the jobs has changed since it was read. */
+/** Deletes the jobs of the tree. Resolves with false when one of them has changed since it was read. */
 async function deleteTree(tree: readonly Found[]): Promise<boolean> {
   const root = tree[0] as Found
   const { parent: parentKeys } = root.record.meta ?? {}
@@ -116,7 +116,7 @@ async function deleteTree(tree: readonly Found[]): Promise<boolean> {
   return true
 }
 
-/** The event `removed` names the list of Redis. */
+/** Returns the name of the Redis list that would hold the job. BullMQ's event `removed` reports that name. */
 function listOf(record: JobRecord): string {
   return stateOf(record) === 'waiting' ? 'wait' : stateOf(record)
 }
@@ -168,7 +168,7 @@ async function planLoss(name: JobName, children: readonly Found[], plan: Plan): 
   const { state, meta } = parent.record
   const goesWithLast = state === 'blocked' && parent.queue.storeName === children[0]?.queue.storeName
   const other = childKeysOf(meta, 'unprocessed').findLast((key) => !lost.has(key))
-  // A long line of ancestors ends where the transaction is full. That parent then stays blocked.
+  // The deletion of ancestors stops when the transaction is full. The first parent that is left then stays blocked.
   if (goesWithLast && other === undefined) {
     if (plan.changes.length > 120) return
     await planDeletion(parent, plan)

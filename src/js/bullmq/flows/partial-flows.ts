@@ -22,14 +22,16 @@ import { conditionOn, inGroups, type JobName, jobUpdateOf, keyOf, parentNamed } 
 import { type Found, removeTreeWhere } from './flow-removal.ts'
 
 interface Flow {
-  /** No later state is longer than the first, so a full store takes the change. */
+  /**
+   * How far the flow has got. `adding` is the longest word, so even a full store accepts the change to a later state.
+   */
   readonly state: 'adding' | 'added' | 'lost'
-  /** The qualified names of the queues of its jobs. */
+  /** The qualified names of the queues that the flow's jobs belong to. */
   readonly queues: readonly string[]
 }
 
 export const restOfFlow = 'awaits:the rest of its flow'
-/** A part has this many changes for the key and the lease. */
+/** Number of changes that each transaction of a flow needs for the flow's key and lease. */
 export const changesOfFlow = 2
 
 const folder = 'flow/'
@@ -37,15 +39,18 @@ const leaseSuffix = '/lease'
 const leaseMs = 15_000
 const checkEveryMs = 30_000
 const pollMs = 200
-/** Release 0.5 holds jobs without a key. Its producer counts as dead after this time. */
+/**
+ * Release 0.5 holds the jobs of a flow without writing a flow key. The producer of such a flow counts as dead after
+ * this time.
+ */
 const keylessForMs = 10 * 60_000
 
-/** The producer's side. */
+/** A flow that this process is adding in several transactions. */
 export class PartialFlow {
   readonly key: string
   readonly #queue: SidecarQueue
   readonly #queues: readonly string[]
-  /** The version of the key. 0 before the first part. */
+  /** The version of the flow's key. It is 0 before the first transaction. */
   #version = 0
 
   /** The key belongs to the queue of the first job, so the workers of that queue find it. */
@@ -55,7 +60,10 @@ export class PartialFlow {
     this.key = this.#queue.key(folder + randomUUID())
   }
 
-  /** Call it for an empty plan. */
+  /**
+   * Adds the condition on the flow's key, and the renewal of its lease, to the plan of one transaction. The plan must
+   * still be empty.
+   */
   async planPart(plan: Plan, round: number): Promise<void> {
     if (round > 0 && ((await read(this.#queue, this.key))?.modifiedIndex ?? 0) !== this.#version) throw givenUp()
     plan.if.push({ key: this.key, modifiedIndex: this.#version })
@@ -88,12 +96,15 @@ function givenUp(): Error {
   )
 }
 
-/** Sends the signals. The transactions are sent together, and so share requests. */
+/**
+ * Lets the held jobs of a flow run, by removing the signal that each waits for. The transactions go out together, to
+ * share requests.
+ */
 export async function release(jobs: readonly JobName[]): Promise<void> {
   async function send(some: readonly JobName[]): Promise<void> {
     const changes = some.map((job) => jobUpdateOf(job, { deleteMeta: [restOfFlow] }))
     const { failed } = await (some[0] as JobName).queue.transact({ if: some.map((job) => conditionOn(job)), changes })
-    // That job was removed meanwhile.
+    // The job whose condition failed was removed meanwhile, so repeat without it.
     if (failed !== undefined && some.length > 1) await send(some.toSpliced(failed.condition, 1))
   }
   const unique = [...new Map(jobs.map((job) => [keyOf(job), job])).values()]
@@ -119,7 +130,7 @@ export async function settleFlows(queue: SidecarQueue, when: When): Promise<void
     if (!key.endsWith(leaseSuffix)) await settle(queue, key, when)
 }
 
-/** Until the worker closes. */
+/** Regularly finishes or removes the queue's partly added flows, until the worker closes. */
 export function watchFlows(queue: SidecarQueue): void {
   // An error leaves the flows to the next check, or to the next worker.
   const check = () => {
@@ -129,7 +140,8 @@ export function watchFlows(queue: SidecarQueue): void {
   let cancel = () => {}
   queue.atClose.push(() => cancel())
   check()
-  // Held jobs never leave, so they become the oldest. One page keeps the start of a worker cheap.
+  // Held jobs stay blocked, so they become the oldest blocked jobs. Checking only one page keeps a worker's start
+  // cheap.
   removeKeylessFlows(queue, 1).catch(() => {})
 }
 
@@ -145,7 +157,7 @@ export async function removeKeylessFlows(queue: SidecarQueue, maxPages = Number.
 
 type When = 'now' | 'after its lease'
 
-/** Resolves with false when the producer is still adding. */
+/** Releases or removes the jobs of a partly added flow. Resolves with false when its producer is still adding. */
 async function settle(queue: SidecarQueue, key: string, when: When): Promise<boolean> {
   const { value: flow } = await queue.optimistically(async (plan): Promise<Flow> => {
     const item = await read(queue, key)
@@ -188,7 +200,7 @@ function heldBy(key: string | true, queue: SidecarQueue, records: readonly JobRe
   return records.filter((record) => flowOf(record) === key).map((record) => ({ queue, id: record.id, record }))
 }
 
-/** The jobs whose parents are not among them. */
+/** Returns the jobs whose parent is not in the list. */
 function topsOf(jobs: readonly Found[]): Found[] {
   const keys = new Set(jobs.map(keyOf))
   return jobs.filter(

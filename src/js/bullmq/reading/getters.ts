@@ -11,7 +11,7 @@ import { awaitEnd } from './events.ts'
 import { readTogether } from './reading-together.ts'
 import { maxPerPage, readPage, sectionsOf } from './sections.ts'
 
-/** The answers of `isFinished`. */
+/** The status codes that `isFinished` returns. */
 const [missing, open, completed, failed] = [-1, 0, 1, 2]
 /** A query has room for the text of this many priorities. */
 const prioritiesPerRead = 500
@@ -30,7 +30,8 @@ export const getters = {
   },
 
   async isFinished(queue, id, withValue = false) {
-    // Only `waitUntilFinished` asks for the value. It relies on events from now on.
+    // Only `waitUntilFinished` passes `withValue`. After this call, it relies on events to learn that the job has
+    // ended.
     const forget = withValue ? awaitEnd(queue, id) : undefined
     const [status, value] = await endOf(queue, id)
     if (status !== open) forget?.()
@@ -63,7 +64,8 @@ export const getters = {
       const count = counts[at] ?? Number.POSITIVE_INFINITY
       const first = Math.max(start < 0 ? count + start : start, 0)
       const ids = await idsOf(queue, type, first, (end < 0 ? count + end : end) - first + 1, isAscending)
-      // Redis keeps these in lists, which BullMQ reverses itself.
+      // Redis keeps waiting and active jobs in lists. BullMQ reverses those for ascending order, so reverse them here
+      // too.
       return isAscending && ['wait', 'waiting', 'active'].includes(type) ? ids.reverse() : ids
     })
     return (await Promise.all(ranges)) as [string][]

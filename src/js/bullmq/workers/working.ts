@@ -15,11 +15,11 @@ import type { Idler } from './takes.ts'
 /** The job, its id, the time for which a rate limit holds, and when to ask again. */
 export type NextJob = [JobJson | 0, string | 0, number, number]
 
-/** A worker that stops does not wait longer for a cluster that is away. */
+/** How long a stopping worker waits for an unreachable cluster. */
 const patienceMs = 2000
 /** BullMQ asks again at once after a refusal. Without a pause, that floods the log, or blocks the event loop. */
 const pauseAfterErrorMs = 1000
-/** BullMQ then does not ask for a job before its next wait. */
+/** The result of an interrupted wait for a job. With this score, BullMQ does not ask for a job before its next wait. */
 const interrupted = { member: '0', score: Number.POSITIVE_INFINITY }
 
 const maxTake = 100
@@ -27,23 +27,27 @@ const spareForMs = 250
 
 /**
  * BullMQ asks for one job at a time until all its slots are full, and only then runs them. So one take fetches jobs for
- * all free slots. The number of slots may change without a word. Spare jobs then go back, and correct the estimate.
+ * all free slots. The number of slots may change without notice. Surplus jobs then go back to the queue, and the
+ * estimate of the slots is corrected.
  */
 class Fetcher {
   readonly #queue: SidecarQueue
   #prepared: Promise<void> | null = null
   #slots: number
-  /** The jobs that takes in progress may bring. */
+  /** Number of jobs that the take requests in progress have asked for. */
   #asked = 0
-  /** Jobs for the next calls. */
+  /** Jobs that are already taken, and that BullMQ's next calls will get. */
   readonly #spare: TakenJob[] = []
-  /** The result of a take that got fewer jobs than it asked for. It answers one call in the same turn. */
+  /**
+   * The result of a take request that got fewer jobs than it asked for. It answers one more call in this turn of the
+   * event loop.
+   */
   #shortfall: PlanResult | undefined
   #keepSpare: Cancel | undefined
   #hasWaitedInVain = false
   #idler: Idler | null = null
   #pausedUntilMs = 0
-  /** Each ends a call that waits for the cluster. */
+  /** Functions that each interrupt one call that is waiting for the cluster. */
   readonly #interrupts = new Set<() => void>()
 
   constructor(queue: SidecarQueue) {
@@ -134,7 +138,10 @@ class Fetcher {
     return hold === undefined ? null : { member: '0', score: 0 }
   }
 
-  /** BullMQ starts no job while it waits for a take. So it must not ask for what the cluster has just denied. */
+  /**
+   * Remembers that the queue had no more jobs, so that the next call needs no request. BullMQ starts no job while it
+   * waits for a request.
+   */
   noteShortfall(result: PlanResult | undefined): void {
     if (result === undefined || result.nextInMs === 0) return
     if (this.#shortfall === undefined)
@@ -184,7 +191,7 @@ class Fetcher {
   #returnSpare(): void {
     const { connection, storeName } = this.#queue
     if (this.#spare.length > 0) this.#slots = connection.holds.countOf(this.#queue)
-    // Each goes to the front of the queue.
+    // Each spare job returns to the front of the queue, so reversing them keeps their order.
     for (const hold of this.#spare.splice(0).reverse()) connection.takesOf(storeName).passOn(hold)
   }
 
@@ -216,7 +223,8 @@ export function nextOf(queue: SidecarQueue, hold: TakenJob | null, lock: string,
   const job = jobJsonOfStarted(hold.job)
   queue.connection.holds.lock(hold, lock, lockDurationOf(queue))
   hold.worker = queue
-  // A worker may get all its jobs from finishes and from the take that waits. The next job checks again after an error.
+  // Check the queue's limits here too, because a worker may get all its jobs from finishes and from its waiting take.
+  // After an error, the next job checks again.
   queue.connection.limits.lift(queue.storeName, patiently)?.catch(() => {})
   if (name) job.processedBy = name
   if (lost > maxStalledCount && lost > (meta?.stalls ?? 0) && job.repeatJobKey === undefined)

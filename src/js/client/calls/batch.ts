@@ -12,7 +12,7 @@ import type { Endpoint } from './send.ts'
 export interface BatchEnd {
   /** For each line without an answer: its error, with the outcome of all attempts. */
   readonly errors: ReadonlyMap<number, SidecarError>
-  /** Why the sidecar has not looked at the lines. Null when it has. */
+  /** The error of the whole request, if no attempt got results for single lines. Otherwise null. */
   readonly failure: SidecarError | null
 }
 
@@ -46,7 +46,7 @@ export async function sendBatch(
       results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
     } catch (error) {
       if (!(error instanceof SidecarError)) throw error
-      // An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
+      // An invalid request was invalid in earlier attempts, too. So an attempt whose answer was lost had no effect.
       if (!hasResults && !wasAccepted && isInvalid(error)) errors.clear()
       wasAccepted ||= error.status !== 0 && error.outcome !== 'not_applied'
       for (let at = 0; at < count; at++) if (!isDone[at]) note(at, error)
@@ -85,7 +85,10 @@ function isInvalid({ code }: SidecarError): boolean {
   return code === 'invalid-command' || code === 'invalid-parameter'
 }
 
-/** A refused line is not final, because it may take effect when the request is repeated for another line. */
+/**
+ * Whether no repeat can change this line's error. A refused line may still take effect when the request is repeated for
+ * another line.
+ */
 function isFinal(error: SidecarError): boolean {
   return error.code === 'command-skipped' || (error.outcome === 'committed' && !isTransient(error))
 }
@@ -110,7 +113,8 @@ export function writeTogether(
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
       const request = { method, path, query, headers, body, node }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
-      // The sidecar may take fewer commands at a time than the request has. A finish may have an earlier form.
+      // Whether a refused call may succeed in its own request. The sidecar may accept fewer commands at a time, and a
+      // job's finish may have a form for older clusters.
       const mayPassAlone = ({ status, code }: SidecarError) =>
         status === 429 || (code === 'upgrade-pending' && calls.some(({ isOfAttempt }) => isOfAttempt))
       const { errors } = await sendBatch(caller, request, calls.length, { timeoutMs }, answered, mayPassAlone)
@@ -127,16 +131,16 @@ function mayBeAboutAnotherLine(refusal: SidecarError): boolean {
   return !isTransient(refusal) && refusal.code !== 'set-aside'
 }
 
-/** The refusal may be about another call, so it must not tell this call that it is invalid. */
+/**
+ * Returns `no-answer` for a call whose shared request was refused on a repeat. The refusal may be about another call,
+ * so it must not mark this call as invalid.
+ */
 function refusedRepeat(refusal: SidecarError): SidecarError {
   const message = 'The call got no result, and the sidecar refused the repeat of the request that it shared with others'
   return new SidecarError(message, { ...refusal, code: 'no-answer', status: 0, cause: refusal })
 }
 
-/**
- * The errors in a batch of commands have no status. A call gets the one that it would have had alone. All others
- * have 503.
- */
+/** The HTTP status for each error code of a batch line, as the call would have got it alone. Other codes get 503. */
 const statuses: Readonly<Record<string, number>> = {
   'command-skipped': 422,
   'idempotency-key-reused': 422,

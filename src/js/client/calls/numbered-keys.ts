@@ -5,8 +5,8 @@ import { randomBytes } from 'node:crypto'
 import { failedWith } from '../error.ts'
 
 /**
- * One request that hangs holds the floor down. After this many later requests or commands, the client continues under a
- * new name.
+ * A hanging request keeps the cluster from forgetting later keys. After this many later requests or commands, the
+ * client takes a new name.
  */
 const maxRequests = 1000
 const maxCommands = 20_000

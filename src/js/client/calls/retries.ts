@@ -8,8 +8,7 @@ import { within } from './waiting.ts'
 const baseMs = 50
 const capMs = 2_000
 /**
- * The sidecar itself waits until most transient failures have passed. For the others, a new attempt after this time is
- * needed.
+ * Time limit of one attempt. The sidecar waits out most transient failures itself, but the others need a new attempt.
  */
 const longestAttemptMs = 10_000
 /** Shortest time-out that the sidecar accepts. */
@@ -25,7 +24,7 @@ export class Retries {
     this.#deadlineMs = nowMs() + timeoutMs
   }
 
-  /** Time for the next attempt. */
+  /** The time limit for the next attempt. */
   get attemptMs(): number {
     const leftMs = Math.round(this.#deadlineMs - nowMs())
     return Math.min(Math.max(leftMs, shortestAttemptMs), longestAttemptMs)
@@ -56,7 +55,9 @@ export function backoffMs(failures: number, retryAfterMs: number | null, random:
   return (retryAfterMs ?? 0) + random * Math.min(capMs, baseMs * 2 ** failures)
 }
 
-/** The errors of single lines in a batch have no Retry-After, so their codes must be listed here. */
+/**
+ * The codes of transient errors. They must be listed, because the error of a single line in a batch has no Retry-After.
+ */
 const passing: ReadonlySet<string> = new Set([
   'unreachable',
   'no-answer',

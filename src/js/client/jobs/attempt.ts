@@ -30,10 +30,10 @@ import type { WorkerParts } from './workflow/owner.ts'
 import { hasSaved, hasSavedAny, jobVersionOf } from './workflow/version.ts'
 import { Workflow } from './workflow/workflow.ts'
 
-/** The handler of a worker that is stopping throws it to release its job, which costs no attempt. */
+/** A handler throws this error to release its job when its worker is stopping. That costs no attempt. */
 export class GiveBack extends Error {}
 
-/** A handler may also throw undefined. */
+/** Wraps what a handler has thrown, because the thrown value may be undefined. */
 interface Thrown {
   readonly error: unknown
 }
@@ -54,7 +54,7 @@ export class RunningAttempt implements JobContext {
   #error: unknown
   #changes: FinishChanges | undefined
   #workflow: Workflow | undefined
-  /** Writes the marks of a changed path, which must arrive before the finish. */
+  /** The write that marks saved steps which this run has not called. It must arrive before the job's finish. */
   #marking: Promise<void> | undefined
   #abort: AbortController | undefined
 
@@ -63,7 +63,9 @@ export class RunningAttempt implements JobContext {
     this.#text = text
   }
 
-  /** Creating a signal costs more than all else that a job needs, and most handlers do not read it. */
+  /**
+   * The attempt's abort signal. It is created on first use, because that is expensive and most handlers never read it.
+   */
   get signal(): AbortSignal {
     this.#abort ??= new AbortController()
     return this.#abort.signal
@@ -115,12 +117,14 @@ export class RunningAttempt implements JobContext {
     this.#abort.abort(reason)
   }
 
-  /** For `around`, which may continue after the application's handler has returned. */
+  /** Tells the workflow that the application's handler has returned. An `around` function may still be running. */
   handlerReturned(): void {
     this.#workflow?.handlerReturned()
   }
 
-  /** Resolves with null when the handler gives the job back. Never rejects. */
+  /**
+   * Runs the handler and resolves with its outcome, or with null when the handler gives the job back. Never rejects.
+   */
   run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
     this.#parts = parts
     const ofWorker = parts.version ?? 1
@@ -133,7 +137,10 @@ export class RunningAttempt implements JobContext {
     return inTrace(this.job, () => this.#run(handler, parts), errorOf)
   }
 
-  /** A timeout fails the attempt too, although the handler's outcome no longer counts. */
+  /**
+   * Returns the error for the attempt's tracing span. A timeout counts as an error, although the handler's outcome is
+   * ignored then.
+   */
   #spanErrorOf(outcome: RunResult | null): SpanError | undefined {
     const reason: SidecarError | undefined = this.#abort?.signal.reason
     if (reason?.code === 'job-timed-out') return { type: reason.code, message: reason.message }
@@ -155,7 +162,7 @@ export class RunningAttempt implements JobContext {
     } catch (error) {
       thrown = { error }
     }
-    // A handler that has made no call may have left its path too.
+    // If earlier runs have saved steps, check for skipped steps even when this run has made no call.
     const workflow = this.#workflow ?? (hasSavedAny(this.job) ? this.#ownWorkflow() : undefined)
     this.#hasReturned = true
     if (workflow?.interruption !== undefined) thrown ??= { error: workflow.interruption }
@@ -167,7 +174,9 @@ export class RunningAttempt implements JobContext {
     return outcome
   }
 
-  /** Undefined if the job continues in any case. */
+  /**
+   * Describes how the handler has ended, if that would end the job. Returns undefined if the job continues in any case.
+   */
   #endOf(workflow: Workflow, thrown: Thrown | undefined): StopPoint | undefined {
     if (thrown === undefined) return { action: 'returned' }
     if (workflow.suspension !== null || thrown.error instanceof GiveBack) return undefined
@@ -207,7 +216,7 @@ export class RunningAttempt implements JobContext {
     this.state = 'finishing'
     if (this.#marking !== undefined) await this.#marking
     const resends = new Resends('the outcome', (error) => report(error, this.job))
-    // An attempt that waits for room may have to give up its slot. That is not a further error.
+    // On a full store, the attempt may have to give up its slot. That is not reported as a further error.
     let lacksRoom = false
     while (this.state === 'finishing') {
       try {
@@ -215,11 +224,11 @@ export class RunningAttempt implements JobContext {
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
-          // The failure is refused too if the refusal was about this job.
+          // Send a failure instead. If the refusal was about this job after all, that failure is refused too.
           outcome = replacementOf(outcome, error) as FailedOutcome
           continue
         }
-        // An earlier copy has arrived.
+        // An earlier copy of this finish has reached the cluster.
         if (failedWith(error, 'job-finished')) return this.#accepted(outcome, report)
         if (failedWith(error, 'job-passed-on') || failedWith(error, 'client-closed')) {
           if (failedWith(error, 'job-passed-on') && outcome.kind !== 'released' && !lacksRoom) report(error, this.job)
@@ -287,7 +296,10 @@ export async function freePlace(transactions: Transactions, job: JobToken): Prom
   await transactions.sendForAttempt(finishJson(job, releaseField)).catch(() => {})
 }
 
-/** A handler may never await the promise, because another has rejected first. That must not end the process. */
+/**
+ * Keeps the promise's rejection from ending the process. A handler may never await it, because another promise has
+ * rejected first.
+ */
 function handled<Value>(promise: Promise<Value>): Promise<Value> {
   promise.catch(() => {})
   return promise

@@ -3,7 +3,10 @@
 import type { Job } from '../answers.ts'
 import type { Duration, JobOptions, TransactionChange } from '../changes.ts'
 
-/** A value after its way through JSON. For example, a Date has become a string, and a small bigint a number. */
+/**
+ * The type of a value after a round trip through JSON. For example, a Date has become a string, and a small bigint a
+ * number.
+ */
 export type Saved<Value> = Value extends { toJSON(): infer Plain }
   ? Plain
   : Value extends bigint
@@ -46,7 +49,7 @@ export interface WaitOptions {
   readonly timeout: Duration
 }
 
-/** The winner of `waitForAny`. `Messages` has the type of the value for each name. */
+/** The message that ended a `waitForAny`. `Messages` has the type of the value for each name. */
 export type ReceivedMessage<Messages> = {
   [Name in keyof Messages & string]: { readonly name: Name; readonly value: Messages[Name] }
 }[keyof Messages & string]
@@ -166,8 +169,8 @@ export interface JobContext {
    * Runs the functions in parallel, and ends only when all have ended, including their waits and children. Resolves
    * with their results in this order, or rejects with the error of the first one in this order that has failed.
    *
-   * A failed branch does not stop the others, so a `catch` must check what has succeeded. Their later steps do not
-   * keep a retry from running the failed step again.
+   * A failed branch does not stop the others, so a `catch` must check what has succeeded. Steps that the other branches
+   * run afterwards do not prevent a retry of the job from running the failed step again.
    *
    * If a branch ends with an error of a step that is not saved, the attempt fails at once. No further step begins, not
    * even in a `catch`. Within the work of a step, that work fails instead.
@@ -178,8 +181,8 @@ export interface JobContext {
 }
 
 /**
- * The job fails at once if the result is too large or is not JSON. It also does if `onFinish` has a change that the
- * cluster can never accept. Keep a large result elsewhere, and return a reference.
+ * The function that runs a job. The job fails at once if the result is too large or is not JSON. It also does if
+ * `onFinish` has a change that the cluster can never accept. Keep a large result elsewhere, and return a reference.
  */
 export type JobHandler<Data = unknown, Result = unknown> = (
   job: Job<Data>,
@@ -192,7 +195,7 @@ export type JobHandlers<Jobs, Result = unknown, Data = unknown> = {
 }
 
 /**
- * Must call `run`, which settles like the handler. When the job begins to wait, `run` resolves with undefined. The
- * outcome of the attempt is that of the handler, unless this function throws.
+ * A wrapper around each run of a handler. It must call `run`, which settles like the handler. When the job begins to
+ * wait, `run` resolves with undefined. The outcome of the attempt is that of the handler, unless this function throws.
  */
 export type Around<Data = unknown> = (job: Job<Data>, run: () => Promise<unknown>) => unknown

@@ -13,7 +13,7 @@ export type { JobCount }
 export type JobState = JobResponse['state']
 export type JobInfo<Data = unknown, Result = unknown> = JobResponse & { readonly data?: Data; readonly result?: Result }
 
-/** A job must match all that is given. */
+/** Selects jobs. A job must match every field that is given. */
 export interface JobFilter {
   /** The job is in this state. */
   readonly state?: JobState
@@ -34,16 +34,19 @@ export interface JobFilter {
    */
   readonly search?: string
   /**
-   * Whether it has an open wait for a message. `runAllNow` makes such waits time out, so pass `false` to leave those
-   * jobs alone.
+   * Whether the job has an open wait for a message. `runAllNow` makes such waits time out, so pass `false` to leave
+   * those jobs alone.
    */
   readonly waitsForMessage?: boolean
   /**
-   * Whether it has failed, and `onFailure` has added a job for it. Those of its children do not count. For a failure
-   * before release 0.8, the present setting decides.
+   * Whether the job has failed, and `onFailure` has added a job for it. Jobs added for its children do not count. For a
+   * failure before release 0.8, the present setting decides.
    */
   readonly hasFailureJob?: boolean
-  /** Whether it is held, also while it tries again. That includes a job that waits for a newer worker. */
+  /**
+   * Whether the job is held, which means that its workflow cannot continue. That includes a held job that is trying
+   * again, or that waits for a newer worker.
+   */
   readonly held?: boolean
 }
 
@@ -58,9 +61,9 @@ export interface ListJobsOptions extends JobFilter, PageOptions {
 export interface ChangeJobsOptions extends JobFilter, CallOptions {}
 
 /**
- * A change of many jobs is not repeated when its outcome is unknown. A job that stops matching is `skipped`. One that
- * only starts or saves a step is still changed. After an interruption, `raft-sidecar audit` shows how many jobs were
- * changed. Repeat the call for the rest.
+ * The calls that find or change many jobs. A change is not repeated when its outcome is unknown. A job that stops
+ * matching is `skipped`. One that only starts or saves a step is still changed. After an interruption,
+ * `raft-sidecar audit` shows how many jobs were changed. Repeat the call for the rest.
  */
 export interface ManyJobs<Data, Result> {
   /** Lists the jobs that match. A job that changes between two pages may be skipped, or appear twice. */
@@ -103,7 +106,7 @@ const filters = {
   held: '?held',
 } as const
 
-/** `path` is that of the queue's jobs. */
+/** Returns the calls that find or change many jobs of a queue. `path` is the URL path of the queue's jobs. */
 export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs<Data, Result> {
   /**
    * A search may take longer than an ordinary attempt, and a repeat would begin it again. So each attempt gets all the
@@ -124,7 +127,10 @@ export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs
     return (await caller.repeat(options, attemptsOf(whole, options))) as Page
   }
 
-  /** These requests take no idempotency key. A repeat could hit jobs that came after the first one. */
+  /**
+   * Sends a change of many jobs once. Such requests take no idempotency key, so a repeat could hit jobs that arrived
+   * after the first request.
+   */
   async function change(name: string, target: string, options: ChangeJobsOptions | undefined): Promise<JobCount> {
     refuseMissingValues(name, options)
     const request = requestOf(name, target, withTimeTexts(options), { ...retried, ...filters })
@@ -165,7 +171,10 @@ export function manyJobsOf<Data, Result>(caller: Caller, path: string): ManyJobs
   }
 }
 
-/** `{ state: 'waiting', group: user.tenant }` without a tenant would reach the jobs of all tenants. */
+/**
+ * Refuses a filter field without a value. Otherwise `{ state: 'waiting', group: user.tenant }` without a tenant would
+ * reach the jobs of all tenants.
+ */
 function refuseMissingValues(name: string, options: JobFilter = {}): void {
   for (const [filter, value] of Object.entries(options ?? {})) {
     if (Object.hasOwn(filters, filter) && (value === undefined || value === null))

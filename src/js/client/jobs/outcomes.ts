@@ -14,15 +14,18 @@ export type JobToken = Pick<Job, 'id' | 'queue' | 'token'>
 export type FailedOutcome = ErrorText & {
   readonly kind: 'failed'
   readonly retryIn: string | undefined
-  /** The step whose error is the cause. */
+  /** The step whose error has failed the attempt. */
   readonly step?: string | undefined
-  /** No attempt follows, and a retry runs this step or these children again. */
+  /** The step or `children` call that has failed the job finally. An operator's retry runs it again. */
   readonly failedStep?: string | undefined
-  /** The entries of other saved failures, whose steps the retry should run again too. */
+  /** The meta entries of other saved step failures. They are deleted, so that a retry runs those steps again too. */
   readonly undone?: readonly string[]
 }
 
-/** The attempt ends without being spent. `fields` belong to the finish, and `what` names the call in messages. */
+/**
+ * An outcome that ends the attempt without spending it. `fields` go into the job's finish, and `what` names the call in
+ * messages.
+ */
 export interface Suspension {
   readonly kind: 'suspended'
   readonly what: string
@@ -33,14 +36,14 @@ export interface Suspension {
   readonly plain?: Suspension
 }
 
-/** `line` is the transaction. */
+/** The outcome of an attempt. For `done`, `line` is the JSON of the transaction that finishes the job. */
 export type RunResult =
   | { readonly kind: 'done'; readonly line: string }
   | FailedOutcome
   | Suspension
   | { readonly kind: 'released' }
 
-/** For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error. */
+/** Length to which an error is cut when the sidecar's MAX_COMMAND_BYTES is too small for the whole error. */
 export const shortErrorLength = 100
 
 /** Refusals that no repeat of the same transaction can change. */
@@ -50,7 +53,8 @@ const finalCodes: ReadonlySet<string> = new Set([
   'key-not-found',
   'session-ended',
   'meta-too-large',
-  // These may pass, but `maxRun` would run the job again meanwhile.
+  // The following refusals may be temporary. They count as final, because `maxRun` would run the job again during the
+  // wait.
   'too-many-queues',
   'job-ambiguous',
   'job-not-found',
@@ -75,13 +79,16 @@ export class FinishChanges {
     }
   }
 
-  /** Each change follows a comma. */
+  /** Returns the changes as JSON, each preceded by a comma. */
   text(json: Json): string {
     return this.list.map((change, at) => `,${jsonOf(json, changeOf(change, this.#traces[at]))}`).join('')
   }
 }
 
-/** The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed. */
+/**
+ * Returns the transaction that finishes a job. The finish is its first change, so a repeat is refused with
+ * `job-finished`, whatever else has changed.
+ */
 export function finishJson({ id, queue, token }: JobToken, fields: string, changes = ''): string {
   return `{"then":[{"finishJob":${JSON.stringify(id)},"queue":"${queue}","token":${token}${fields}}${changes}]}`
 }
@@ -101,14 +108,14 @@ export function failureOf(error: unknown): FailedOutcome {
   return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error) }
 }
 
-/** The sidecar checks the text. */
+/** Returns the `retryIn` of a JobError as text. The sidecar validates that text. */
 function retryInOf(error: unknown): string | undefined {
   const retryIn = error instanceof JobError ? (error.retryIn ?? undefined) : undefined
   if (retryIn === undefined) return undefined
   return typeof retryIn === 'number' ? durationText(retryIn) : errorTextOf(retryIn).error
 }
 
-/** A proxy also answers with 413. */
+/** Whether no repeat can change this refusal. The status 413 is checked too, because it may come from a proxy. */
 export function isFinal(error: unknown): error is SidecarError {
   return error instanceof SidecarError && (finalCodes.has(error.code) || error.status === 413)
 }
@@ -120,7 +127,7 @@ export function forOlderCluster(outcome: RunResult, refusal: unknown): RunResult
   if (outcome.kind === 'suspended') return outcome.forOlderCluster?.() ?? null
   if (outcome.kind !== 'failed' || outcome.step === undefined) return null
   const { failedStep, undone = [] } = outcome
-  // The retry of such a cluster does not delete the saved failure.
+  // An older cluster does not delete the step's saved failure on a retry, so the finish must delete it.
   const all = failedStep === undefined ? undone : [...undone, prefixes.failure + failedStep]
   return { ...outcome, step: undefined, undone: all }
 }
@@ -142,7 +149,10 @@ export function replacementOf(outcome: RunResult, refusal: unknown): FailedOutco
     : null
 }
 
-/** Another attempt would repeat work that has succeeded, and most likely end the same way. */
+/**
+ * Returns a final failure for a handler whose result cannot be stored. Another attempt would repeat successful work,
+ * and most likely end the same way.
+ */
 export function unstorable(reason: string): FailedOutcome {
   return forGood(`The handler has succeeded, but ${reason}`)
 }

@@ -39,12 +39,17 @@ export interface AddManyOptions<Data = unknown> extends Omit<AddOptions, 'id'> {
   each?(data: Data, index: number): JobOptions | undefined
 }
 
-/** Without it, a function of the wrong type would pass as an object without handlers. */
+/**
+ * An object that is not a function. Without this type, a handler of the wrong type would pass as an object without
+ * handlers.
+ */
 type NoFunction = object & { readonly [Symbol.hasInstance]?: never }
 
 export interface AddedJob {
   readonly id: string
-  /** The id or the unique key had a job, so nothing was added. `id` is that job. */
+  /**
+   * Whether a job with this id or unique key existed already. Nothing was added then, and `id` names the existing job.
+   */
   readonly existed: boolean
 }
 
@@ -165,7 +170,10 @@ const updateFields = {
   unblock: '',
   keepState: '',
 } as const
-/** Without a stream of waits, further calls of `result` poll. Otherwise they would take every connection. */
+/**
+ * Limit on `result` calls that each hold a waiting request, when no stream of waits is available. Further calls poll,
+ * to leave connections free.
+ */
 const maxWaitingRequests = 32
 
 /** Returns the function `queue` of a client. */
@@ -292,13 +300,15 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
   }
 }
 
-/** An empty part of a path would name another route. */
+/**
+ * Returns the text as a segment of a URL path. An empty segment is refused, because the path would name another route.
+ */
 function segmentOf(what: string, text: string): string {
   if (typeof text === 'string' && text !== '') return encodeURIComponent(text)
   throw new TypeError(`Cannot use ${JSON.stringify(text)} as the ${what}: give a string that is not empty`)
 }
 
-/** A promise or a text would otherwise pass as no options. */
+/** Checks what `each` has returned. A promise or a string would otherwise be taken for empty options. */
 function eachOf(options: JobOptions | undefined): JobOptions | undefined {
   if (options === undefined || (typeof options === 'object' && !(options instanceof Promise))) return options
   throw new TypeError('Cannot call addMany with this `each`: let it return an object of options, without a promise')

@@ -8,7 +8,7 @@ import type { SessionEvents } from '../../../server/api/sessions/session-stream.
 import type { Send } from '../calls/send.ts'
 import { hostOffsetMs, nowMs } from '../clock.ts'
 
-/** Older sidecars send only `nowMs`. */
+/** The fields of the first event of a session's stream. Older sidecars send only `nowMs`. */
 type Greeting = Pick<SessionEvents['session'], 'nowMs'> & Partial<SessionEvents['session']>
 
 /** What the client sees of the connection of a stream. */
@@ -19,7 +19,10 @@ export interface StreamConnection {
   readonly port: number | null | undefined
 }
 
-/** A sidecar whose clock is behind only makes locks end earlier. */
+/**
+ * How far the sidecar's clock may be behind and still count as this machine's clock. Such a lag only makes locks end
+ * earlier.
+ */
 const clockToleranceMs = 500
 
 export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): StreamConnection {
@@ -30,14 +33,19 @@ export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): Stre
   return { namesProxy, port: isReal ? (socket.localPort ?? null) : undefined }
 }
 
-/** `askedMs` is when the client asked for the stream. */
+/**
+ * Whether the sidecar is on this machine, with no proxy in between. `askedMs` is when the client asked for the stream.
+ */
 export function isDirect(greeting: Greeting, { namesProxy, port }: StreamConnection, askedMs: number): boolean {
   const { clientPort, host } = greeting
   if (namesProxy || (port !== undefined && clientPort !== undefined && port !== clientPort)) return false
   return hostOffsetMs() === null ? host === hostname() : sentByMachineClock(greeting, askedMs) !== null
 }
 
-/** The own clock minus that of the sidecar, or less. It is needed only without pings, so on one machine. */
+/**
+ * Returns a lower bound on the client's clock minus the sidecar's clock. Only sessions without pings need it, and they
+ * are on one machine.
+ */
 export function offsetMsOf(greeting: Greeting, askedMs: number): number {
   const sentMs = sentByMachineClock(greeting, askedMs) ?? sentByWallClock(greeting, askedMs) ?? askedMs
   return sentMs - greeting.nowMs
@@ -50,7 +58,10 @@ function sentByMachineClock(greeting: Greeting, askedMs: number): number | null 
   return sentMs >= askedMs - clockToleranceMs && sentMs <= nowMs() ? sentMs : null
 }
 
-/** With `askedMs` alone, the time that the stream took to open would shorten every lock of the session. */
+/**
+ * Estimates from the wall clock when the sidecar sent its greeting. Using `askedMs` would shorten every lock by the
+ * time that the stream took to open.
+ */
 function sentByWallClock({ unixMs }: Greeting, askedMs: number): number | null {
   if (unixMs === undefined) return null
   const readMs = nowMs()

@@ -38,7 +38,7 @@ _NO_COMMAND: Any = object()
 
 
 class AsyncSidecar:
-    """Use one for a process. Until their `timeout`, calls outlast a missing sidecar or leader. They raise SidecarError.
+    """The asyncio client, one per process. Calls wait for a sidecar or leader until `timeout`, and raise SidecarError.
 
     `url` is `http://host:port` or `unix:/path`, or several as a list or with commas. By default it is RAFT_SIDECAR_URL,
     or http://127.0.0.1:4001. `token` is by default the credential API_TOKEN of a systemd service.
@@ -95,7 +95,7 @@ class AsyncSidecar:
     @overload
     def queue(self, name: str, *, data: object = Any, result: object = Any) -> AsyncQueue[Any, Any]: ...
     def queue(self, name: str, *, data: object = Any, result: object = Any) -> AsyncQueue[Any, Any]:
-        """A queue needs no declaration, and this call sends nothing.
+        """Returns the queue with this name. A queue needs no declaration, and this call sends nothing.
 
         With `data`, handlers get `job.data` as that type. With `result`, the call `result` returns that type.
 
@@ -208,7 +208,10 @@ class AsyncSidecar:
     async def set_schedules(
         self, prefix: str, schedules: Mapping[str, Fields], *, timeout: Duration = TIMEOUT
     ) -> list[str]:
-        """Sets each schedule under the prefix plus its name. Deletes the others with the prefix, and names them."""
+        """Sets each schedule under the prefix plus its name.
+
+        Deletes the others with the prefix, and returns their names.
+        """
         wanted = {prefix + name: schedule for name, schedule in schedules.items()}
         for name, schedule in wanted.items():
             try:
@@ -222,7 +225,7 @@ class AsyncSidecar:
         return removed
 
     async def unschedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
-        """Returns whether the schedule existed."""
+        """Deletes a schedule. Returns whether it existed."""
         return await self._cores().caller.delete(f"/v1/schedules/{segment(name)}", timeout)
 
     async def pause_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
@@ -234,7 +237,7 @@ class AsyncSidecar:
         return bool((await self._cores().caller.write(request, timeout))["count"])
 
     async def resume_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
-        """Returns whether such a schedule was paused. The schedule then follows its rule for missed runs."""
+        """Ends a schedule's pause, and returns whether it was paused. It then follows its rule for missed runs."""
         request = Request("POST", f"/v1/schedules/{segment(name)}/resume")
         return bool((await self._cores().caller.write(request, timeout))["count"])
 
@@ -343,7 +346,7 @@ class AsyncSidecar:
     # The cluster
 
     async def leader(self, *, timeout: Duration = 5) -> Answer | None:
-        """None when this node knows no leader, or when it led and a quorum no longer confirms it."""
+        """Returns the leader. None if this node knows no leader, or if it led and a quorum no longer confirms it."""
         return await self._leader(False, timeout)
 
     async def is_leader(self, *, timeout: Duration = 5) -> bool:
@@ -369,6 +372,6 @@ class AsyncSidecar:
 
 
 def _version_to_send(version: int | None) -> int | None:
-    """Version 1 is always in force, and an earlier sidecar would refuse the parameter."""
+    """Returns None for version 1, which is always in force. An earlier sidecar would refuse the parameter."""
     require_version(version)
     return None if version is None or version == 1 else int(version)

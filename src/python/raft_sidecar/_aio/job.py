@@ -26,7 +26,7 @@ P = ParamSpec("P")
 
 
 class AsyncJob(BaseJob[Data]):
-    """When the outcome no longer counts, `cancelled` is set, and the handler's task is cancelled."""
+    """A running job. When its outcome no longer counts, `cancelled` is set, and the handler's task is cancelled."""
 
     def __init__(self, attempt: Attempt) -> None:
         super().__init__(attempt)
@@ -131,7 +131,7 @@ class AsyncJob(BaseJob[Data]):
         await self._attempt.steps.snooze(duration)
 
     async def progress(self, value: Any) -> None:
-        """Call it as often as you like: the newest value is written twice a second."""
+        """Sets the job's progress. Call it as often as you like: the newest value is written twice a second."""
         await self._attempt.steps.progress(value)
 
     @contextlib.contextmanager
@@ -141,7 +141,7 @@ class AsyncJob(BaseJob[Data]):
 
     def _abort(self) -> None:
         self.cancelled.set()
-        # In the other cases, a call of the handler raises an error.
+        # A suspended job or the handler's own task needs no cancellation, because the handler's call raises an error.
         is_suspended = self.reason is not None and self.reason.code == "job-suspended"
         if self._task is not None and self._task is not asyncio.current_task() and not is_suspended:
             self._task.cancel()

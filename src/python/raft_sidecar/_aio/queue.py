@@ -118,7 +118,7 @@ class AsyncQueue(Generic[Data, Result]):
         timeout: Duration = TIMEOUT,
         **options: Any,
     ) -> builtins.list[AddedJob]:
-        """Adds jobs in this order, up to 128 in each transaction. After an error, those of earlier ones stay.
+        """Adds jobs in this order, up to 128 in each transaction. After an error, earlier transactions stay.
 
         The options are those of `add`. `each(data, index)` returns the options of one job, which may include `id`.
         """
@@ -230,7 +230,7 @@ class AsyncQueue(Generic[Data, Result]):
 
     def events(self, *, job: Name = _UNCHANGED) -> AsyncGenerator[Event, None]:
         """Follows the queue, or one job. After `reset`, events may be missing, and the stream begins again."""
-        # A page that shows one job must not get those of other users because its id is missing.
+        # `job=None` is refused. Otherwise a page for one job would get other users' jobs when its id is missing.
         query = {} if job is _UNCHANGED else {"job": _id_of(job)}
         return subscribe(self._cores().caller, Request("GET", f"{self._settings}/events", query))
 
@@ -372,7 +372,7 @@ class AsyncQueue(Generic[Data, Result]):
         return added
 
     async def _change_all(self, call: str, request: Request, filters: Fields, timeout: Duration) -> JobCount:
-        """These requests take no idempotency key. A repeat could hit jobs that came after the first one."""
+        """Sends a change of many jobs once. It takes no idempotency key, so a repeat could hit newer jobs."""
         for name, value in filters.items():
             if value is None:  # `group=user.tenant` without a tenant would reach the jobs of all tenants.
                 raise TypeError(f"Cannot call {call} with {name}=None: give a value, or leave the option out")

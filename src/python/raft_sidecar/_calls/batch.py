@@ -16,7 +16,7 @@ from .gathering import Call
 from .retries import is_of_node, is_transient
 
 _INVALID = ("invalid-command", "invalid-parameter")
-# The errors in a batch of commands have no status. A call gets the one that it would have had alone.
+# The HTTP status for each error code of a batch line, as the call would have got it alone.
 _STATUSES = {
     "command-skipped": 422,
     "idempotency-key-reused": 422,
@@ -30,7 +30,7 @@ _STATUSES = {
 
 
 class Batch:
-    """`answered` gets a line's answer as soon as it has one, or an error that no repeat can change."""
+    """A request with many writes. `answered` gets each line's answer, or an error that no repeat can change."""
 
     def __init__(
         self, caller: Caller, request: Request, lines: list[str], answered: Callable[[int, Any], None]
@@ -45,7 +45,7 @@ class Batch:
         request.headers["content-type"] = "application/x-ndjson"
 
     async def send(self, timeout: Duration, key: str | None = None, may_split: bool = False) -> SidecarError | None:
-        """Returns why the sidecar has not looked at the lines, or None when it has."""
+        """Sends the batch. Returns the error of the whole request if no attempt got results, and otherwise None."""
         try:
             with self._caller.keys.use(self._count, key) as self._request.headers["idempotency-key"]:
                 await self._caller.repeat(timeout, lambda limit: self._attempt(limit, may_split))
@@ -61,7 +61,8 @@ class Batch:
             if not isinstance(results, list) or len(results) != self._count:
                 raise SidecarError("The sidecar did not answer for each line", "malformed-answer", "unknown", 200)
         except SidecarError as error:
-            # An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
+            # An invalid request was invalid in earlier attempts, too. So an attempt whose answer was lost had no
+            # effect.
             if not self._has_results and not self._was_accepted and error.code in _INVALID:
                 self.errors.clear()
             self._was_accepted |= error.status != 0 and error.outcome != "not_applied"

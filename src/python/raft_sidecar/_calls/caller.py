@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 TIMEOUT = 30
 QUIET_OUTAGE = 3
-"""An ordinary restart of the sidecar takes less time, and is not worth a message."""
+"""Seconds for which an outage is not reported. An ordinary restart of the sidecar takes less time."""
 _MAX_CONNECTIONS = 256
 _GUARDED_FROM = 12
 
@@ -41,7 +41,7 @@ class Caller:
         self._idle: dict[str, list[Connection]] = {}
         self._busy: set[Connection] = set()
         self._places = asyncio.Semaphore(_MAX_CONNECTIONS)
-        # With several nodes, a finish must get through another one before the session of a silent one ends.
+        # With several nodes, attempts are short. A finish must reach another node before a silent node's session ends.
         self._longest_attempt, self._grace = (2, 1) if addresses.are_several else (10, 2)
 
     def close(self) -> None:
@@ -56,7 +56,7 @@ class Caller:
         report(self.on_error, error)
 
     def report_outage(self, error: BaseException) -> None:
-        """Reports only once until the sidecar answers again, however many calls wait."""
+        """Reports that the sidecar is unreachable, only once until it answers again, however many calls wait."""
         if not self._is_outage_reported:
             self._is_outage_reported = True
             self.report(error)
@@ -78,7 +78,7 @@ class Caller:
             return await self.call(request, timeout)
 
     async def delete(self, path: str, timeout: Duration) -> bool:
-        """Returns whether the thing existed."""
+        """Sends a DELETE request. Returns whether the resource existed."""
         return bool((await self.write(Request("DELETE", path), timeout))["existed"])
 
     async def pages(self, request: Request, field: str, timeout: Duration, is_slow: bool = False) -> AsyncIterator[Any]:
@@ -91,7 +91,10 @@ class Caller:
             request.query["after"] = page["next"]
 
     async def repeat(self, timeout: Duration, attempt: Callable[[float], Awaitable[T]], is_slow: bool = False) -> T:
-        """Raises the last error with the outcome of all attempts. A repeat would begin a slow search again."""
+        """Repeats `attempt` until the timeout, and then raises the last error with the outcome of all attempts.
+
+        `is_slow` allows longer attempts, because a repeat would begin a slow search again.
+        """
         started = monotonic()
         deadline = started + seconds(timeout)
         failure: SidecarError | None = None
@@ -128,7 +131,7 @@ class Caller:
         return self.addresses.all[0] if request.is_for_first else self.addresses.current
 
     async def once(self, request: Request, timeout: Duration) -> Any:
-        """For the current state: each node gets at most one attempt."""
+        """Sends a request about the current state, with at most one attempt on each node."""
         if request.is_for_first:
             return await self._ask(self.addresses.all[0], request, {}, seconds(timeout))
         for _ in self.addresses.all[1:]:
@@ -163,7 +166,7 @@ class Caller:
             if self.is_closed:
                 raise ConnectionAbortedError
             connection.limit(max(started + limit - monotonic(), 0.1))
-            # A session never moves, and a short request has its time-out.
+            # Only long requests need the guard. A session is exempt, because it cannot move to another node.
             if self.addresses.are_several and limit > _GUARDED_FROM and request.path != "/v1/sessions":
                 guard = spawn(self._interrupt_if_lost(address, connection))
             await connection.ask(message)
@@ -191,9 +194,9 @@ class Caller:
                     connection.close()
 
     async def _interrupt_if_lost(self, address: Address, connection: Connection) -> None:
-        """A frozen or cut-off node keeps a watch or a search waiting, and so may a healthy one.
+        """Interrupts a long request if its node twice names no leader while another node names one.
 
-        So the wait ends only if its node names no leader, twice, while another node does.
+        Silence alone proves nothing, because a healthy node may also keep a watch or a search waiting.
         """
         while True:
             await asyncio.sleep(1)
@@ -249,7 +252,7 @@ class Caller:
             problem = loads(body)
             if isinstance(problem["code"], str) and isinstance(problem["detail"], str):
                 error = error_of(problem, status)
-        # The client asks only for routes of its own release, and the node's words do not name that cause.
+        # The client asks only for routes of its own release, so the node may be older. Its error does not say so.
         if error.code == "method-not-allowed" or error.details.get("reason") == "unknown-path":
             error = changed(error, f"{error} If the node runs an earlier release than this client, upgrade it.")
         if (retry_after := connection.headers.get("retry-after", "")).isdecimal():

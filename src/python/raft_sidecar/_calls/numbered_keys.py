@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from .._errors import SidecarError
 
-# One request that hangs holds the floor down. After so many later ones, the client continues under a new name.
+# A hanging request keeps the cluster from forgetting later keys. After this many, the client takes a new name.
 _MAX_REQUESTS = 1000
 _MAX_COMMANDS = 20_000
 

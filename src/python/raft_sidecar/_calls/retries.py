@@ -1,4 +1,4 @@
-"""Which errors may pass, and how long a call waits before its next attempt."""
+"""Which errors are transient, and how long a call waits before its next attempt."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _PASSING = frozenset(
 
 
 def is_from_proxy(error: SidecarError) -> bool:
-    """A proxy answers like this while the sidecar restarts, or when it limits requests."""
+    """Whether the error is what a proxy answers while the sidecar restarts, or when it limits requests."""
     return error.code == "malformed-answer" and (error.status >= 500 or error.status in (408, 429))
 
 
@@ -42,15 +42,15 @@ def is_transient(error: SidecarError) -> bool:
 
 
 def is_of_node(error: SidecarError) -> bool:
-    """Whether another node may do better."""
+    """Whether the error may be specific to this node, so that another node may succeed."""
     return is_transient(error) and error.status != 429
 
 
 def jitter() -> float:
-    """It leaves the application's own sequence of random numbers alone."""
+    """Returns a random number in [0, 1), without advancing the application's own random generator."""
     return random.SystemRandom().random()
 
 
 def backoff(failures: int, retry_after: float | None = None) -> float:
-    """It is random, so that clients that failed together do not retry together."""
+    """Returns the seconds before the next attempt. They are random, so that clients do not all retry together."""
     return (retry_after or 0) + jitter() * min(2, 0.05 * (1 << min(failures, 10)))

@@ -49,7 +49,7 @@ way. `cancelled`: the cluster wants no outcome, but keeps the place of the job u
 class Attempt:
     patience: Patience
     spoiled_jobs: SpoiledJobs
-    """Both belong to its worker."""
+    """`patience` and `spoiled_jobs` belong to the worker, and are shared by its attempts."""
 
     def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
         self.job, self.caller, self.transactions = job, caller, transactions
@@ -66,9 +66,9 @@ class Attempt:
         """Only a worker that declares a version pins and holds its jobs."""
         self.has_returned = False
         self.mark: object | None = None
-        """The mark of the handler's tasks, with asyncio."""
+        """The object that marks asyncio tasks as belonging to this handler."""
         self.trace: Trace | None = None
-        """That of its span, for the calls of threads that have no context."""
+        """The trace context of the attempt's span. Calls from threads without a context use it."""
         self._pid = os.getpid()
         self._error: BaseException | None = None
         """What has failed the attempt."""
@@ -98,7 +98,7 @@ class Attempt:
                 self.on_abort()
 
     def abort_if_exiting(self, error: BaseException | None) -> None:
-        """The error is not the fault of the job, so the job is released, and loses no attempt."""
+        """Releases the job, without using an attempt, if the error comes from Python's exit."""
         if error is not None and self.state == "open" and is_caused_by_exit(error):
             self.state = "aborted"
             message = f"The worker stops and releases the job, because Python exits: {text_of(error)}"
@@ -106,7 +106,7 @@ class Attempt:
             self.abort(reason)
 
     def add_changes(self, changes: Sequence[Fields]) -> None:
-        """Any thread may call it."""
+        """Adds the changes of `on_finish` to the calling step, or otherwise to the job. Any thread may call it."""
         if self._pid != os.getpid():
             raise RuntimeError("Cannot call on_finish in a forked child: return the changes to the handler")
         if trace := current_trace() or self.trace:
@@ -160,7 +160,7 @@ class Attempt:
         if raised is None and self._errors is not None:  # The handler may have caught it.
             raised = self._errors.handler.interruption
         self.abort_if_exiting(raised)
-        # A handler that has made no call may have left its path too.
+        # If earlier runs have saved steps, check for skipped steps even when this run has made no call.
         if self._steps is not None or has_saved_any(self.job):
             await self.steps.close(self._end_of(raised))
         if self.state != "open" or _is_shutdown(raised):
@@ -185,7 +185,7 @@ class Attempt:
             return failure
 
     def _end_of(self, raised: BaseException | None) -> Stop | None:
-        """None if the job continues in any case."""
+        """Describes how the handler has ended, if that would end the job. None if the job continues in any case."""
         if self.worker_version is None or self.reason is not None or _is_shutdown(raised):
             return None
         if raised is None:
@@ -200,7 +200,7 @@ class Attempt:
         if self._steps is not None:
             await self._steps.report_changed_path(outcome)
         pause = FIRST_PAUSE
-        # An attempt that waits for room may have to give up its slot. That is not a further error.
+        # On a full store, the attempt may have to give up its slot. That is not reported as a further error.
         lacks_room = False
         while self.state == "finishing":
             try:
@@ -210,7 +210,7 @@ class Attempt:
                 error = raised
             is_about_job = error.code in ("job-finished", "job-passed-on")
             if is_about_job and outcome.kind == "done" and any("finishJob" in change for change in self._changes):
-                # It may be about the other job. If it is not, the failure is refused too.
+                # The refusal may be about another job that the changes finish. If not, the failure is refused too.
                 outcome = replacement_of(outcome, error) or outcome
             elif error.code == "job-finished":  # An earlier copy has arrived.
                 self._accepted(outcome)
@@ -239,7 +239,7 @@ class Attempt:
             await self.transactions.send(self._line_of(released().fields))
 
     def _line_of(self, fields: Fields, changes: Sequence[Fields] = ()) -> str:
-        """The finish comes first, so that a repeat is refused with `job-finished`, whatever else has changed."""
+        """Returns the transaction that finishes the job. The finish is first, so a repeat gets `job-finished`."""
         queue, token, job_id = self.key
         return self.caller.json.dumps(
             {"then": [{"finishJob": job_id, "queue": queue, "token": token, **fields}, *changes]}
@@ -260,5 +260,5 @@ def key_of(job: dict[str, Any]) -> tuple[str, int, str]:
 
 
 def _is_shutdown(error: BaseException | None) -> bool:
-    """An event loop that closes cancels all tasks, which is not the job's fault. Python 3.10 cannot tell."""
+    """Whether the current task was cancelled, as when its event loop closes. Always False on Python 3.10."""
     return isinstance(error, asyncio.CancelledError) and bool(getattr(asyncio.current_task(), "cancelling", int)())

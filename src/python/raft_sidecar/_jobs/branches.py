@@ -76,7 +76,10 @@ class Branches:
                     self._pools.note(thread)
 
     def add_threads(self, threads: Iterable[threading.Thread], handler: threading.Thread | None) -> None:
-        """Call it in the thread that calls `together`. The branches of any other thread count as a crowded pool."""
+        """Registers the threads of a `together`. Call it in the thread that calls `together`.
+
+        Only branches of the handler or of another branch are registered. Other threads count as a crowded pool.
+        """
         with self._lock:
             if (caller := threading.current_thread()) is handler or caller in self._of_together:
                 self._of_together.update(threads)
@@ -99,16 +102,19 @@ class Branches:
         return self.confirmed("sure" if is_async else _mark.get(None))
 
     def wait_was_cancelled(self, is_repeatable: bool) -> None:
-        """No run has got past this open wait, so its task has made all its calls."""
+        """Notes that the current task's wait was cancelled.
+
+        No run has got past that open wait, so the task has made all its calls.
+        """
         self._tasks -= {asyncio.current_task()}
         self.has_cancelled_call |= not is_repeatable
 
     async def notice_cancellations(self, delivery: Delivery) -> None:
-        """After `task.cancel()`, the next call begins before that task learns of it."""
+        """Lets cancellations take effect. After `task.cancel()`, the next call begins before that task learns of it."""
 
         async def notice() -> None:
             await delivery.until_resting()
-            # A cancelled work may still clean up. Python 3.10 does not show that.
+            # The work of a cancelled step may still be cleaning up. Python 3.10 does not show that.
             if sys.version_info >= (3, 11) and any(not task.done() and task.cancelling() for task in self._tasks):
                 self.has_cancelled_call = True
 
@@ -118,7 +124,7 @@ class Branches:
             await within(math.inf, self._noticing)
 
     def confirmed(self, mark: Mark | None) -> Mark | None:
-        """Ask again before the save, because a cancellation may have been noticed since the call."""
+        """Returns the mark to save with a call. A cancellation noticed since the call may have invalidated `mark`."""
         if self._is_unordered and self._only_warns:
             return mark and "threaded"
         return None if self._is_unordered or self.has_cancelled_call else mark

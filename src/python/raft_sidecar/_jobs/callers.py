@@ -31,12 +31,12 @@ class Callers:
         self._running: dict[Work, Work | None] = {}
         """The steps whose work runs, each with the step that has called it."""
         self._of_handler: set[Work] = set()
-        """Those of them that have the context of the handler."""
+        """The running steps that were called with the handler's context."""
         self._thread = threading.local()
 
     @property
     def work(self) -> Work | None:
-        """The step within whose work the caller is, by its context."""
+        """The step whose work is making the current call, according to the context variable."""
         attempt, work = _caller.get() or (None, None)
         return work if attempt is self._attempt and work in self._running else None
 
@@ -74,7 +74,7 @@ class Callers:
                 self._of_handler.discard(work)
 
     def note_refusal(self) -> None:
-        """A hold refuses the call. That concerns all steps within which the caller is."""
+        """Notes that a call was refused because the job is held. That marks every step that encloses the caller."""
         with self._lock:
             for work in self._of_handler if self.is_in_pool else [self.work]:
                 outer = work
@@ -83,7 +83,7 @@ class Callers:
                     outer = self._running.get(outer)
 
     def add_to_step(self, changes: Sequence[Fields]) -> bool:
-        """False if the changes belong to the handler. Any thread may call it."""
+        """Adds the changes to the calling step. False if they belong to the handler. Any thread may call it."""
         attempt, work = _caller.get() or (None, None)
         with self._lock:
             if attempt is not self._attempt:

@@ -23,11 +23,11 @@ MAX_CHILDREN = 100_000
 ADVICE_FOR_MISSING = "Some children are missing, so keep the old list for the job's version"
 _ADVICE = "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `version`"
 _PARTS_AT_ONCE = 7
-"""About as many children as one entry of the log takes."""
+"""Transactions with children that are sent at once. They hold about as many children as one log entry takes."""
 
 
 def adds_of(attempt: Owner, step: str, jobs: Iterable[Fields]) -> list[dict[str, Any]]:
-    """They hold only plain JSON."""
+    """Returns the changes that add these children. The changes hold only plain JSON."""
     parent, trace = attempt.job, current_trace() or attempt.trace
     named = {"job": parent["id"], "queue": parent["queue"], "token": parent["token"], "step": step}
     adds = []
@@ -44,14 +44,17 @@ def adds_of(attempt: Owner, step: str, jobs: Iterable[Fields]) -> list[dict[str,
 
 
 def list_of(adds: list[dict[str, Any]]) -> dict[str, Any]:
-    """What a later run compares its list with. The order of the keys in the data does not count."""
+    """Returns the summary of the children that later runs compare with.
+
+    The order of keys in the data does not count.
+    """
     described = [[add["addJob"], add.get("name"), add["data"]] for add in adds]
     digest = hashlib.sha256(json.dumps(described, sort_keys=True).encode()).hexdigest()
     return {"count": len(adds), "list": f"py:{digest[:32]}"}
 
 
 def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any], advice: str = _ADVICE) -> None:
-    """Each language has its own hash, because each writes JSON in its own way."""
+    """Raises if an earlier attempt had other children. Hashes from other languages differ, and are not compared."""
     if earlier.get("count") != own["count"]:
         difference = f"an earlier attempt had {earlier.get('count')}, and this one has {own['count']}"
     elif str(earlier.get("list")).startswith("py:") and earlier["list"] != own["list"]:
@@ -74,7 +77,7 @@ async def read(attempt: Owner, step: str, count: int) -> list[dict[str, Any]]:
 async def complete(
     writes: Writes, step: str, adds: list[dict[str, Any]], found: list[dict[str, Any]], unsaved_list: Record | None
 ) -> list[dict[str, Any]] | None:
-    """Adds those that are missing. Returns all if they have ended, and the store is too old to say so itself."""
+    """Adds the missing children. Returns all children if they have ended, and the store is too old to report that."""
     what = f'the children "{step}"'
     if unsaved_list is not None:
         await writes.write(what, writes.meta_line(CHILD_LIST + step, {"ms": [now_ms()], **unsaved_list}))
@@ -83,7 +86,7 @@ async def complete(
     lines = [
         f'{{"if":[{dumps(writes.running)}],"then":[{",".join(part)}]}}' for part in parts_of(_missing(adds, found))
     ]
-    # Parts that travel together may overtake each other, but the children of a group must keep their order.
+    # Transactions sent together may overtake each other, but the children of a group must keep their order.
     at_once = 1 if any("group" in add for add in adds) else _PARTS_AT_ONCE
     for at in range(0, len(lines), at_once):
         parts = [writes.write(what, line) for line in lines[at : at + at_once]]

@@ -48,14 +48,14 @@ class Ending:
             self._attempt.abort(_reason_for(what))
 
     def hold(self, reason: str, step: str | None, advice: str) -> None:
-        """The abort comes only after the steps that run are saved. Otherwise each hold would repeat their work."""
+        """Holds the job. The abort comes after running steps are saved, or each hold would repeat their work."""
         if self.suspension is None and self._attempt.reason is None:
             self.suspension, self.is_held = hold_for(reason, step=step), True
             self._attempt.report(SidecarError(f"The job is held, because {reason}. {advice}", "job-held"))
             self._on_hold()
 
     async def mistaken(self, name: str | None, error: Exception) -> NoReturn:
-        """An `except` could take a mistaken call for a failed step, and undo other steps."""
+        """Raises for a wrong call. A job with a version is held, so that an `except` cannot undo other steps."""
         if self._attempt.worker_version is not None:
             step = name if is_name(name) else getattr(self._callers.work, "name", None)
             reason = f"the handler has made a wrong call. {text_of(error)}"
@@ -77,7 +77,7 @@ class Ending:
         raise_suspended(_reason_for("the hold"))
 
     async def spare_other_steps(self) -> None:
-        """A task group that gets the error of a hold would cancel the steps that still run."""
+        """Delays a held job's error until the abort. Otherwise a task group would cancel the steps that still run."""
         if self.is_held and self._attempt.mark is not None and self._callers.is_of_handler:
             await within(math.inf, self._writes.aborted)
 

@@ -20,7 +20,7 @@ _KINDS = {records.SUCCESS: "step", records.FAILURE: "step", records.TRIES: "step
 
 
 class MissingCalls:
-    """It is true while calls are missing. For a worker without a version, none are."""
+    """The calls of earlier runs that this run has not repeated. Truthy while any remain. Empty without a version."""
 
     def __init__(self, attempt: Owner, saved: Records) -> None:
         self.all_made = future()
@@ -58,12 +58,12 @@ class MissingCalls:
         self._remove([(kind, name)])
 
     def excuse_threads(self) -> None:
-        """Unchanged code may make their calls only after new work, or never."""
+        """Stops expecting the calls of other threads. Unchanged code may make those only after new work, or never."""
         self._remove(self._of_threads)
         self._of_threads.clear()
 
     def excuse_below(self, number: float) -> None:
-        """A replay is quicker than the first run, so it may cancel a task before that has made all its calls."""
+        """Stops expecting calls numbered below `number`. A quick replay may cancel a task before it makes them."""
         self._remove([call for call, own in self._missing.items() if own < number])
 
     def give_up(self) -> None:

@@ -15,14 +15,18 @@ from .._values import duration_text, seconds
 
 FIRST_PAUSE = 0.25
 LONGEST_PAUSE = 2
-"""A refusal by the store is an entry in the log, so repeats slow down."""
+"""Longest pause, in seconds, between two sends of a write.
 
-# The sidecar keeps no more.
+Repeats slow down, because each refusal by the store is an entry in the log.
+"""
+
+# The sidecar keeps no more characters of an error than this.
 MAX_ERROR_LENGTH = 2000
 _MAX_STACK_LENGTH = 8000
 SHORT_ERROR_LENGTH = 100
-"""For a sidecar whose MAX_COMMAND_BYTES is too small for a whole error."""
-# No repeat can change the first five. The others may pass, but `max_run` would run the job again meanwhile.
+"""Length to which an error is cut when the sidecar's MAX_COMMAND_BYTES is too small for the whole error."""
+# Refusals that end the repeats. The first five are permanent. The others may be temporary, but `max_run` would run the
+# job again during the wait.
 _FINAL_CODES = frozenset(
     (
         "invalid-command",
@@ -58,7 +62,7 @@ def released() -> Outcome:
 
 
 def failure_of(error: BaseException) -> Outcome:
-    """Never raises. The values of variables stay out, because they may be credentials."""
+    """Returns the outcome for this error, and never raises. Variables are left out, because they may be credentials."""
     names = [": ".join(filter(None, (type(one).__name__, text_of(one)))) for one in causes_of(error, False)[:6]]
     if type(error) is JobError:
         names[0] = text_of(error) or names[0]
@@ -127,7 +131,7 @@ def is_caused_by_exit(error: BaseException) -> bool:
 
 
 def is_final(error: SidecarError) -> bool:
-    """A proxy also answers with 413."""
+    """Whether no repeat can change this refusal. The status 413 is checked too, because it may come from a proxy."""
     return error.code in _FINAL_CODES or error.status == 413
 
 
@@ -164,7 +168,7 @@ def replacement_of(outcome: Outcome, refusal: SidecarError) -> Outcome | None:
 
 
 def unstorable(reason: str) -> Outcome:
-    """Another attempt would repeat work that has succeeded, and most likely end the same way."""
+    """Returns a final failure for a result that cannot be stored. Another attempt would repeat successful work."""
     return for_good(f"The handler has succeeded, but {reason}")
 
 

@@ -15,7 +15,7 @@ from .versions import has_saved_any
 from .writes import Owner, Writes
 
 _MAX_LISTED_WAITS = 100
-"""Each suspension repeats the list, so it must stay short in a long loop."""
+"""Limit on the waits listed in the pin. Each suspension writes the list again, so it must stay short in a long loop."""
 
 
 class Pin:
@@ -37,7 +37,7 @@ class Pin:
                 self._is_saved = True
 
     def add_to(self, suspension: Outcome) -> Outcome:
-        """A suspension carries the pin, so that it costs no write of its own."""
+        """Adds the pin, the record of the job's version, to the suspension, so that it needs no write of its own."""
         waits = [] if self._branches.has_cancelled_call else list(self.sure_waits)
         threaded = {"threadedWaits": list(self.threaded_waits)} if self.threaded_waits else {}
         for one in (suspension, suspension.for_older_cluster) if self._is_wanted else ():
@@ -47,7 +47,11 @@ class Pin:
 
     @property
     def _is_wanted(self) -> bool:
-        """A job of release 0.7 has version 1 anyway. With a pin, later runs would trust the marks of its threads."""
+        """Whether to write the pin.
+
+        A job of release 0.7 with threads gets none, and has version 1 anyway. With a pin, later runs would trust the
+        marks of its threads.
+        """
         if self._attempt.worker_version is None:
             return False
         return self._is_saved or not (self._branches.has_threads and has_saved_any(self._attempt.job))

@@ -22,28 +22,28 @@ Kind: TypeAlias = Literal["mistake", "unsaved", "inner", "final", "children"]
 
 _MAX_WARNINGS = 100
 _MAX_UNDONE = 1000
-"""One change takes a limited number of entries."""
+"""Limit on the saved failures that are undone together, because one change deletes a limited number of entries."""
 
 
 @dataclass(eq=False)
 class Scope:
-    """The code that makes calls: the handler, the work of a step, or a branch. It knows its errors since the last."""
+    """The code that makes calls: the handler, a step's work, or a branch. It tracks its errors since its last call."""
 
     undoable: list[str] = field(default_factory=list)
     """Steps whose saved failures no later call relies on."""
     unsaved: str | None = None
-    """A step whose error was not saved."""
+    """The name of a step that has raised an error which was not saved."""
     outer: Scope | None = None
     """For a branch: the scope that has called `together`."""
     interruption: BaseException | None = None
-    """For the handler or a work: an error that is not saved, and has ended one of its branches."""
+    """For the handler or a step's work: an error that is not saved, and has ended one of its branches."""
     calls: int = 0
     open_calls: int = 0
     _earlier_calls: int = 0
 
     @property
     def root(self) -> Scope:
-        """The handler or the work."""
+        """The scope of the handler or of the step's work that this scope belongs to."""
         return self if self.outer is None else self.outer.root
 
     @property
@@ -54,7 +54,8 @@ class Scope:
         return Scope(outer=self, _earlier_calls=self._calls_around)
 
     def pass_on_undoable(self) -> None:
-        """The later calls of other branches do not rely on these failures. A call outside the branches may."""
+        """Passes this branch's undoable failures to the outer scope, unless a call outside the branches has followed.
+        """
         if self.outer is not None and self.outer._calls_around == self._earlier_calls:
             self.outer.undoable += self.undoable
 
@@ -100,7 +101,7 @@ class StepErrors:
         return {**record, "stack": stack_of(error)}
 
     def final(self, scope: Scope, step: str, record: Record) -> JobError:
-        """Every run gets the same error, so it is made of the record alone. Call it when the scope gets the error."""
+        """Builds a step's JobError from its record alone, so all runs get the same. Call it when the scope gets it."""
         saved = record.get("error", {})
         error = JobError(saved.get("message", ""), "never")
         error.name, error.code = saved.get("name", error.name), saved.get("code")
@@ -110,7 +111,10 @@ class StepErrors:
         return error
 
     def go_on(self, scope: Scope) -> None:
-        """The scope begins a step or a wait, or has succeeded."""
+        """Notes that the scope begins a step or a wait, or has succeeded.
+
+        Its earlier failures can no longer be undone.
+        """
         scope.calls += 1
         relying: Scope | None = scope
         while relying is not None:
@@ -129,7 +133,7 @@ class StepErrors:
 
     def warn_of_unsaved(self, scope: Scope) -> None:
         step, scope.unsaved = scope.unsaved, None
-        # Every job would repeat the warning, and the steps of a loop differ only in their numbers.
+        # Warn only once per step. Digits are removed, so that the numbered steps of a loop share one warning.
         if step is None or (key := re.sub(r"\d+", "", step)) in self._warned or len(self._warned) == _MAX_WARNINGS:
             return
         self._warned.add(key)
@@ -147,7 +151,8 @@ class StepErrors:
         step = origins[0].step if origins else None
         if repeatable := self._undoable_origins_of(error, self.handler):
             step = fields["failedStep"] = repeatable[0].step
-            # The neighbours in a `gather` often fail for the same reason. Each would otherwise need its own retry.
+            # Undo the other failed steps too. Steps in one `gather` often fail alike, and each would need its own
+            # retry.
             if undone := [entry for entry in self.handler.undoable_entries() if entry != f"{FAILURE}{step}"]:
                 fields["deleteMeta"] = undone
         elif finals := [origin for origin in origins if origin.kind in ("final", "children")]:
@@ -159,7 +164,7 @@ class StepErrors:
             fields["error"] = fields["error"][: MAX_ERROR_LENGTH - len(note)] + note
         if step is None:
             return Outcome("failed", fields)
-        # The retry of such a cluster does not delete the saved failure.
+        # An older cluster does not delete the step's saved failure on a retry, so the finish must delete it.
         older = {**fields, "deleteMeta": self.handler.undoable_entries()} if repeatable else fields
         return Outcome("failed", {**fields, "step": step}, for_older_cluster=Outcome("failed", older))
 

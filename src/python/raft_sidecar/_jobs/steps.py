@@ -39,7 +39,10 @@ from .writes import Owner, Writes
 
 _BUSY_TICK = 0.1
 _BUSY_PATIENCE = 5
-"""A thread that makes no call within these five seconds may wait for a lock that a new step holds."""
+"""Seconds to wait for a busy thread's next call.
+
+After that, the thread may be waiting for a lock that a new step holds.
+"""
 _NEXT_STEP = 0.01
 """The time that a handler gets to begin the step that follows a finished one."""
 
@@ -65,10 +68,10 @@ class Steps:
         self._waits: dict[Wait, None] = {}
         """In the order of the calls."""
         self._in_progress = 0
-        """Calls that work, write, or wait for their delivery."""
+        """Number of calls that are running their work, writing, or waiting to deliver their outcome."""
         self._returned, self._idle, self._next_call = future(), future(), future()
         self._unsavable: JobError | None = None
-        """The work of a step has happened, but gave no result. A later step must not undo it, as if it had failed."""
+        """Set when a step's work has run, but its result cannot be saved. A later step must not undo that work."""
         self._progress: Progress | None = None
         self._suspending: asyncio.Task[None] | None = None
 
@@ -267,7 +270,7 @@ class Steps:
 
     @property
     def _longest_delay(self) -> float:
-        """A timeout would spend an attempt."""
+        """A quarter of the seconds that the run had left. Longer delays risk a timeout, which spends an attempt."""
         return float(self._job.get("runLeftMs", math.inf)) / 1000 / 4
 
     # Branches
@@ -283,7 +286,7 @@ class Steps:
         self._suspend_soon()
 
     async def join(self, branches: Sequence[Branch]) -> list[Any]:
-        """If the end of the run has stopped a branch, the outcomes of the others are not the outcome of `together`."""
+        """Returns the results of the branches. Raises instead if the run has ended, which may have stopped a branch."""
         await self._refuse_if_stopped()
         return self.together.results_of(branches)
 
@@ -326,7 +329,7 @@ class Steps:
     def _stop(self) -> Stop | None:
         if self._end or not (reached := [*self._blocked, *(wait.name for wait in self._waits)]):
             return self._end
-        # Another branch may have stopped at a call that earlier runs have made too.
+        # Prefer a new call, because another branch may have stopped at a call that earlier runs have made too.
         name = next((name for name in reached if not has_saved(self._job, name)), reached[0])
         return Stop(f"reached {dumps(name)}", step=name)
 
@@ -366,7 +369,7 @@ class Steps:
             own = children.list_of(adds)
         mark, count = self._made("children", name), len(adds)
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
-            # Raising the version is the way out of this hold: an older job keeps the children that it has.
+            # A worker with a higher version may pass a different list. The older job keeps the children that it has.
             if self._attempt.version < (self._attempt.worker_version or 1) and isinstance(earlier.get("count"), int):
                 count = earlier["count"]
             else:
@@ -395,14 +398,14 @@ class Steps:
         try:
             return children.results_of(name, ended)
         except ChildrenError as error:
-            # As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
+            # No retry undoes this failure once a later call relies on it. So every run makes the same later calls.
             is_final = self._attempt.worker_version is not None
             scope.undoable.append(name)
             self.errors.note(error, "final" if is_final else "children", name)
             raise
 
     async def _require_same_list(self, name: str, earlier: Record, own: Record) -> None:
-        """Another list does not say which children an older job lacks. The caller is in progress."""
+        """Refuses a changed list, which cannot tell which children an older job lacks. The call must be in progress."""
         try:
             children.refuse_other_list(name, earlier, own, children.ADVICE_FOR_MISSING)
         except ValueError as error:
@@ -415,7 +418,7 @@ class Steps:
     # Progress
 
     async def progress(self, value: Any) -> None:
-        """A late call does nothing, because it often comes from a timer or another thread."""
+        """Sets the job's progress. A late call does nothing, because it often comes from a timer or another thread."""
 
         async def write(text: str) -> None:
             await self._transactions.send(self._writes.meta_line("progress", loads(text)), 5)
@@ -427,7 +430,7 @@ class Steps:
             if self.callers.work is not None:
                 await within(PATIENCE, written)
             elif not self._waits and not self._in_progress:
-                # Another call would go on meanwhile. Its wait would suspend the job before this task has had its turn.
+                # Stop waiting when another call begins. Its wait would suspend the job before this task has continued.
                 self._next_call = future()
                 await within(PATIENCE, written, self._next_call)
 
@@ -466,7 +469,10 @@ class Steps:
         return self.ending.is_held or (self._attempt.has_returned and not self._missing)
 
     async def _refuse(self) -> NoReturn:
-        """It takes a turn, so that a handler that catches and repeats in a loop does not block the event loop."""
+        """Raises for a call that cannot continue.
+
+        It yields first, so that a handler that catches and repeats does not block the event loop.
+        """
         await asyncio.sleep(0)
         await self.ending.raise_if_ended()
         if (error := self._unsavable or self.together.scope.root.interruption) is not None:

@@ -25,12 +25,15 @@ from .writes import Owner
 
 _TICK = 0.02
 _TICKS = 50
-"""A branch that makes no call within this second may wait for a lock that a waiting branch holds."""
+"""Ticks (one second in all) to wait for a branch's next call.
+
+After that, it may need a lock that a waiting branch holds.
+"""
 _UNSAVED_KINDS: tuple[Kind, ...] = ("unsaved", "inner", "mistake")
 
 _branch: ContextVar[Branch | None] = ContextVar("raft_sidecar_branch", default=None)
 _warned: set[tuple[int, str]] = set()
-"""The process and the queue of each warning."""
+"""The process id and the queue of each warning that has been given."""
 
 
 @dataclass(eq=False)
@@ -43,10 +46,11 @@ class Branch:
     is_cancelled: bool = False
     """The task that has called `together` was cancelled."""
     stops: int = 0
-    """Counts its waits, its calls that wait for missing ones, and its own branches that have not ended."""
+    """Number of things that the branch is blocked on: waits, calls that wait for missing calls, and its open branches.
+    """
 
     def enter(self) -> None:
-        """Call it in the thread or task of the branch."""
+        """Makes this the current branch. Call it in the thread or task of the branch."""
         _branch.set(self)
 
 
@@ -55,14 +59,14 @@ class Together:
 
     def __init__(self, attempt: Owner, errors: StepErrors, callers: Callers) -> None:
         self.interrupted = future()
-        """It is done when the handler is interrupted."""
+        """A future that completes when the handler is interrupted."""
         self._attempt, self._errors, self._callers = attempt, errors, callers
         self._open: set[Branch] = set()
         self._lock = threading.Lock()
 
     @property
     def scope(self) -> Scope:
-        """That of the caller."""
+        """The scope of the code that is making the current call."""
         root = self._errors.handler if (work := self._callers.work) is None else work.scope
         return branch.scope if (branch := _branch.get()) is not None and branch.scope.root is root else root
 
@@ -96,7 +100,7 @@ class Together:
         return [branch.result for branch in branches]
 
     def _may_not_repeat(self, branch: Branch, error: BaseException) -> bool:
-        """`scope.unsaved` also finds an error that the branch has replaced with its own."""
+        """Whether a later run may not get this error. `scope.unsaved` also finds an error that the branch replaced."""
         if self._attempt.reason is not None or isinstance(error, JobSuspended):
             return False
         if branch.is_cancelled and isinstance(error, asyncio.CancelledError):
@@ -125,7 +129,7 @@ class Together:
         return any(not branch.stops for branch in self._open)
 
     async def until_stopped(self, limit: float) -> None:
-        """It counts ticks, so that a blocked event loop or a paused process does not use up the time of a branch."""
+        """Waits until no branch is busy. It counts ticks, so a blocked loop or a paused process uses up no time."""
         for _ in range(int(min(_TICKS, limit / _TICK))):
             if not self.has_busy_branch:
                 return

@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 
 class HeldLock(BaseHeldLock):
-    """`lost` is set before another process can get the lock. Long work must check it, and stop."""
+    """A held lock. `lost` is set before another process can get the lock. Long work must check it, and stop."""
 
     def __init__(self, claim: Claim) -> None:
         super().__init__(claim)
@@ -52,7 +52,7 @@ class Keys:
 
 
 class Sidecar:
-    """It has the options and the calls of AsyncSidecar. Threads may share it, and a forked child may keep using it.
+    """The blocking client, with the options and calls of AsyncSidecar. Threads and forked children may use it.
 
     Workers and locks stay with the parent after a fork. Under gevent, handlers run in greenlets.
     """
@@ -96,7 +96,7 @@ class Sidecar:
     @overload
     def queue(self, name: str, *, data: object = Any, result: object = Any) -> Queue[Any, Any]: ...
     def queue(self, name: str, *, data: object = Any, result: object = Any) -> Queue[Any, Any]:
-        """A queue needs no declaration, and this call sends nothing.
+        """Returns the queue with this name. A queue needs no declaration, and this call sends nothing.
 
         With `data`, handlers get `job.data` as that type. With `result`, the call `result` returns that type.
 

@@ -25,14 +25,14 @@ P = ParamSpec("P")
 
 
 class Job(BaseJob[Data]):
-    """When the outcome no longer counts, `cancelled` is set. Long work must check it, and stop."""
+    """A running job. When its outcome no longer counts, `cancelled` is set. Long work must check that, and stop."""
 
     def __init__(self, attempt: Attempt, bridge: Bridge) -> None:
         super().__init__(attempt)
         self.cancelled = threading.Event()
         self._bridge = bridge
         self._thread: threading.Thread | None = None
-        """That of the handler."""
+        """The thread that runs the handler."""
         attempt.on_abort = self.cancelled.set
 
     def step(self, name: str | Step, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -141,7 +141,7 @@ class Job(BaseJob[Data]):
             self._bridge.run(steps.snooze(duration))
 
     def progress(self, value: Any) -> None:
-        """Call it as often as you like: the newest value is written twice a second."""
+        """Sets the job's progress. Call it as often as you like: the newest value is written twice a second."""
 
         async def write() -> None:
             await self._attempt.steps.progress(value)
@@ -156,7 +156,7 @@ class Job(BaseJob[Data]):
 
 
 def refuse_awaitable(result: Any) -> Any:
-    """Nothing would await it, so its work would never run."""
+    """Returns the result, or raises TypeError for an awaitable. Nothing would await it, so its work would never run."""
     if inspect.isawaitable(result):
         if inspect.iscoroutine(result):
             result.close()

@@ -46,7 +46,7 @@ def _with_data_type(add: Callable[Concatenate[Any, Any, P], AddedJob]) -> _Add[P
 
 
 class Worker:
-    """The end of a `with` block stops it. So does the exit of the process."""
+    """A running worker. It stops at the end of a `with` block, or when the process exits."""
 
     def __init__(self, inner: AsyncWorker, bridge: Bridge) -> None:
         self._inner, self._bridge = inner, bridge
@@ -90,7 +90,7 @@ class Queue(Generic[Data, Result]):
         timeout: Duration = TIMEOUT,
         **options: Any,
     ) -> builtins.list[AddedJob]:
-        """Adds jobs in this order, up to 128 in each transaction. After an error, those of earlier ones stay.
+        """Adds jobs in this order, up to 128 in each transaction. After an error, earlier transactions stay.
 
         The options are those of `add`. `each(data, index)` returns the options of one job, which may include `id`.
         """
@@ -218,7 +218,7 @@ class Queue(Generic[Data, Result]):
 
 
 def off_loop(on_error: OnError | None) -> OnError | None:
-    """The application's function may block, or make calls. On the loop, it would hold up the session."""
+    """Wraps `on_error` to run in a pool thread. It may block, which on the event loop would stall the session."""
 
     def pass_on(error: BaseException, job: Any) -> None:
         context = contextvars.copy_context()

@@ -124,14 +124,16 @@ function readBody(
   request.on('end', guarded(end, reject))
 }
 
-/** Lasts until the request has ended or broken off. */
+/**
+ * Opens the request's share of the memory budget for bodies. The share is freed when the request ends or breaks off.
+ */
 function openLease(request: IncomingMessage, bodies: BodyBudget): BodyLease {
   const lease = bodies.open()
   request.once('close', () => lease.close())
   return lease
 }
 
-/** Throws Refusal when the body is compressed. */
+/** Returns the type of the body. Throws Refusal when the body is compressed. */
 export function bodyTypeOf({
   'content-type': contentType,
   'content-encoding': encoding = 'identity',
@@ -171,13 +173,13 @@ function notSmall(limitBytes: number): Refusal {
   return new Refusal('invalid-parameter', detail)
 }
 
-/** `what` is the subject of the message. */
+/** Returns the refusal `command-too-large`. `what` is the subject of its message. */
 export function commandTooLarge(what: string, maxCommandBytes: number): Refusal {
   const limit = `MAX_COMMAND_BYTES, which is ${maxCommandBytes}`
   return new Refusal('command-too-large', `${what} is larger than ${limit}: send it in parts, or a reference to it.`)
 }
 
-/** `wanted` follows "send". */
+/** Returns the refusal of a wrong content-type. `wanted` describes what to send instead. */
 export function unsupportedType({ 'content-type': contentType }: IncomingHttpHeaders, wanted: string): Refusal {
   const what = contentType === undefined ? 'no content-type' : `the content-type ${JSON.stringify(contentType)}`
   return new Refusal('unsupported-media-type', `The body has ${what}: send ${wanted}.`)

@@ -38,8 +38,9 @@ export function onOneLine(json: string): string {
 const [quote, comma, colon, closeBrace] = Buffer.from('",:}')
 
 /**
- * The body need not be valid. It is valid if the outline is, because everything from a wrong value on stays in the
- * outline. `tooDeep` describes the first value that nests too deep.
+ * Moves the values of the named fields into `texts`, and returns the rest as `outline`, with their indexes in their
+ * place. An invalid value and all that follows stay in the outline, so a valid outline means a valid body. `tooDeep`
+ * describes the first value that nests too deep.
  */
 function takeTexts(source: JsonSource, names: readonly string[] | 'all') {
   const { bytes } = source
@@ -62,7 +63,7 @@ function takeTexts(source: JsonSource, names: readonly string[] | 'all') {
     }
     if (end < 0) break
     at = spaceEnd(bytes, end)
-    // Anything else could continue the number that replaces the value.
+    // Only a comma or a brace may follow. Any other byte could become part of the index that replaces the value.
     if (bytes[at] !== comma && bytes[at] !== closeBrace) break
     outline += source.slice(copied, start) + texts.length
     texts.push(onOneLine(source.slice(start, end)))
@@ -93,7 +94,7 @@ function mistakeOf({ properties, required }: TObject, value: unknown): Mistake {
       return { words, reason: 'unknown-field', field: name.slice(0, maxQuotedLength) }
     }
     if (validatorOf(schema).Check(field)) continue
-    // The search for errors is slow, and passes every item of a list that is far too long.
+    // Shorten a list that is far too long, because the slow search for errors would visit every item.
     const start = Array.isArray(field) && 'maxItems' in schema ? field.slice(0, Number(schema.maxItems) + 1) : field
     const [{ keyword = '', instancePath = '', message = '', params = {} } = {}] = validatorOf(schema).Errors(start)
     const rule = 'allowedValues' in params ? `must be one of ${JSON.stringify(params.allowedValues)}` : message
@@ -108,7 +109,7 @@ function mistakeOf({ properties, required }: TObject, value: unknown): Mistake {
 
 const maxQuotedLength = 100
 
-/** A text of the user, for a message. */
+/** Quotes a text from the user for an error message. */
 export function quoted(text: string): string {
   return JSON.stringify(text.length > maxQuotedLength ? `${text.slice(0, maxQuotedLength)}…` : text)
 }

@@ -13,13 +13,13 @@ export interface Carrier {
   readonly socket: Socket
   /** Calls `written` when the text has left the process. */
   send(text: string, written?: () => void): void
-  /** Whether so much waits to be sent that a large answer should wait too. */
+  /** Whether the channel has so much unsent text that a large answer should wait. */
   readonly isFull: boolean
-  /** Calls `answer`, which must not throw, in a later turn. It never does if the call ends before. */
+  /** Calls `answer` in a later turn, when the channel has room, unless the call ends first. `answer` must not throw. */
   whenRoom(id: number, answer: () => void): void
-  /** The handler wants more of the body. */
+  /** Tells the channel that the handler wants more of the body. */
   readMore(): void
-  /** The answer has ended or broken off. */
+  /** Tells the channel that the answer to this call has ended or broken off. */
   forget(id: number): void
 }
 
@@ -52,7 +52,10 @@ export class CallResponse extends EventEmitter {
   headersSent = false
   writableEnded = false
   destroyed = false
-  /** Counts only its own bytes, because a stream that waits for room is woken only by its own writes. */
+  /**
+   * The unsent bytes of this answer alone, not of the channel. A stream that waits for room is woken only by its own
+   * writes.
+   */
   writableLength = 0
   readonly #carrier: Carrier
   readonly #id: number
@@ -79,7 +82,7 @@ export class CallResponse extends EventEmitter {
   }
 
   setHeader(name: string, value: HeaderValue): void {
-    // The netstring has the length.
+    // The header content-length is dropped, because the netstring that frames the message has the length.
     if (name !== 'content-length') this.#headers[name.toLowerCase()] = String(value)
   }
 
@@ -87,7 +90,7 @@ export class CallResponse extends EventEmitter {
     delete this.#headers[name.toLowerCase()]
   }
 
-  /** A list has names and values in turn. */
+  /** Sets the status and headers. In an array of headers, names and values alternate. */
   writeHead(status: number, headers: Readonly<Record<string, HeaderValue>> | HeaderValue[] = []): void {
     const list = Array.isArray(headers) ? headers : Object.entries(headers).flat()
     for (let at = 0; at < list.length; at += 2) this.setHeader(list[at] as string, list[at + 1] as HeaderValue)
@@ -95,7 +98,7 @@ export class CallResponse extends EventEmitter {
     this.headersSent = true
   }
 
-  /** The channel gathers the writes of a turn anyway. */
+  /** Does nothing, because the channel already gathers the writes of one turn of the event loop. */
   cork(): void {}
   uncork(): void {}
 
@@ -163,7 +166,10 @@ export class CallResponse extends EventEmitter {
   }
 }
 
-/** `answer` reads the store, and sends a text that may be large. A connection of HTTP has only one such answer. */
+/**
+ * Calls `answer`, which reads the store and may send a large text. On a channel, it first waits for room. An HTTP
+ * connection needs no wait, because it has one answer at a time.
+ */
 export function answerWithRoom(reply: FastifyReply, answer: () => FastifyReply): FastifyReply | Promise<FastifyReply> {
   const response: unknown = reply.raw
   return response instanceof CallResponse ? response.withRoom(answer) : answer()

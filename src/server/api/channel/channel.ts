@@ -10,9 +10,12 @@ import { type Code, internalProblem, outcomeFieldOf, problemText, rowOf } from '
 import type { ApiContext } from '../options.ts'
 import { CallRequest, CallResponse, type Carrier } from './call.ts'
 
-/** Each call passes the checks of its token and its site with these headers of the request that opened the channel. */
+/** Headers that each call inherits from the request that opened the channel. The checks of token and site use them. */
 const channelHeaders = ['authorization', 'host', 'origin', 'x-forwarded-host', 'sec-fetch-site']
-/** A call's other headers are ignored. Without `accept`, no route answers with a stream that a channel cannot pause. */
+/**
+ * The headers that a call may set. `accept` is left out, so that no route answers with a stream that a channel cannot
+ * pause.
+ */
 const callHeaders = [
   'content-type',
   'content-encoding',
@@ -23,7 +26,9 @@ const callHeaders = [
   'if-none-match',
 ]
 
-/** Each call in progress takes memory, and no limit on connections bounds them. */
+/**
+ * Limit on the calls in progress on one channel. Each takes memory, and the limit on connections does not bound them.
+ */
 export const maxCalls = 256
 /**
  * While more than this waits to be sent, no new calls are read, and reads wait with their answers. The events of a
@@ -54,7 +59,7 @@ export class Channel implements Carrier {
   })
   /** The call whose body is arriving. Null also while the rest of a refused body is dropped. */
   #arriving: Call | null = null
-  /** Its handler has not taken what has arrived. */
+  /** Whether the handler of the arriving call has yet to read the part of the body that has arrived. */
   #isBodyWaiting = false
   /** For how long the body has been arriving, or the channel has had no call. */
   #waitedMs = 0
@@ -100,7 +105,7 @@ export class Channel implements Carrier {
   }
 
   send(text: string, written?: () => void): void {
-    // The tick follows all promises that are due, and so all answers and jobs of the same commit.
+    // Flush after all promises that are due, so that the answers and jobs of one commit share a write.
     if (this.#text === '') queueMicrotask(this.#flushSoon)
     else if (this.#text.length + text.length > maxWriteLength) {
       this.#earlierTexts.push(this.#text)
@@ -216,7 +221,9 @@ export class Channel implements Carrier {
     }
   }
 
-  /** Null when they are not valid. */
+  /**
+   * Returns the headers of a call, merged with those of the channel. Returns null when the given headers are not valid.
+   */
   #headersOf(given: unknown, bodyBytes: number): IncomingHttpHeaders | null {
     if (typeof given !== 'object') return null
     // V8 is slow to add properties to the result of a spread.
@@ -297,7 +304,7 @@ function cancel({ request, response }: Call): void {
   request.destroy()
 }
 
-/** A small command that lives long must not keep a large chunk alive. */
+/** Returns the bytes in a form that does not keep a large chunk alive, because a small command may live long. */
 function ownMemory(bytes: Buffer): Buffer {
   if (2 * bytes.length >= bytes.buffer.byteLength) return bytes
   const copy = Buffer.allocUnsafeSlow(bytes.length)

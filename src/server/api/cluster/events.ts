@@ -37,7 +37,7 @@ export const ClusterEvents = Type.Object({
   snapshot: Type.Object(
     {
       snapshot: SnapshotOrNone,
-      /** The leader that sent it; null: it was taken on this node. */
+      /** The leader that sent the snapshot, or null if this node took it. */
       installedFrom: SentenceOrNull,
     },
     { $id: 'SnapshotEvent' },
@@ -174,7 +174,7 @@ function textOf<Name extends keyof ClusterEvents>(name: Name, data: ClusterEvent
   return eventText(name, JSON.stringify(data))
 }
 
-/** Null: not an event of the API. */
+/** Returns the event for a change of the node, or null if the API has no event for it. */
 function changeText(change: NodeChange): string | null {
   switch (change.type) {
     case 'leader':

@@ -62,7 +62,7 @@ export const MembershipResponse = Type.Object(
 )
 export type MembershipResponse = Static<typeof MembershipResponse>
 
-/** Errors of every change. */
+/** The errors that any change of the members can answer with. */
 const problems: readonly Code[] = ['change-in-progress', 'no-quorum', 'storage-full', 'no-leader', 'commit-timeout']
 
 const ofMember = {

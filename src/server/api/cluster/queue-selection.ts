@@ -17,7 +17,10 @@ export const SelectionQuery = Type.Object({
   queueOrder: Type.Optional(Type.Enum(['size'], { description: 'List the queues by the largest of their `bytes`' })),
 })
 
-/** Null when the query selects nothing. */
+/**
+ * Returns the queues that the query selects, with their totals. Returns null when the query has no selection
+ * parameters.
+ */
 export function selectQueues(
   all: readonly QueueStatus[],
   { queueLimit, queueSearch, queueOrder }: Static<typeof SelectionQuery>,
@@ -41,7 +44,9 @@ function bySize(queues: readonly QueueStatus[]): readonly QueueStatus[] {
   return sized.sort((a, b) => b.bytes - a.bytes).map(({ queue }) => queue)
 }
 
-/** Keeps a status for 2 ms for each of its queues, so a small one is always current. */
+/**
+ * Wraps `make` in a cache. A status is reused for 2 ms per queue that it lists, so a small status is always current.
+ */
 export function sharing<Status extends { readonly queues: readonly unknown[] }>(make: () => Status): () => Status {
   let kept: Status | null = null
   return () => {

@@ -74,7 +74,8 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
       const backup = await node.openBackup()
       const { index, term, sizeBytes, warning = null } = backup.snapshot
       const { unconfirmedAfter = null } = backup
-      // The line comes before the first byte, and after the snapshot, which must not hold an action in progress.
+      // Record the download before the first byte is sent. Do so after the snapshot, which must not contain an action
+      // in progress.
       await recordEvent(context, request, ['download-backup'])
       // Reads only what the connection accepts.
       const parts = Readable.from(partsOf(backup), { objectMode: false, highWaterMark: chunkBytes })

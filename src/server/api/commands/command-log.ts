@@ -23,7 +23,7 @@ import { closed, LastEventId, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { LoggedCommandResponse } from './schemas.ts'
 
-/** Bound on a page. A larger command gets its own page. */
+/** Limit on the bytes of a page of commands. A larger command gets its own page. */
 const pageBytes = 1024 * 1024
 const portionCommands = 100
 
@@ -137,7 +137,10 @@ function refuseUnknown(node: Node, after: number): void {
   throw new CompactedError(node.status().firstIndex, sentence)
 }
 
-/** Without a quorum, the position remains possible, and the client waits for the next command as usual. */
+/**
+ * Waits until this node has caught up, and then refuses a position from another cluster. Without a quorum, it refuses
+ * nothing, and the client waits as usual.
+ */
 async function catchUp(node: Node, after: number, timeoutMs: number): Promise<void> {
   try {
     await node.readBarrier('store', timeoutMs)
@@ -173,12 +176,12 @@ function pageOf({ commands, through }: CommittedRead): Buffer {
   return Buffer.concat([Buffer.from('{"commands":['), ...parts, Buffer.from(`],"through":${through}}`)])
 }
 
-/** Rejects with CompactedError. */
+/** Reads the next committed commands after this index. Rejects with CompactedError if the log no longer has them. */
 function read(node: Node, after: number): Promise<CommittedRead> {
   return node.readCommitted(after, portionCommands, portionBytes)
 }
 
-/** `first` is what was read after `start` already. */
+/** Returns the source of events for the commands after `start`. `first` holds the commands that were already read. */
 function commandsAfter(node: Node, start: number, first: CommittedRead | null): NextEvents {
   let after = start
   let next = first
@@ -205,7 +208,7 @@ function eventOf(command: Command): readonly Uint8Array[] {
   return [Buffer.from(`id: ${command.index}\nevent: command\ndata: `), json, Buffer.from('\n\n')]
 }
 
-/** Copies the stored bytes, because parsing them would round numbers of twenty digits. */
+/** Returns a command as JSON. It copies the stored bytes, because parsing them would round numbers of twenty digits. */
 function jsonOf({ index, term, timestampMs, kind, payload, key, traceparent, schedule, skipped }: Command): Buffer {
   const head = [`{"index":${index},"term":${term},"timestamp":"${isoTime(timestampMs)}"`]
   if (key !== null) head.push(`"key":${JSON.stringify(key)}`)

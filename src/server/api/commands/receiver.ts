@@ -3,7 +3,7 @@
 import type { Node } from '../../node/contract.ts'
 import { Refusal } from '../http/problem.ts'
 
-/** Throws the refusal. */
+/** Throws Refusal if the request has `wait=delivered`, but this node has no listener or hooks. */
 export function requireReceiver(node: Node, wait: string | undefined): void {
   if (wait !== 'delivered' || node.receiver !== 'none') return
   const remedy = 'Set APP_WEBHOOK_URL on this node, or leave out `wait`.'

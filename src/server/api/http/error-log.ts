@@ -12,13 +12,13 @@ const maxCauseLength = 4_000
 
 interface Repetition {
   loggedMs: number
-  /** Answers since the last line. */
+  /** Number of errors of this kind since the last log line. */
   count: number
 }
 
 export class ErrorLog {
   readonly #logger: Logger
-  /** By error code, or by what has failed. */
+  /** How often each kind of error has repeated. The key is the error code, or the name of what has failed. */
   readonly #repetitions = new Map<string, Repetition>()
 
   constructor(logger: Logger) {
@@ -68,7 +68,9 @@ function causeOf(code: Code, error: unknown): string {
   )
 }
 
-/** The id of a session is a secret: with it, a reader of the log could act for the session. */
+/**
+ * Returns the URL without a session's id. The id is a secret: with it, a reader of the log could act for the session.
+ */
 function withoutSessionId(url: string): string {
   return url.replace(/(?<=^\/v1\/sessions\/)[^/?]+|(?<=[?&]session=)[^&]+/g, 'hidden')
 }

@@ -11,7 +11,7 @@ import type { ApiContext } from '../options.ts'
 import type { ErrorLog } from './error-log.ts'
 import { compactedProblem, internalProblem, problemText } from './problem.ts'
 
-/** Proxies close connections that stay silent for longer. */
+/** Time between two heartbeats on a stream. Proxies close connections that stay silent for longer. */
 export const heartbeatMs = 15_000
 export const heartbeat = ':\n\n'
 /**
@@ -61,7 +61,8 @@ export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
     read() {
       void pushNext()
     },
-    // Unlike a generator, which would first finish its wait, this gives the place to another client at once.
+    // Abort the wait at once, so that another client can have the stream's slot. A generator would first finish its
+    // wait.
     destroy(error, done) {
       left.abort()
       done(error)
@@ -88,7 +89,7 @@ export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
   return stream
 }
 
-/** Pause between two questions to a quorum that does not answer. */
+/** Pause before a stream asks again for the confirmation of a quorum that has not answered. */
 const askAgainMs = 1_000
 
 /**
@@ -110,7 +111,7 @@ export function whenConfirmed(node: Node, open: () => NextEvents): NextEvents {
   }
 }
 
-/** Aborted when the client leaves, or when the API closes. */
+/** Returns a signal that aborts when the client leaves, or when the API closes. */
 export function endOf({ closing }: Pick<ApiContext, 'closing'>, response: ServerResponse): AbortSignal {
   const end = new AbortController()
   const abort = () => end.abort()

@@ -46,7 +46,9 @@ export function timeOf(name: string, text: string): number {
   throw wrong(name, text, 'give a time after 1970 with its zone, such as 2027-01-31T03:00:00Z')
 }
 
-/** Jobs that were added together share their time, and printing it is slow. */
+/**
+ * The last time that was formatted, as a cache. Formatting is slow, and jobs that were added together share their time.
+ */
 let lastTime = { unixMs: Number.NaN, text: '' }
 
 export function timeText(unixMs: number): string {
@@ -54,7 +56,7 @@ export function timeText(unixMs: number): string {
   return lastTime.text
 }
 
-/** Takes `100/1m` and `100/m`. */
+/** Parses a rate such as `100/1m` or `100/m`. */
 export function rateOf(name: string, text: string): { readonly jobs: number; readonly perMs: number } {
   const [, digits, period = ''] = /^(\d{1,9}) ?\/ ?(.+)$/.exec(text.trim()) ?? []
   const jobs = Number(digits)
@@ -76,7 +78,7 @@ export function integerOf(name: string, text: string, least: number, most: numbe
 
 /** The name of a lock or a group, or an id. */
 export function nameOf(name: string, text: string): string {
-  // A script with Windows line ends would otherwise take another lock than the same script without them.
+  // Refuse a stray CR or byte order mark. A script saved on Windows would otherwise take a different lock.
   if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
   if (text.length > 0 && text.length <= limits.nameLength && isWellFormed(text)) return text
   throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)

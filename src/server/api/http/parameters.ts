@@ -18,7 +18,7 @@ export function waitMsOf(wait: string | undefined): number {
   return wait === undefined ? 0 : durationMsOf('wait', wait, 0)
 }
 
-/** Null without the header. */
+/** Returns the index in the header `raft-min-index`, or null without that header. */
 export function minIndexOf(headers: IncomingHttpHeaders): number | null {
   const value = headers['raft-min-index']
   if (value === undefined) return null
@@ -58,13 +58,13 @@ export function limitOf(limit: string | undefined): number {
   throw invalid('limit', limit, `give a whole number from 1 to ${maxLimit}`)
 }
 
-/** Only the routes of keys have conditions. */
+/** Refuses conditional headers, which only the routes of keys support. */
 export function refuseConditions(headers: IncomingHttpHeaders): void {
   if (headers['if-match'] !== undefined) throw meaningless('If-Match')
   if (headers['if-none-match'] !== undefined) throw meaningless('If-None-Match')
 }
 
-/** For requests that do not use an idempotency key. */
+/** Refuses the header `Idempotency-Key`, for routes that would ignore it. */
 export function refuseKey(headers: IncomingHttpHeaders): void {
   if (headers['idempotency-key'] !== undefined) throw meaningless('Idempotency-Key')
 }

@@ -174,7 +174,7 @@ export function wrongValue(field: string, detail: string): Refusal {
   return new Refusal('invalid-parameter', detail, { reason: 'wrong-value', field })
 }
 
-/** For a write that changed nothing, although its command is in the log. */
+/** Returns the refusal for a write that changed nothing, although its command is in the log. */
 export function nothingChanged(
   code: Code,
   detail: string,
@@ -190,7 +190,7 @@ export function outcomeFieldOf(method: string, outcome: Outcome): { readonly out
   return method === 'GET' || method === 'HEAD' || method === 'OPTIONS' ? {} : { outcome }
 }
 
-/** Returns null for an unknown error, which is a bug. */
+/** Maps an error to the problem that the client gets. Returns null for an unknown error, which is a bug. */
 export function problemOf(error: unknown, request: FastifyRequest): ProblemDetails | null {
   if (error instanceof ProposalError) {
     const { code, message: detail, outcome, committed } = error
@@ -216,13 +216,16 @@ export function compactedProblem({ code, message, firstIndex }: CompactedError):
   return { detail: message, code, firstIndex }
 }
 
-/** The outcome is unknown, because the error may have occurred after the proposal. */
+/** Returns the problem for a bug. Its outcome is unknown, because the error may have occurred after the proposal. */
 export function internalProblem(method: string): ProblemDetails {
   const detail = 'The node met an unexpected condition. Its log says more.'
   return { detail, code: 'internal-error', ...outcomeFieldOf(method, 'unknown') }
 }
 
-/** These always have a `reason`. Without one, a client takes the node for release 0.8, and reads `detail`. */
+/**
+ * The error codes that always come with a `reason`. Without it, a client takes the node for release 0.8, and reads
+ * `detail`.
+ */
 const codesWithReason: ReadonlySet<Code> = new Set(['invalid-command', 'invalid-parameter', 'not-found'])
 
 export function problemText({ detail, code, ...more }: ProblemDetails): string {

@@ -60,19 +60,19 @@ export interface Operation<Query extends TObject = TObject, Param extends string
   readonly tag: keyof typeof tags
   readonly summary: string
   readonly description?: string
-  /** Other parameters than these are refused. Null: every query is accepted and ignored. */
+  /** The schema of the query, which refuses other parameters. With null, every query is accepted and ignored. */
   readonly query: Query | null
   /** Descriptions of the parameters in the path. */
   readonly params?: Readonly<Record<Param, string>>
   readonly headers?: readonly (keyof typeof requestHeaders)[]
-  /** By content type. */
+  /** The schema of the request body, by content type. */
   readonly body?: Readonly<Record<string, TSchema>>
   readonly answers: Readonly<Record<number, RouteAnswer>>
   /** Headers in addition to those that every answer has. */
   readonly answerHeaders?: readonly (keyof typeof answerHeaders)[]
   /** Errors in addition to those that every route has. */
   readonly problems?: readonly Code[]
-  /** The store by default. */
+  /** The reader whose applied index the route reports and waits for. Default: the store. */
   readonly reader?: Reader
   /** False where a HEAD would do all the work of a GET, or never end. */
   readonly hasHead?: false
@@ -80,7 +80,7 @@ export interface Operation<Query extends TObject = TObject, Param extends string
 
 export interface RouteAnswer {
   readonly description: string
-  /** By content type. Missing: the answer has no body. */
+  /** The schema of the answer's body, by content type. Missing if the answer has no body. */
   readonly content?: Readonly<Record<string, TSchema>>
 }
 
@@ -114,7 +114,7 @@ export type AddRoute = <Query extends TObject, Param extends string = never>(
   ) => unknown,
 ) => void
 
-/** `added` collects the routes for the OpenAPI document. */
+/** Returns the function that adds routes to `app`. `added` collects the routes for the OpenAPI document. */
 export function routesOf(app: FastifyInstance, guard: RoleGuard, added: AddedRoute[]): AddRoute {
   return (name, operation, handler) => {
     const [method = '', url = ''] = name.split(' ')

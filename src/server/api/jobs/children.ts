@@ -105,7 +105,7 @@ async function* partsOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'ste
 }
 
 function childOf({ queues }: StoreView, parent: Job, link: FamilyLink) {
-  // The deletion of its queue may not have reached a child yet, and so not have kept its fixed outcome.
+  // While a child's queue is being deleted, the child may still exist, and its link may not hold its fixed outcome yet.
   return { link, ...outcomeOfChild(link, queues.childOf(link, isFixed(parent, link.step))) }
 }
 

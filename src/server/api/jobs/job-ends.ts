@@ -21,7 +21,10 @@ interface WatchedQueue {
   readonly stop: () => void
 }
 
-/** The node reports no changes when a snapshot replaces its store. The store keeps each result for longer than this. */
+/**
+ * Interval at which awaited jobs are read again, because the node reports no changes when a snapshot replaces its
+ * store. The store keeps each result for longer than this.
+ */
 const lookAgainMs = 250
 
 export class JobEnds {
@@ -88,7 +91,9 @@ export class JobEnds {
     }
   }
 
-  /** Never throws, because the node's loop and a timer call it. */
+  /**
+   * Tells the job's waiters if the job has ended or is gone. Never throws, because the node's loop and a timer call it.
+   */
   #endIfOver(queue: string, id: string, find: () => Job | undefined): void {
     const waiting = this.#queues.get(queue)?.byId.get(id)
     if (waiting === undefined) return

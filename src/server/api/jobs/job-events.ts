@@ -10,7 +10,7 @@ import { timeText } from '../http/fields.ts'
 import { holdResponse, JobResponse } from './job-response.ts'
 import { WaitResponse, waitsOf } from './timeline.ts'
 
-/** A larger progress or result would push the events of other jobs out of the memory. */
+/** Limit on a progress or result in an event. A larger value would push the events of other jobs out of memory. */
 const maxValueLength = 64 * 1024
 
 const JobEvent = Type.Object(
@@ -54,13 +54,13 @@ const JobEvent = Type.Object(
 const changeEvents = {
   /** The job was added. */
   added: JobEvent,
-  /** Its delay, pause or wait is over, its children have ended, or its message or signals have come. */
+  /** The job's delay, pause or wait is over, its children have ended, or its message or signals have come. */
   due: JobEvent,
   /** An attempt has begun. */
   started: JobEvent,
   /** The job has reported progress. */
   progress: JobEvent,
-  /** Its data, priority, due time or other meta has changed, or it has got a message. */
+  /** The job's data, priority, due time or other meta has changed, or it has got a message. */
   updated: JobEvent,
   /** An attempt has failed, and another follows. */
   'attempt-failed': JobEvent,

@@ -12,14 +12,18 @@ import { eventText, portionBytes } from '../http/event-stream.ts'
 import { guarded } from '../http/guarded.ts'
 import { eventsOf, jobEventJson } from './job-events.ts'
 
-/** A client that connects again within this time misses nothing. */
+/**
+ * How long a feed is kept after its last listener has left. A client that reconnects within this time misses nothing.
+ */
 const lingerMs = 60_000
-/** For the events of all feeds together. */
+/** Limit on the memory for the events of all feeds together. */
 const maxKeptBytes = 16 * 1024 * 1024
 const eventOverheadBytes = 128
-/** Clients that come and go quickly, each for another job, must not fill the memory with feeds. */
+/**
+ * Limit on feeds without listeners. Clients that come and go quickly, each for another job, must not fill the memory.
+ */
 const maxLingering = 2048
-/** The node reports no changes when a snapshot replaces its store. */
+/** Interval of the check whether a snapshot has replaced the store. The node reports no changes in that case. */
 const checkStoreMs = 500
 
 /** The events of one queue, or of one job. A position is the feed's name and the number of events before it. */
@@ -28,7 +32,10 @@ export class Feed {
   sizeBytes = 0
   /** The last bug that may have cost this feed an event. It ends the streams that had joined before it. */
   failure: { readonly error: unknown } | null = null
-  /** Random, so that a position counts on no other node, in no other run, and not across a gap. */
+  /**
+   * The feed's name, which is part of each position. It is random, so a position is invalid on another node, after a
+   * restart, or across a gap.
+   */
   #name = newName()
   #dropped = 0
   #events: string[] = []
@@ -91,7 +98,7 @@ export class Feed {
 }
 
 interface WatchedQueue {
-  /** By the id of the job. Null is the feed of the whole queue. */
+  /** The queue's feeds by job id. The key null has the feed of the whole queue. */
   readonly feeds: Map<string | null, Feed>
   readonly stop: () => void
 }
@@ -102,7 +109,7 @@ export class JobFeeds {
   readonly #queues = new Map<string, WatchedQueue>()
   /** Feeds without listeners, oldest first. */
   readonly #lingering = new Map<Feed, { readonly timer: NodeJS.Timeout; readonly close: () => void }>()
-  /** The queues that the entry at `#drainedAtIndex` has drained, until their listeners are told. */
+  /** The queues that the log entry at `#drainedAtIndex` has emptied, and whose listeners have not been told yet. */
   readonly #drained = new Set<string>()
   #drainedAtIndex = 0
   #sizeBytes = 0
@@ -186,7 +193,10 @@ export class JobFeeds {
     this.#keepLimit()
   }
 
-  /** The busiest feed gives way, so that it takes no events from the others. */
+  /**
+   * Drops old events until all feeds fit into `maxKeptBytes`. The largest feed loses them, so a busy feed does not
+   * displace the others.
+   */
   #keepLimit(): void {
     while (this.#sizeBytes > maxKeptBytes) {
       const largest = this.#allFeeds().reduce((a, b) => (b.sizeBytes > a.sizeBytes ? b : a))
@@ -194,7 +204,10 @@ export class JobFeeds {
     }
   }
 
-  /** The event waits for the end of the entry, because a later change of it may give the queue a job. */
+  /**
+   * Plans the event `drained`. It is sent after the whole log entry is applied, because a later change in that entry
+   * may add a job.
+   */
   #noteDrained({ queue, index }: JobChange): void {
     if (this.#drained.size === 0) queueMicrotask(this.#forAll(() => this.#tellDrained()))
     this.#drained.add(queue)
@@ -271,7 +284,7 @@ function newName(): string {
   return randomBytes(6).toString('hex')
 }
 
-/** A character takes up to two bytes. */
+/** Estimates the memory that an event takes, at two bytes per character. */
 function bytesOf(event: string): number {
   return eventOverheadBytes + 2 * event.length
 }

@@ -52,7 +52,7 @@ export interface JobFilter {
   readonly held: boolean | null
   readonly minPriority: number
   readonly maxPriority: number
-  /** `fromMs <= atMs < toMs` */
+  /** Start of the time range. A job matches if `fromMs <= atMs < toMs`. */
   readonly fromMs: number
   readonly toMs: number
   readonly search: TextSearch | null

@@ -138,7 +138,7 @@ export function holdResponse(held: Hold): NonNullable<JobResponse['held']> {
   }
 }
 
-/** The timeline parses every saved step, so only a request for one job gets it. */
+/** Returns a job as JSON. Only a request for one job passes `timeline`, because building it parses every saved step. */
 export function jobJson(store: StoreView, queueName: string, job: Job, timeline: readonly string[] = []): string {
   const { id, state, atMs, group, priority, runs, details } = job
   const { name = null, unique = null, settings, parent, meta } = details

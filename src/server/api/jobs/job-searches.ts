@@ -19,7 +19,9 @@ import type { TextSearch } from './text-search.ts'
 import { backoffErrorsOf } from './timeline.ts'
 
 const turnMs = 2
-/** Each search that runs keeps the jobs of its beginning in memory. Further ones wait until they can begin. */
+/**
+ * Limit on long searches that run at once, because each keeps its view of the queue in memory. Further searches wait.
+ */
 const maxLongSearches = 8
 
 export interface JobQuery {
@@ -32,7 +34,7 @@ export interface JobQuery {
   readonly ids?: readonly string[] | undefined
   /** Number of matching jobs to leave out. */
   readonly offset?: number
-  /** Whether it may pass more than one page of jobs. A short one does not wait for the end of others. */
+  /** Whether the search may scan more than one page of jobs. A short search does not wait for other searches to end. */
   readonly isLong: boolean
   /** Aborted when the client leaves, or when the API closes. */
   readonly signal: AbortSignal
@@ -53,7 +55,10 @@ export class JobSearches {
     this.#node = node
   }
 
-  /** What the caller does with a job counts as time of the search. Rejects when the signal aborts. */
+  /**
+   * Yields the matching jobs. The caller's work on each job counts against the search's time slice. Rejects when the
+   * signal aborts.
+   */
   async *find(search: JobQuery): AsyncGenerator<Job, void, undefined> {
     const { queue, filter, isLong, signal } = search
     const freeSlot = isLong ? this.#slots.take() : undefined
@@ -86,7 +91,10 @@ export class JobSearches {
     }
   }
 
-  /** Passes other jobs than those of a filter, at the pace of a long search. Later changes must not reach them. */
+  /**
+   * Calls `visitor` for each given job, in time slices like a long search. `jobs` must return a view that later changes
+   * do not affect.
+   */
   async visit(jobs: () => Iterable<Job>, signal: AbortSignal, visitor: (job: Job) => void): Promise<void> {
     const freeSlot = this.#slots.take()
     await this.#beginLong()
@@ -104,7 +112,7 @@ export class JobSearches {
     }
   }
 
-  /** The waiting jobs of this moment, as one line. */
+  /** Returns the jobs that are waiting now, sorted into one ordered list. */
   async #sort(jobs: JobTable, signal: AbortSignal): Promise<Ordered<Job>> {
     const line = jobs.newLine()
     let untilMs = 0
@@ -115,7 +123,7 @@ export class JobSearches {
     return line
   }
 
-  /** Resolves with the time at which the turn ends. */
+  /** Waits for this search's next time slice. Resolves with the time at which the slice ends. */
   async #turn(signal: AbortSignal): Promise<number> {
     await new Promise<void>((resolve) => {
       if (this.#waitingForTurn.push(resolve) === 1) setImmediate(() => this.#giveTurn())

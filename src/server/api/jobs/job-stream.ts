@@ -53,7 +53,8 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
       const isBehind = position !== feed.end
       if (!isBehind) await feed.changed(heartbeatMs, signal)
       if (position === feed.end) return heartbeat
-      // Many listeners take turns. So does one that is behind, or a fast connection would get all portions in one turn.
+      // Listeners take turns when there are many. A lagging listener waits too, or a fast connection would get its
+      // whole backlog in one turn.
       if (isBehind || feed.listeners > maxUnpacedListeners) await fanOut.turn(`${queue}/${job ?? ''}`, isBehind)
       if (feed.failure !== earlierFailure) throw feed.failure?.error
       const portion = position === null ? null : feed.after(position)

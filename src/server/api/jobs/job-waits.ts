@@ -15,7 +15,9 @@ import { JobResponse, jobJson } from './job-response.ts'
 
 const maxPerRequest = 1000
 const maxBodyBytes = 2 * 1024 * 1024
-/** Over all streams of a node. Each wait takes some hundred bytes that the store does not count. */
+/**
+ * Limit on the awaited jobs of all streams of a node. Each wait takes some hundred bytes that the store does not count.
+ */
 export const maxAwaited = 200_000
 
 const WaitNumber = Type.Integer({

@@ -36,13 +36,13 @@ type Warning = 'messageWaits' | 'withFailureJob'
 
 interface Plan {
   readonly change: TransactionChange
-  /** Conditions on other jobs. Null: the job is skipped. */
+  /** Conditions that other jobs must meet for this change. Null means that the job is skipped. */
   readonly conditions?: readonly JobCondition[] | null
   /** The field of the answer that counts this change, besides `count`. */
   readonly countsAs?: Warning | undefined
 }
 
-/** Null: the job is not concerned. */
+/** Plans the change of one job. Returns null if the request does not apply to the job. */
 type ChangeOf = (queue: string, job: Job) => Plan | null
 
 const run: ChangeOf = (queue, job) => ({
@@ -59,7 +59,7 @@ const remove: ChangeOf = (queue, job) => {
 
 /** Running jobs come last. Otherwise their slots would start the waiting jobs that are about to be cancelled. */
 const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
-/** Proposing and applying this many takes a few milliseconds. */
+/** Jobs changed per log entry. Proposing and applying this many takes a few milliseconds. */
 const jobsPerEntry = 100
 /** A job that changes again before each of this many proposals is reported as skipped. */
 const maxRounds = 20
@@ -164,7 +164,7 @@ class ManyJobs {
   #count = 0
   #skipped = 0
   readonly #warnings: Pick<JobCount, Warning> = {}
-  /** Null with a filter, which tells the number only at its end. */
+  /** Number of jobs that the request will change. Null with a filter, where the number is known only at the end. */
   #total: number | null = null
 
   constructor(context: ApiContext, request: Request, reply: FastifyReply) {
@@ -250,7 +250,7 @@ class ManyJobs {
     return isNeeded
   }
 
-  /** With `ids`, it looks only at those jobs. */
+  /** Finds the jobs that match the filter. With `ids`, it looks only at those jobs. */
   async *#find(filter: JobFilter, ids?: readonly string[]): AsyncGenerator<Job, void, undefined> {
     if (ids === undefined) await readStore(this.#context, this.#request)
     await requireClusterVersion(this.#context, this.#request, since.jobTransactions)
@@ -304,7 +304,7 @@ class ManyJobs {
     return movedIds
   }
 
-  /** Changes this many jobs, a part with each entry. */
+  /** Applies the command to the `all` oldest jobs, in as many log entries as that takes. */
   async #oldest(command: OldestCommand, all: number): Promise<void> {
     if (this.#context.node.store.version < versionOf(command)) return
     for (let left = all; left > 0; left -= limits.itemsPerEntry) {
@@ -314,7 +314,10 @@ class ManyJobs {
   }
 }
 
-/** Each step and each progress gives a running job a new version. Its token stays the same for the whole attempt. */
+/**
+ * Returns the condition that the job is unchanged. A running job is checked by its token, because each step and
+ * progress gives it a new version.
+ */
 function conditionOn(queue: string, job: Job): JobCondition {
   const { id, state, runs } = job
   return state === 'running'

@@ -10,7 +10,7 @@ import { failureUseOf } from '../../store/jobs/used-failures.ts'
 import { wakeMsOf } from '../../store/jobs/waits.ts'
 import type { StoreView } from '../../store/store.ts'
 
-/** Null for a job that has not failed, and is in no backoff. */
+/** Returns the change that retries the job now. Returns null for a job that has not failed, and is in no backoff. */
 export function retryOf({ version }: StoreView, queue: string, job: Job): UpdateJob | null {
   const endsBackoffs = (version >= since.endingBackoffs && hasStepInBackoff(job)) || undefined
   const update = { op: 'update-job', queue, id: job.id, endsBackoffs } as const
@@ -21,7 +21,10 @@ export function retryOf({ version }: StoreView, queue: string, job: Job): Update
   return isPausing(job) || wakesForStep ? { ...update, delayMs: 0 } : null
 }
 
-/** Whether the store's commands for the oldest jobs would do the wrong thing with this one. */
+/**
+ * Whether this job needs its own retry change, because the store's bulk commands for the oldest jobs would handle it
+ * wrongly.
+ */
 export function needsChoice(job: Job): boolean {
   const { unique, parent } = job.details
   return hasStepInBackoff(job) || (job.state === 'failed' && (unique ?? parent) !== undefined)

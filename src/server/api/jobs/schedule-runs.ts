@@ -49,7 +49,7 @@ export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
       refuseBody(request.headers)
       const { name } = request.params
       refuseConditions(request.headers)
-      // `readStore` would refuse the idempotency key.
+      // Wait for the store directly, because `readStore` would refuse the request's idempotency key.
       await context.node.readBarrier('store', await waitForMinIndex(context.node, request))
       const schedule = context.node.store.schedules.get(name)
       if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)

@@ -87,7 +87,7 @@ export type ScheduleResponse = Static<typeof ScheduleResponse>
 
 const params = { name: '1 to 100 ASCII letters, digits and _ . : -' }
 const minIntervalMs = 100
-/** Each one needs a look at the calendar. */
+/** Limit on the schedules in a page, because each needs a calendar calculation. */
 const maxPerPage = 100
 const schedulesPerTurn = 10
 
@@ -246,7 +246,8 @@ async function requireClear(
   const problem = ambiguityOf(timing) ?? timingProblem(timing, Date.now())
   if (problem === null) return
   const isStored = () => isDeepStrictEqual(node.store.schedules.get(name)?.timing, timing)
-  // A node that has just started may not have the schedule yet. No release has stored a timing without any date.
+  // A node that has just started may not have the schedule yet, so catch up. A timing that is never due needs no wait,
+  // because no release has stored one.
   if (!isStored() && nextDueMs({ timing, startMs: 0 }, 0) !== null)
     await node.readBarrier('store', timeoutMsOf((request.query as { readonly timeout?: string }).timeout))
   if (!isStored()) throw new Refusal('invalid-command', `${problem}.`)

@@ -4,9 +4,9 @@
 
 import { largestOf } from '../../../common/lists.ts'
 
-/** Even the worst pair of a piece and a search takes only about a millisecond. */
+/** Characters that are searched between two pauses. Even the worst case takes only about a millisecond. */
 const pieceLength = 4096
-/** Such a text needs no preparation. Most data of jobs is like this. */
+/** Matches printable ASCII without backslashes, which needs no preparation for a search. Most job data is like this. */
 const plainText = /^[ -[\]-~]*$/
 const escaped: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
 /** Letters whose accent Unicode does not separate. */
@@ -48,7 +48,7 @@ export class TextSearch {
   }
 }
 
-/** A piece does not end inside an escape. */
+/** Returns where the piece that begins at `start` ends, which is never inside a JSON escape. */
 function endOfPiece(text: string, start: number): number {
   const end = start + pieceLength
   if (end >= text.length) return text.length
@@ -78,7 +78,7 @@ function foldings(text: string): readonly string[] {
   return forms.map((form) => form.replace(/[\u0300-\u036f]/g, ''))
 }
 
-/** `"id": 7` and `"id":7` find each other. */
+/** Returns the pattern for a search text, so that `"id": 7` and `"id":7` find each other. */
 function patternOf(form: string): string {
   return form.replace(/" ?:\s*|\s+|[\\^$.*+?()[\]{}|]/g, (found) => {
     if (found.startsWith('"')) return '" ?:\\s*'

@@ -18,7 +18,7 @@ import { Unread } from '../store/workflow-changes.ts'
 
 type Families = StoreView['queues']['families']
 
-/** About 20 ms of work. A job may have 100,000 steps. */
+/** Timeline items handled per turn of the event loop, about 20 ms of work. A job may have 100,000 steps. */
 const itemsPerTurn = 1000
 
 const Time = Type.String({ format: 'date-time' })
@@ -100,7 +100,7 @@ export function openChildrenOf(families: Families, job: Job): number {
 export async function timelineTexts(families: Families, job: Job): Promise<readonly string[]> {
   const items = new Map<string, TimelineItem>()
   let count = 0
-  // A later source knows more than an earlier one.
+  // The order matters: the fields of a later source override those of an earlier source.
   for (const source of [failedAttempts, announcedChildren, failedSteps, openWaits, outcomes]) {
     for (const item of source(job)) {
       const key = `${item.messages === undefined ? item.kind : 'any'} ${item.name}`
@@ -131,15 +131,15 @@ function completed(families: Families, job: Job, item: TimelineItem): TimelineIt
   else if ((job.state === 'done' || job.state === 'cancelled') && (state === 'waiting' || state === 'retrying'))
     state = 'abandoned'
   if (state !== 'waiting' && state !== 'retrying') until = undefined
-  // The error of children that are done belongs to an attempt before a retry.
+  // If the children are done, a saved error is from an attempt before a retry, so it is hidden.
   const { error, stack } = state === 'done' ? { error: undefined, stack: undefined } : item
   const passedBy = job.details.meta?.entries.has(prefixes.passed + name) || undefined
   return { ...item, state, children, until, error, stack, passedBy } as TimelineItem
 }
 
 /**
- * A step without tries of its own saves no failure. The history of the job names it. Failures before the last wait do
- * not count, because the job has since started over or taken another path.
+ * Yields the failures of steps without their own `attempts`, which only the job's history records. Failures before the
+ * last wait do not count, because the job has since started over or taken another path.
  */
 function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
   const counts = new Map<string, number>()

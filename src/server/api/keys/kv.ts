@@ -322,7 +322,10 @@ function keyOf({ params }: { readonly params: { readonly '*': string } }): strin
   return key
 }
 
-/** A field of the answer. Such a body cannot become JSON, because programs rely on reading the string back. */
+/**
+ * The answer's field that warns that the value was stored as a string. Such a body cannot be stored as JSON, because
+ * programs rely on reading the string back.
+ */
 const stringWarning =
   ',"warning":"The value is stored as a string. To store JSON, send the header content-type: application/json."'
 

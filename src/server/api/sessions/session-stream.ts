@@ -112,7 +112,7 @@ export function randomId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/** A write ends after this many characters, and the next one waits while the connection holds as many bytes. */
+/** Limit on the characters of one write. The next write also waits while the connection buffers this many bytes. */
 const writeLength = 4 * portionBytes
 
 /** Events wait until `begin`, so that the request can still be refused. */
@@ -129,7 +129,7 @@ export class SessionStream {
    */
   readonly #clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
   #id = ''
-  /** The next write. */
+  /** The text that the next write will send. */
   #text = ''
   /** The rest of an event that did not fit into one write. */
   #pieces: Iterator<string> | null = null
@@ -185,7 +185,8 @@ export class SessionStream {
       if (!result.ok) throw refusalOf(result.code, null)
     }
     const stop = guarded(() => this.end(), this.#fail)
-    // No guard: if the node cannot let go of a session, only its stop frees the locks of that session.
+    // This listener is not `guarded`. If detaching the session throws, only stopping the node frees the session's
+    // locks.
     const closed = () => {
       closing.removeEventListener('abort', stop)
       this.#stopPinging()
@@ -199,7 +200,7 @@ export class SessionStream {
     }
     node.sessions.attach(this.#id, this.#listener, this.#mustPing)
     if (this.#mustPing) {
-      // The client cannot ping before it knows the id.
+      // Ping on the client's behalf for now, because the client cannot ping before it knows the session's id.
       const timer = setInterval(
         guarded(() => node.sessions.ping(this.#id, 0), this.#fail),
         1000,
@@ -224,7 +225,7 @@ export class SessionStream {
     this.#hasBegun = true
     this.#reply.headers(eventHeaders).hijack()
     this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
-    // In this order, an error only makes locks end earlier.
+    // The clocks are read in this order, so that a delay between the readings only makes locks end earlier.
     const clocks = { unixMs: Date.now(), nowMs: performance.now() + this.#clockOffsetMs }
     const clientPort = this.#request.socket.remotePort ?? null
     const session = { id: this.#id, pings: this.#mustPing, ...clocks, host: hostname(), clientPort }
@@ -289,7 +290,7 @@ export class SessionStream {
   }
 }
 
-/** Only `synced` grows with what the session holds. */
+/** Yields the text of an event in pieces. Only `synced` needs several, because it lists all that the session holds. */
 function* piecesOf(event: SessionEvent, clockOffsetMs: number): Generator<string, void, undefined> {
   if (event.type !== 'synced') {
     yield eventText(event.type, dataOf(event, clockOffsetMs))

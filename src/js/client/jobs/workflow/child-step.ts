@@ -17,27 +17,39 @@ import { isOpen, type Next } from './waits.ts'
 export interface ChildrenCall {
   readonly name: string
   readonly jobs: readonly ChildJob[]
-  /** From `childrenHashOf`. */
+  /** The hash of the list of children, from `childrenHashOf`. */
   readonly list: string
-  /** Every later run must make this call too. */
+  /** Whether every later run of the handler must make this call too. */
   readonly isSure: boolean
   readonly scope: Scope
 }
 
-/** An earlier run has given other children. */
+/** Thrown when an earlier run has passed a different list to the same `children` call. */
 export class OtherListError extends TypeError {}
 
-/** Each language writes JSON in its own way, so a client compares only hashes with its own tag. */
+/**
+ * Marks a hash as made by this client. Each language writes JSON in its own way, so a client compares only hashes with
+ * its own tag.
+ */
 const tag = 'ts2:'
-/** Up to release 0.8, the order of keys counted. Those releases take the newer tag for another language. */
+/**
+ * The tag of hashes up to release 0.8, in which the order of keys counted. Those releases take the newer tag for
+ * another language.
+ */
 const unsortedTag = 'ts:'
 const pageSize = 1000
-/** About as many children as one entry of the log takes. */
+/**
+ * Number of transactions with children that are sent at once. Together they hold about as many children as one log
+ * entry takes.
+ */
 const partsAtOnce = 7
 const adviceForList =
   "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `version`"
 
-/** Options such as a delay may differ between runs, because they do not decide which result belongs to which child. */
+/**
+ * Hashes a list of children, so that later runs can compare theirs. Options such as a delay are left out, because they
+ * do not decide which result belongs to which child.
+ */
 export function childrenHashOf(json: Json, jobs: readonly ChildJob[]): string {
   return tag + hashOf(jobs, (data) => sortedJsonOf(exactJson.parse(jsonOf(json, data))))
 }
@@ -56,7 +68,7 @@ function sortedJsonOf(value: unknown): string {
 }
 
 export function refuseOtherList(run: HandlerRun, call: ChildrenCall): void {
-  // Raising the version is the way out of this hold: an older job keeps the children that it has.
+  // A worker with a higher version may pass a different list. The older job keeps the children that it has.
   if (run.owner.version < (run.parts.version ?? 1)) return
   const difference = differenceOf(run, call)
   if (difference !== undefined) throw otherList(run, call.name, difference)
@@ -86,11 +98,11 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
-  // Before cluster version 10, a replay gets here too.
+  // Before cluster version 10, a replay of finished children gets here too, and must not count as new work.
   if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
-  // Another list does not say which children an older job lacks.
+  // If the list has changed, it cannot tell which children an older job still lacks.
   const difference = found.length < count ? differenceOf(run, call) : undefined
   if (difference !== undefined)
     throw otherList(run, name, `${difference}, but some are missing`, "Keep the old list for the job's version")
@@ -121,7 +133,7 @@ async function announce(run: HandlerRun, call: ChildrenCall, found: readonly Chi
 
 async function add({ records }: HandlerRun, { name, jobs }: ChildrenCall, adds: ReturnType<typeof missingAdds>) {
   const parts = [...partsOf(adds)]
-  // Parts that travel together may overtake each other, but the children of a group must keep their order.
+  // Transactions that are sent together may overtake each other, but the children of a group must keep their order.
   const atOnce = jobs.some(({ group }) => group !== undefined) ? 1 : partsAtOnce
   while (parts.length > 0) {
     const writes = parts.splice(0, atOnce).map((part) => {
@@ -142,12 +154,16 @@ function outcomeOf(
   } catch (error) {
     scope.undoable.add(step)
     if (parts.version === undefined) throw errors.note(error, { kind: 'children', step })
-    // As for a step, no retry undoes a failure that a later call relies on. So the later calls are sure.
+    // As for a step, no retry undoes this failure once a later call relies on it. So every run makes the same later
+    // calls.
     throw errors.note(error, { kind: 'final', step, scope, stack: errorTextOf(error).stack })
   }
 }
 
-/** It does not fail the job, because a worker of another deployment may still make the right list. */
+/**
+ * Returns the error for a changed list of children. It does not fail the job finally, because a worker of another
+ * deployment may still make the right list.
+ */
 function otherList({ errors }: HandlerRun, step: string, difference: string, advice = adviceForList): TypeError {
   const message = `Cannot wait for ${titleOf(step)}: ${difference}. ${advice}`
   return errors.note(new OtherListError(message), { kind: 'unsaved', step })

@@ -15,38 +15,45 @@ import { type FailedOutcome, failureOf } from '../outcomes.ts'
 export class Scope {
   /** Steps whose saved failures no later call relies on. */
   readonly undoable = new Set<string>()
-  /** A step whose error was not saved. */
+  /** The name of a step that has thrown an error which was not saved. */
   unsaved: string | undefined
-  /** The error with which a mistaken call in this work has held the job. The work's outcome is not saved then. */
+  /**
+   * The error with which a wrong call inside this step's work has held the job. The step's outcome is not saved then.
+   */
   holdError: Error | undefined
   /** An error that is not saved, and has ended a branch of `together`. The scope may make no further call. */
   interruption: Error | undefined
-  /** Its calls that are in progress or wait. With more calls than branches, some overlap outside `together`. */
+  /**
+   * Number of this scope's calls that are in progress or waiting. With more calls than branches, some overlap outside
+   * `together`.
+   */
   openCalls = 0
   branches = 1
   lastCall = ''
 
-  /** The entries that must be deleted so that those steps run again. */
+  /** The meta entries that must be deleted so that the steps in `undoable` run again. */
   get undoableEntries(): string[] {
     return [...this.undoable].slice(0, maxUndone).map((step) => prefixes.failure + step)
   }
 }
 
 export type ErrorOrigin =
-  /** `stack` is that of the error that the work threw. */
+  /** A failure that every run gets again. `stack` is the stack of the original error. */
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
   /** `inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step. */
   | { readonly kind: 'unsaved' | 'inner' | 'children'; readonly step: string }
   /** A wrong call, which no other attempt can get right. */
   | { readonly kind: 'mistake'; readonly step: string | undefined }
 
-/** One change takes a limited number of entries. */
+/**
+ * Limit on the saved failures that are undone together, because one change deletes a limited number of meta entries.
+ */
 const maxUndone = 1000
 
 export class Errors {
   /** For each error that `together` has thrown, the undoable steps of all its failed branches. */
   readonly stepsBeside = new Map<unknown, readonly string[]>()
-  /** Failed steps that a retry must not run again, because another branch of `together` would fail nonetheless. */
+  /** Failed steps that a retry must not run again, because another branch of `together` would still fail. */
   readonly futileSteps = new Set<string>()
   readonly #origins = new Map<unknown, ErrorOrigin>()
   #areAllFinal = true
@@ -56,7 +63,10 @@ export class Errors {
     return this.#areAllFinal
   }
 
-  /** Returns the error. One that passes through several steps belongs to the innermost. */
+  /**
+   * Records where the error came from, and returns the error. An error that passes through several steps belongs to the
+   * innermost step.
+   */
   note<Thrown>(error: Thrown, origin: ErrorOrigin): Thrown {
     if (origin.kind !== 'final' && origin.kind !== 'inner') this.#areAllFinal = false
     if (error !== undefined && !this.#origins.has(error)) this.#origins.set(error, origin)
@@ -75,14 +85,15 @@ export class Errors {
     )?.step
   }
 
-  /** For an error that has ended the handler, whose scope is given. */
+  /** Returns the outcome of an attempt whose handler has ended with this error. `handler` is the handler's scope. */
   failureOf(error: unknown, handler: Scope): FailedOutcome {
     const origins = this.originsOf(error)
     const own = this.#origins.get(error)
     const plain = failureOf(error)
     const failure = own?.kind === 'final' ? { ...plain, stack: own.stack } : plain
     const step = this.undoableStepOf(error, handler)
-    // The neighbours in a `Promise.all` often fail for the same reason. Each would otherwise need its own retry.
+    // Undo the other failed steps too. Steps in one `Promise.all` often fail for the same reason, and each would
+    // otherwise need its own retry.
     if (step !== undefined) {
       const undone = handler.undoableEntries.filter((entry) => entry !== prefixes.failure + step)
       return { ...failure, retryIn: 'never', step, failedStep: step, undone }

@@ -4,7 +4,7 @@
 // reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
 // Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
 //
-// Only sure calls count. path.ts explains which calls unchanged code may skip.
+// Only sure calls count, which every later run must make. path.ts explains which calls unchanged code may skip.
 
 import { type Deferred, deferred } from '../../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter } from '../../clock.ts'
@@ -13,24 +13,24 @@ import { placeOf } from './patience.ts'
 import type { HandlerRun } from './run.ts'
 import { hasSaved } from './version.ts'
 
-/** A step that takes the name of a wait is another call. */
+/** The kind of a workflow call. A step and a wait with the same name are different calls. */
 export type WorkflowCallKind = 'step' | 'children' | 'wait'
 
 /** Where a run has stopped. */
 export interface StopPoint {
   /** What the handler has done, such as `returned`. */
   readonly action: string
-  /** It is added to the reason of the hold. */
+  /** Extra text for the message that says why the job is held. */
   readonly detail?: string
   /** The step or wait that the handler has reached. Without one, the hold names the missing call. */
   readonly step?: string
 }
 
 export class MissingCalls {
-  /** The new calls that wait, in their order. */
+  /** The names of the new calls that wait until the missing calls are made, in call order. */
   readonly blocked: string[] = []
   readonly #run: HandlerRun
-  /** The names, by `keyOf`. */
+  /** The names of the calls that earlier runs have made and this run has not, by `keyOf`. */
   readonly #missing = new Map<string, string>()
   #allMade: Deferred<void> | undefined
   #stall: { readonly key: string; readonly place: string; readonly cancel: Cancel } | undefined
@@ -60,18 +60,21 @@ export class MissingCalls {
     if (this.count === 0) this.#allMade?.resolve()
   }
 
-  /** Call it only while calls are missing. */
+  /** Resolves when this run has repeated all calls of earlier runs. Call it only while calls are missing. */
   untilAllMade(): Promise<void> {
     this.#allMade ??= deferred()
     return this.#allMade.promise
   }
 
-  /** No call can continue. Calls `hold` unless one moves in time. */
+  /**
+   * Reports that none of the handler's calls can continue. Calls `hold` after a delay, unless the run makes progress
+   * first.
+   */
   stalled({ action, detail = '', step }: StopPoint, hold: (hold: HoldRequest) => void): void {
     const { patience } = this.#run.parts
     const [key, missing] = this.#missing.entries().next().value as [string, string]
     const place = placeOf(action, key)
-    // A timeout would spend an attempt.
+    // Wait at most a quarter of the time that the run had left, because a timeout would spend an attempt.
     const patienceMs = Math.min(patience.msAt(place), (this.#run.owner.job.runLeftMs ?? Number.POSITIVE_INFINITY) / 4)
     const cancel = inBackgroundAfter(patienceMs, () => {
       patience.waitedInVain(place, patienceMs)
@@ -87,7 +90,7 @@ export class MissingCalls {
     this.#stall = undefined
   }
 
-  /** The run is over, so the calls that wait get this error. */
+  /** Rejects the calls that wait for missing calls with this error, because the run is over. */
   giveUp(error: Error): void {
     this.moved()
     this.#missing.clear()

@@ -17,16 +17,16 @@ import { warnOfLostCollection, warnOfUnsavedError } from './warnings.ts'
 import { StepWork } from './work.ts'
 
 export interface StepCall {
-  /** The name of its records. */
+  /** The name under which the step's records are saved. */
   readonly name: string
   readonly act: (context: StepContext) => unknown
   readonly tries: Tries | null
   readonly scope: Scope
-  /** Every later run of the same code makes this call too. */
+  /** Whether every later run of the same code makes this call too. */
   readonly isSure: boolean
 }
 
-/** What the record says about all tries so far. */
+/** What a step's saved record says about all its attempts so far. */
 interface Tried {
   readonly ms: readonly [startMs: number, endMs: number]
   readonly attempts: number
@@ -50,7 +50,8 @@ export class Step {
     if (success !== undefined) return { value: await order.add(numberOf(success), Promise.resolve(success.result)) }
     const failure = records.get('failure', name)
     if (failure !== undefined) throw this.#final(await order.add(numberOf(failure), Promise.resolve(failure.error)))
-    // Another wait has woken the job. The store knows when this one ends, and ignores the duration.
+    // Another wait has woken the job during this step's backoff. The store knows when the backoff ends, and ignores the
+    // duration.
     if (isOpen(owner.job, 'backoff', name)) return { wait: { kind: 'backoff', name, durationMs: 0 } }
     const admission = this.#call.scope instanceof StepWork ? undefined : this.#run.admit(name)
     if (admission !== undefined) await admission
@@ -91,7 +92,7 @@ export class Step {
       origins.some((origin) => origin.kind === 'final' && origin.scope === work) ||
       (tries !== null && tried.attempts >= tries.count)
     if (isFinal) {
-      // A retry of this step must also run the steps in its work that have made it fail.
+      // A retry of this step must also run the nested steps again whose failures have made it fail.
       const deleteMeta = [...this.#triesEntry, ...work.undoableEntries]
       throw this.#final(
         await order.addNew((n) => this.#saveError('failure', { n, ...tried, sure: this.#sure }, error, deleteMeta)),
@@ -107,7 +108,7 @@ export class Step {
     throw errors.note(error, { kind: scope instanceof StepWork ? 'inner' : 'unsaved', step: name })
   }
 
-  /** Resolves with the result as later runs will get it. */
+  /** Saves the step's result, and resolves with it in the form that later runs will get. */
   async #saveResult(n: number, result: unknown, work: StepWork, { ms, attempts }: Tried): Promise<unknown> {
     const { json } = this.#run.parts.caller
     const { name } = this.#call
@@ -129,7 +130,7 @@ export class Step {
     return saved
   }
 
-  /** Resolves with the error as later runs will get it. */
+  /** Saves the step's error, and resolves with it in the form that later runs will get. */
   async #saveError(kind: 'failure' | 'tries', head: object, thrown: unknown, deleteMeta: string[]): Promise<StepError> {
     const write = async (error: StepError) => {
       const text = JSON.stringify({ ...head, error })
@@ -154,7 +155,10 @@ export class Step {
     return this.#run.records.get('tries', name) === undefined ? [] : [prefixes.tries + name]
   }
 
-  /** Call it at the moment at which the handler gets the failure. */
+  /**
+   * Builds the JobError for a saved failure, and marks the step as undoable. Call it at the moment when the handler
+   * gets the failure.
+   */
   #final(saved: StepError): JobError {
     const { name: step, scope } = this.#call
     const { name = 'JobError', message, code, stack }: Partial<StepError> = Object(saved)

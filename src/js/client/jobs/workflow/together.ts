@@ -24,7 +24,7 @@ export interface TogetherCall {
   readonly interrupt: (error: Error) => void
 }
 
-/** Throws TypeError. */
+/** Throws TypeError if an argument of `together` is not a function. */
 export function refuseWrongBranches(branches: readonly unknown[]): void {
   const at = branches.findIndex((branch) => typeof branch !== 'function')
   if (at === -1) return
@@ -43,7 +43,7 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
   let running = 0
 
   async function runBranch(branch: Branch): Promise<unknown> {
-    // The first branch takes the place of the caller, and the last one gives it back.
+    // The first branch is already counted as the caller, so only further branches raise the count.
     if (running++ > 0) scope.branches++
     try {
       const result = await branch()
@@ -75,7 +75,10 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
   })
 }
 
-/** `scope.unsaved` also finds an error that the branch has replaced with its own. */
+/**
+ * Whether a later run may not get this branch's error again. `scope.unsaved` also finds an unsaved error that the
+ * branch has replaced with its own.
+ */
 function mayNotRepeat({ errors }: HandlerRun, scope: Scope, error: unknown): boolean {
   if (scope.unsaved !== undefined) return true
   return errors.originsOf(error).some(({ kind }) => kind !== 'final' && kind !== 'children')

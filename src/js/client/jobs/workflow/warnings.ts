@@ -12,7 +12,10 @@ const maxWarnings = 100
 const given = new WeakMap<WorkerParts, Set<string>>()
 const queuesWithOverlap = new Set<string>()
 
-/** Call it when the scope begins a step or a wait, or has succeeded. */
+/**
+ * Warns if the scope continues after a step error that was not saved. Call it when the scope begins a step or a wait,
+ * or has succeeded.
+ */
 export function warnOfUnsavedError(run: Reporter, scope: Scope): void {
   const step = scope.unsaved
   if (step === undefined) return
@@ -32,7 +35,10 @@ export function warnOfLostCollection(run: Reporter, step: string, { kind, path }
   warn(run, 'step-result-emptied', step, `${problem}, because JSON drops them: return an array or a plain object`)
 }
 
-/** Call it when the scope begins a call or loses a branch. A process gives it once for each queue. */
+/**
+ * Warns if calls overlap outside `together`, once per process and queue. Call it when the scope begins a call or a
+ * branch ends.
+ */
 export function warnOfOverlap({ owner: { job }, parts }: Reporter, scope: Scope): void {
   if (scope.openCalls <= scope.branches || queuesWithOverlap.has(job.queue)) return
   queuesWithOverlap.add(job.queue)
@@ -49,7 +55,7 @@ function warn(
   step: string,
   message: string,
 ): void {
-  // The steps of a loop differ only in their numbers.
+  // Digits are removed, so that the numbered steps of a loop share one warning.
   const key = `${code} ${step.replace(/\d+/g, '')}`
   const keys = given.get(parts) ?? new Set()
   if (keys.has(key) || keys.size === maxWarnings) return

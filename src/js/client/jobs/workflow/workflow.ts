@@ -50,7 +50,10 @@ type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
 
 const progressTimeoutMs = 5000
 const lingeringMs = 10_000
-/** A branch that the handler has left behind rejects only after its `finally` blocks. */
+/**
+ * How long the attempt's errors stay ignored after parallel calls. An abandoned branch rejects only after its `finally`
+ * blocks.
+ */
 const branchCleanupMs = 1000
 const adviceForPath =
   "If the steps have changed, raise the worker's `version`, and keep the old steps for older jobs. " +
@@ -62,26 +65,32 @@ export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */
   suspension: Suspension | null = null
   readonly #run: HandlerRun
-  /** Without a version, only `#path` is set. With a version, only `#missing` and `#pin` are. */
+  /**
+   * Detects saved steps that this run skips, on a worker without a version. With a version, `#missing` and `#pin` are
+   * set instead.
+   */
   readonly #path: Path | undefined
   readonly #missing: MissingCalls | undefined
   readonly #pin: Pin | undefined
   readonly #handler = new Scope()
   readonly #names = new Set<string>()
-  /** In the order of their calls. */
+  /** The open waits, in the order in which the handler has called them. */
   readonly #waits: { readonly wait: WantedWait; readonly position: number; readonly ended: Deferred<never> }[] = []
-  /** Calls that work, write, or wait for their turn. */
+  /** Number of calls that are running their work, writing, or waiting to deliver their outcome. */
   #inProgress = 0
   #isParallel = false
   #hasReturned = false
-  /** Set if the handler has ended in a way that would end the job. */
+  /** How the handler has ended, if that would end the job. */
   #end: StopPoint | undefined
-  /** What the calls get once the job is held. */
+  /** The error that calls reject with once the job is held. */
   #holdError: SidecarError | undefined
   #reportedMistake: unknown
-  /** Resolves when no call is in progress. */
+  /** Lets `close` wait until no call is in progress. */
   #closing: Deferred<void> | undefined
-  /** The work of a step has happened, but is not saved. A `catch` must not take that for a failure, and undo it. */
+  /**
+   * Set when a step's work has run, but could not be saved. Later calls are refused, so a `catch` cannot undo the work
+   * as if it had failed.
+   */
   #saveError: SaveError | undefined
   #progress: ProgressWriter | undefined
   /** Calls of `progress` that wait for their write, until another call begins. */
@@ -105,7 +114,10 @@ export class Workflow {
     signal.addEventListener('abort', () => this.#rejectWaits(this.#endError()), { once: true })
   }
 
-  /** The changes of the step whose work calls this. A later attempt skips that work, so the finish would lack them. */
+  /**
+   * The `onFinish` changes of the step whose work is calling, if any. They are saved with the step, because a later
+   * attempt skips its work.
+   */
   get changesOfStep(): FinishChanges | undefined {
     return this.#work?.changes
   }
@@ -125,7 +137,7 @@ export class Workflow {
       const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
       if (typeof act !== 'function') throw new TypeError(`${cannot()}: give its work as a function`)
       const tries = triesOf(name, options)
-      // The backoff and the outer step would wait for each other.
+      // A nested step cannot have a backoff, because the backoff and the outer step would wait for each other.
       if (scope instanceof StepWork && tries !== null && tries.count > 1) {
         const outer = JSON.stringify(scope.name)
         throw new TypeError(`${cannot()} with several attempts within the step ${outer}: give them to the outer step`)
@@ -186,7 +198,8 @@ export class Workflow {
       scope.interruption = error
       if (scope === this.#handler) this.#rejectWaits(this.#endError())
     }
-    // If the end of the run has stopped a branch, the outcomes of the others are not the outcome of this call.
+    // If the run has ended meanwhile, it may have stopped a branch. `together` then rejects, whatever the branches have
+    // returned.
     const refuseIfOver = () => (this.#isOver ? this.#refuse() : undefined)
     return await together(this.#run, { branches, scope, interrupt }).finally(refuseIfOver)
   }
@@ -198,7 +211,10 @@ export class Workflow {
     return await this.#refuse()
   }
 
-  /** A late call does nothing, because it often comes from a timer or a stream. */
+  /**
+   * Sets the job's progress. A call after the end of the attempt does nothing, because it often comes from a timer or a
+   * stream.
+   */
   async progress(value: unknown): Promise<void> {
     if (this.#isOver) return
     const { caller, transactions, report } = this.#run.parts
@@ -209,7 +225,7 @@ export class Workflow {
     )
     const written = this.#progress.set(() => jsonOf(caller.json, value ?? null))
     if (this.#work !== undefined) return await written
-    // During the write, an open wait would suspend the job, or another branch would overtake this one.
+    // Do not await the write. Meanwhile, an open wait would suspend the job, or another branch would overtake this one.
     if (this.#hasOpenCall) return
     const released = deferred<void>()
     this.#progressCalls.add(released)
@@ -217,7 +233,10 @@ export class Workflow {
     this.#progressCalls.delete(released)
   }
 
-  /** A snooze, or an error that the next attempt may not meet, ends a run before it has reached all its steps. */
+  /**
+   * Reports saved steps that this run has not called. A run that ends in a snooze or a retryable error is exempt,
+   * because it stops early.
+   */
   async reportChangedPath(outcome: RunResult): Promise<void> {
     const isComplete =
       outcome.kind === 'suspended'
@@ -273,7 +292,10 @@ export class Workflow {
 
   // Calls
 
-  /** `begin` throws a mistake in the arguments at once. All other errors come through its promise. */
+  /**
+   * Runs a step, a wait or a `children` call. `begin` throws at once for wrong arguments, and rejects for all other
+   * errors.
+   */
   async #call<Value>(call: Call, name: string, begin: (scope: Scope) => Promise<Next<Value>>): Promise<Value> {
     if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
     const position = this.#names.size
@@ -297,7 +319,7 @@ export class Workflow {
     }
     if ('wait' in next) return await this.#wait(next.wait, position).finally(() => scope.openCalls--)
     scope.openCalls--
-    // The abort may have taken an earlier outcome out of the order.
+    // After an abort, an earlier outcome may not have been delivered, so this outcome must not be delivered either.
     this.#run.owner.signal.throwIfAborted()
     return next.value
   }
@@ -310,7 +332,10 @@ export class Workflow {
     }
   }
 
-  /** A `catch` could take a mistaken call for a failed step, and undo other steps. Returns what the call throws. */
+  /**
+   * Reports a wrong call, and returns what the call throws. A job with a version is held, because a `catch` could take
+   * the mistake for a failed step and undo other steps.
+   */
   #mistaken(name: string | undefined, error: unknown): unknown {
     const { owner, parts } = this.#run
     if (parts.version === undefined) {
@@ -337,7 +362,7 @@ export class Workflow {
     return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
   }
 
-  /** Returns the code that makes the call. */
+  /** Checks that the call is allowed, and returns the scope that makes it. */
   #claim(call: Call, name: string): Scope {
     const cannot = () => `Cannot call ${call} with the name ${inspect(name, { maxStringLength: maxStepNameLength })}`
     if (!isName(name)) throw new TypeError(`${cannot()}: give ${wantedName}`)
@@ -376,7 +401,10 @@ export class Workflow {
     return this.#work ?? this.#handler
   }
 
-  /** It takes a turn, so that a handler that catches and repeats in a loop does not block the process. */
+  /**
+   * Rejects a call that cannot continue. It first yields to the event loop, so a handler that catches and repeats in a
+   * loop does not block the process.
+   */
   async #refuse(): Promise<never> {
     await nextTurn()
     throw this.#endError()
@@ -434,14 +462,17 @@ export class Workflow {
   #holdIfStalled(missing: MissingCalls): void {
     if (this.#inProgress > missing.blocked.length) return
     const reached = [...missing.blocked, ...this.#waits.map(({ wait }) => wait.name)]
-    // Another branch may have stopped at a call that earlier runs have made too.
+    // Prefer to name a new call, because another branch may have stopped at a call that earlier runs have made too.
     const step = reached.find((name) => !hasSaved(this.#run.owner.job, name)) ?? reached[0]
     const stop =
       this.#hasReturned || step === undefined ? this.#end : { action: `reached ${JSON.stringify(step)}`, step }
     if (stop !== undefined) missing.stalled(stop, (hold) => this.#hold(hold, adviceForPath))
   }
 
-  /** The signal aborts only after the steps that run are saved. Otherwise each hold would repeat their work. */
+  /**
+   * Holds the job. The signal aborts only after the running steps are saved, because each hold would otherwise repeat
+   * their work.
+   */
   #hold(hold: HoldRequest, advice: string): void {
     const { owner, parts } = this.#run
     if (this.suspension !== null || owner.signal.aborted) return
