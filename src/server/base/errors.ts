@@ -38,7 +38,7 @@ export class CodedError<Code extends string> extends Error {
   }
 }
 
-/** A proposal without a result. Source: the node. */
+/** A proposed write has failed, or its result is not available. The node throws this error. */
 export class ProposalError extends CodedError<ProposalErrorCode> {
   override readonly name = 'ProposalError'
   readonly outcome: Outcome
@@ -86,7 +86,7 @@ export class SkipError extends CodedError<'already-applied' | 'member-unreachabl
   override readonly name = 'SkipError'
 }
 
-/** A listener was not set back, and nothing has changed. Source: the delivery or the node. */
+/** A request to send earlier commands to the listener again was refused. Nothing has changed. */
 export class RedeliveryError extends CodedError<'cannot-redeliver'> {
   override readonly name = 'RedeliveryError'
 }
@@ -105,9 +105,12 @@ export class TransferError extends CodedError<'not-leader' | 'unknown-member' | 
 }
 
 /**
- * `no-quorum`: the leader does not hear a majority of the voters that would remain. `still-reachable`: the leader hears
- * the member that would be replaced. `cannot-join`: the new node does not answer, or does not fit. `not-caught-up`: the
- * learner lacks too much of the log. `commit-timeout`: the members may still be changed.
+ * Reasons why a change of the members fails.
+ * `no-quorum`: the leader does not hear a majority of the voters that would remain.
+ * `still-reachable`: the leader hears the member that would be replaced.
+ * `cannot-join`: the new node does not answer, or does not fit.
+ * `not-caught-up`: the learner lacks too much of the log.
+ * `commit-timeout`: the members may still be changed.
  */
 export const membershipErrorCodes = [
   'change-in-progress',
@@ -177,7 +180,7 @@ export class FatalError extends Error {
   }
 }
 
-/** An entry of the log, without its data. `op` is the operation of the store, if the entry has one that can be read. */
+/** Identifies a log entry that the store failed to apply. `op` is its store operation, if that can be read. */
 export interface FailedEntry {
   readonly index: number
   readonly term: number

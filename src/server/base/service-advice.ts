@@ -8,10 +8,10 @@ const installerForms: Readonly<Record<string, string>> = {
   recover: '--recover',
 }
 
-/** The installer finds the files itself, so a command with a path stays as it is. */
+/** Matches a data-replacing command in a message. A command with a path is left out: the installer finds the files. */
 const command = /`raft-sidecar (reset --undo|reset|restore|recover)(?=`| --)/g
 
-/** `service` is the NAME of raft-sidecar@NAME, or null. */
+/** Rewrites the commands in `advice` as installer commands, if the node runs as raft-sidecar@`service`. */
 export function forService(advice: string, service: string | null): string {
   if (service === null) return advice
   return advice.replace(command, (_, plain: string) => `\`raft-sidecar-install ${service} ${installerForms[plain]}`)

@@ -28,7 +28,7 @@ export { newPeerSecret, parsePeerSecrets } from './peer-secret.ts'
 export interface SecretSource {
   readonly kind: 'secret'
   readonly secrets: readonly string[]
-  /** Where the secrets were read. They can be replaced there while the node runs. */
+  /** File from which the secrets were read, or null. They can be replaced there while the node runs. */
   readonly file: string | null
 }
 
@@ -65,8 +65,9 @@ export const sizeRanges = {
 } as const
 
 /**
- * Throws FatalError `configuration`: one line that names each invalid variable, its value and how to fix it. The file
- * `.env` is in the working directory, and relative paths start there. `storeBytes` is the default of MAX_STORE_BYTES.
+ * Reads and validates all settings. Throws FatalError `configuration`: one line that names each invalid variable, its
+ * value and how to fix it. The file `.env` is in the working directory, and relative paths start there. `storeBytes` is
+ * the default of MAX_STORE_BYTES.
  */
 export function loadConfig(env: Environment = process.env, workingDirectory = process.cwd(), storeBytes = GiB): Config {
   const problems = new SettingProblems()
@@ -99,7 +100,9 @@ export function loadDirectoryConfig(env: Environment = process.env, workingDirec
   return readConfig(env, workingDirectory, new SettingProblems())
 }
 
-/** The same for the service raft-sidecar@NAME, whose unit gives it this data directory and these credentials. */
+/**
+ * Like `loadDirectoryConfig`, for the service raft-sidecar@NAME. Adds the data directory and credentials of its unit.
+ */
 export function loadInstanceDirectoryConfig(name: string, directory = instanceDirectory): DirectoryConfig {
   const given = readInstance(name, directory)
   const dataDir = { DATA_DIR: `/var/lib/private/raft-sidecar/${name}` }
@@ -110,7 +113,7 @@ export function loadInstanceDirectoryConfig(name: string, directory = instanceDi
   return loadDirectoryConfig({ ...dataDir, ...given, ...(hasOwn ? {} : credentials) }, directory)
 }
 
-/** MAX_STORE_BYTES, whatever the other settings are. Null when it is not set, or is not a size. */
+/** Returns MAX_STORE_BYTES without validating other settings. Null when it is not set, or is not a size. */
 export function givenStoreBytes(): number | null {
   return parseSizeBytes(readEnvironment(process.env, process.cwd(), new SettingProblems()).MAX_STORE_BYTES ?? '')
 }
@@ -186,7 +189,7 @@ function parse(
     apiTokensFile: given.API_TOKENS_FILE === undefined ? null : resolve(workingDirectory, given.API_TOKENS_FILE),
     statusListen: address('STATUS_LISTEN'),
     appUrl: url('APP_URL'),
-    /** With its query and its final slash. */
+    /** URL of the listener, with its query and its final slash preserved. */
     appWebhookUrl: url('APP_WEBHOOK_URL', parseHttpUrl),
     /** Secrets that sign requests to the application. Without any, requests are not signed. */
     appSecrets: given.APP_SECRET?.split(/[ ,]+/) ?? [],
@@ -196,9 +199,9 @@ function parse(
     leaseReads: given.LEASE_READS === 'true',
     compareApplications: given.COMPARE_APPLICATIONS === 'true',
     segmentBytes: sizeBytes('SEGMENT_BYTES'),
-    /** Limit for each follower. */
+    /** Maximum rate at which a snapshot is sent to each follower. */
     snapshotSendBytesPerSecond: sizeBytes('SNAPSHOT_SEND_RATE'),
-    /** 0 when no reserve is kept. */
+    /** Disk space that is set aside for when the disk becomes full. 0: none. */
     diskReserveBytes: sizeBytes('DISK_RESERVE_BYTES'),
     pastLogBytes: sizeBytes('PAST_LOG_BYTES'),
     maxCommandBytes: sizeBytes('MAX_COMMAND_BYTES'),
@@ -209,7 +212,7 @@ function parse(
     /** The settings that every member should share, by name. Equal values have the same text. */
     shared: Object.fromEntries(sharedSettings.map((name) => [name, uniform(name, String(given[name]))])),
     serviceManager: readServiceManager(env, process.pid, problems),
-    /** Sentences about lines and names that set nothing, for the log. */
+    /** Warnings for the log, such as about ignored lines of a settings file or misspelled names. */
     warnings: problems.warnings,
     places: problems.places,
   }

@@ -39,7 +39,7 @@ export function readEnvironment(env: Environment, workingDirectory: string, prob
   }
   warnOfFramework(dotenv, env, problems)
   const given = Object.fromEntries(Object.entries(merged).filter(([, value]) => value !== undefined && value !== ''))
-  // Without this, the node would start open although it was meant to be closed.
+  // Ignoring API_TOKENS would leave the API open, although the operator meant to require tokens.
   if (given.API_TOKENS !== undefined && given.API_TOKENS_FILE === undefined && isTokenLine(given.API_TOKENS))
     problems.add('API_TOKENS', undefined, 'is not a setting: write the tokens into a file, and set API_TOKENS_FILE')
   for (const name of Object.keys(given)) {
@@ -53,7 +53,10 @@ function isOurs(name: string): boolean {
   return knownNames.includes(name) || name === 'API_TOKENS'
 }
 
-/** Laravel and Symfony have variables with the names of settings. They still count, because they may be meant so. */
+/**
+ * Warns when settings come from a `.env` that seems to belong to Laravel or Symfony, which use some of the same names.
+ * The values still apply, because that may be intended.
+ */
 function warnOfFramework({ path, variables }: SettingsFile, env: Environment, problems: SettingProblems): void {
   if (!['APP_NAME', 'APP_ENV', 'APP_KEY'].some((name) => name in variables)) return
   const taken = ['APP_URL', 'APP_SECRET', 'LOG_LEVEL'].filter((name) => variables[name] && env[name] === undefined)
@@ -63,7 +66,7 @@ function warnOfFramework({ path, variables }: SettingsFile, env: Environment, pr
   )
 }
 
-/** Another program may have a variable of the same name. */
+/** Whether the text looks like a line of our tokens file. Another program may also use the name API_TOKENS. */
 function isTokenLine(text: string): boolean {
   return roles.some((role) => text.includes(` ${role} `))
 }
@@ -132,7 +135,7 @@ function readDotenv(path: string): SettingsFile {
   }
 }
 
-/** systemd drops lines that it does not understand, so the service reads its file again. */
+/** Reads the service's settings file directly, because systemd drops the lines that it does not understand. */
 function readServiceFile({ SETTINGS_FILE: path }: Environment): readonly SettingsFile[] {
   if (!path) return []
   try {

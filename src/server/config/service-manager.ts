@@ -14,10 +14,10 @@ export interface ServiceManager {
   readonly logsToJournal: boolean
 }
 
-/** Each keep-alive message starts a process, so a shorter watchdog is refused. */
+/** Shortest systemd watchdog period that is accepted, because each keep-alive message starts a process. */
 const minWatchdogMs = 10_000
 
-/** Node's timers fire immediately when their time is longer. */
+/** Longest delay of a Node.js timer. A timer with a longer delay fires immediately. */
 const longestTimerMs = 2 ** 31 - 1
 
 export function readServiceManager(env: Environment, pid: number, problems: SettingProblems): ServiceManager {
@@ -50,7 +50,7 @@ export function loadedCertificates({ CREDENTIALS_DIRECTORY: directory }: Environ
   return Object.fromEntries(paths.filter(([, path]) => existsSync(path)))
 }
 
-/** The first directory of StateDirectory=. */
+/** Returns the first directory of the systemd unit's StateDirectory=, or null. */
 export function stateDirectory(env: Environment): string | null {
   return env.STATE_DIRECTORY?.split(':')[0] || null
 }

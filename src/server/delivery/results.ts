@@ -48,7 +48,7 @@ export class KeptResults {
   /** Keeps the first result of a command. False when there is one already. */
   keep(index: number, json: string): boolean {
     if (this.#results.has(index)) return false
-    // A copy, because a longer part of a string keeps the whole answer in memory.
+    // Copy the text, because a long substring would keep the whole HTTP answer in memory.
     const kept =
       json.length < minSharedLength
         ? json
@@ -67,7 +67,7 @@ export class KeptResults {
     })
   }
 
-  /** Returns whether any of them was new. */
+  /** Adds results from a snapshot, a file or another node. Returns whether any of them was new. */
   learn(results: readonly KeptResult[]): boolean {
     return results.filter(({ index, resultJson }) => this.keep(index, resultJson)).length > 0
   }
@@ -91,8 +91,8 @@ export class KeptResults {
   }
 
   /**
-   * Drops results from the middle, because numbered keys do not expire in order. It waits until enough results have
-   * gathered to be worth the time.
+   * Drops all results whose idempotency keys are gone. `trim` misses some, because numbered keys do not expire in
+   * order. The scan runs only when enough results have gathered.
    */
   sweep(source: DeliverySource): void {
     if (this.#results.size < this.#sweepAtSize) return

@@ -4,26 +4,25 @@
 
 import type { EntryId } from '../raft/entry.ts'
 
-/** The release of 0.4. A clock that shows an earlier time is wrong. */
+/** Release date of version 0.4. A clock that shows an earlier time is wrong. */
 const releaseMs = Date.UTC(2026, 11, 23)
-/** More than a cluster appends on average over its life. */
+/** Rate at which a new cluster's first index grows with the clock. No cluster appends faster on average. */
 const entriesPerMs = 150
 /**
- * 0.4 began restored clusters after 10 × Unix time in ms, and accepts indexes up to 2^47. From its release on, the
- * beginning moves by 150 per ms: 10 × 1.798e12 + 150 × (t − 1.798e12) reaches 2^47 at the end of 2052. A clock that
- * shows a later time than this one is wrong, too.
+ * Latest time that a correct clock can show, because a cluster's first index must stay below 2^47, the limit of 0.4.
+ * That index is 10 × 1.798e12 + 150 × (t − 1.798e12) at Unix time t in ms. It reaches 2^47 at the end of 2052.
  */
 const latestMs = Date.UTC(2052, 0)
 /**
- * Used when the earlier cluster is ahead of the clock, because one of them was wrong. At 150 entries per ms, the step
- * lasts for a week.
+ * How far a new log begins after an earlier cluster that is ahead of the clock, because a clock was wrong. At 150
+ * entries per ms, this step lasts for a week.
  */
 const step: EntryId = { index: 100_000_000_000, term: 1_000_000 }
 
 /**
- * The new log begins after this entry, and its first leader has a later term. `last` is the last entry that is known of
- * earlier clusters, or {0, 0}. How far they really came is unknown, and a backup may be restored twice. So index and
- * term follow the clock, faster than any cluster. Terms allow for one election per second.
+ * Returns the entry after which a new cluster's log begins. Its first leader has a later term. `last` is the last known
+ * entry of earlier clusters, or {0, 0}. Those clusters may have gone further, and a backup may be restored twice. So
+ * index and term grow with the clock, faster than in any cluster. Terms allow for one election per second.
  */
 export function beginningAfter(last: EntryId, unixMs: number): EntryId {
   const ms = isPossible(unixMs) ? unixMs : releaseMs
@@ -36,12 +35,13 @@ export function beginningAfter(last: EntryId, unixMs: number): EntryId {
 }
 
 /**
- * An index one to two steps ahead that follows the clock, because a wrong clock still moves. With a fixed step, two
- * restores of one backup would begin at the same index. The position of an application would then count in both.
+ * Returns an index one to two steps after `index`, chosen by the clock, which moves even when it is wrong. With a fixed
+ * step, two restores of one backup would begin at the same index. An application's position would then be valid in
+ * both.
  */
 function stepAfter(index: number, unixMs: number): number {
   const earliest = index + step.index
-  // A clock that gives NaN has no phase.
+  // `|| 0` covers a clock that gives NaN.
   const phase = (Math.floor(entriesPerMs * unixMs) - earliest) % step.index || 0
   return earliest + (phase < 0 ? phase + step.index : phase)
 }
@@ -54,12 +54,14 @@ export function timeOfBeginning({ index }: EntryId): number {
   return releaseMs + Math.floor((index - 10 * releaseMs) / entriesPerMs)
 }
 
-/** Two clusters may begin in the same millisecond, but should not begin after the same entry. `random` is in [0, 1). */
+/**
+ * Adds a random offset to the index, so that clusters that begin in the same millisecond differ. `random` is in [0, 1).
+ */
 export function spread({ index, term }: EntryId, random: number): EntryId {
   return { index: index + Math.floor(random * 100 * entriesPerMs), term }
 }
 
-/** An entry that is not before either of them, in index or in term. */
+/** Returns the higher index and the higher term of the two entries. */
 export function latestOf(a: EntryId, b: EntryId): EntryId {
   return { index: Math.max(a.index, b.index), term: Math.max(a.term, b.term) }
 }

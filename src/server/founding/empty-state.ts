@@ -5,7 +5,7 @@ import { encodePart } from '../storage/snapshots/application-part.ts'
 import { encodeStore, type NextTurn } from '../store/snapshot.ts'
 import { Store } from '../store/store.ts'
 
-/** Only an application that is at 0 can continue after this state. */
+/** Returns the snapshot parts of an empty store and an empty application at position 0. */
 export function emptyState(nextTurn: NextTurn): Pick<StoredSnapshot, 'store' | 'application'> {
   return {
     store: () => encodeStore(new Store(() => '', null).copy(), nextTurn),

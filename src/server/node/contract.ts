@@ -49,10 +49,7 @@ export interface CommittedCommand {
 export type CommandResult = StoreResult | string | null
 
 export interface AppliedCommand extends CommittedCommand {
-  /**
-   * From the reader of the entry: a StoreResult, or the JSON text that the application sent. Null without an
-   * application.
-   */
+  /** The store's result, or the JSON text that the application answered. Null for a command without an application. */
   readonly result: CommandResult
 }
 
@@ -65,26 +62,30 @@ export type Reader = 'store' | 'application'
 /** What one member's application has done with a command. `unknown`: the member or its application did not answer. */
 export type CommandState = 'applied' | 'rejected' | 'waiting' | 'no-application' | 'unknown'
 
-/** `plain`: only hooks can prevent the skip. `strict`: listeners can too. `forced`: nothing can. */
+/** What can veto a skip by having applied the command. `plain`: hooks. `strict`: listeners too. `forced`: nothing. */
 export type SkipMode = 'plain' | 'strict' | 'forced'
 
 export interface SkippedCommand extends CommittedCommand {
-  /** By member. An application that has `applied` the command has a different state than the others from now on. */
+  /**
+   * What each member's application has done with the command. One that has `applied` it now differs from the others.
+   */
   readonly applications: Readonly<Record<string, CommandState>>
   /** The members that have a listener. */
   readonly listeners: readonly string[]
 }
 
-/** What a proposal waits for. `delivered`: the listener of this node has acknowledged it. */
+/** What a proposal waits for. `delivered`: this node's listener has acknowledged the command. */
 export type ProposalWait = 'applied' | 'committed' | 'delivered'
 
 export interface DeliveredBarrier {
   readonly index: number
-  /** The last command that the listener or the hooks have got. */
+  /** Index of the last command that this node's application has received. */
   readonly position: number
 }
 
-/** The latest of several equal attempts, and the Unix times at which the first and the latest have ended. */
+/**
+ * A series of equal delivery attempts: the latest one, their count, and the Unix times when the first and last ended.
+ */
 export interface KeptDelivery {
   readonly attempt: DeliveryAttempt
   readonly attempts: number
@@ -101,20 +102,22 @@ export interface LoggedCommand {
   readonly payload: Uint8Array
   readonly key: string | null
   readonly traceparent: string | null
-  /** The schedule that has proposed the command. Missing when a client has. */
+  /** The schedule that proposed the command. Missing when a client proposed it. */
   readonly schedule?: { readonly name: string; readonly dueMs: number }
   /** Whether the cluster has agreed to skip the command. */
   readonly skipped: boolean
 }
 
 export interface CommittedRead {
-  /** In order. The indexes may have gaps, because the log also holds other entries. */
+  /** The commands, in log order. Their indexes may have gaps, because the log also holds other entries. */
   readonly commands: readonly LoggedCommand[]
   /** The read covered the log through this index. Continue after it. */
   readonly through: number
 }
 
-/** `lease` avoids the round trip while this node leads and holds a lease. Otherwise it is the same as `read-index`. */
+/**
+ * How a read is confirmed. `read-index` asks a majority. `lease` skips that while this node leads and holds a lease.
+ */
 export type ReadMode = 'read-index' | 'lease'
 
 /** Changes that `subscribe` reports. Commands are not among them. */
@@ -142,7 +145,7 @@ export type MembershipChange =
    */
   | { readonly kind: 'add'; readonly peerAddress: string; readonly isForced: boolean }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly name: string }
-  /** One of `voterLimits`. */
+  /** Sets the maximum number of voters, which must be one of `voterLimits`. */
   | { readonly kind: 'voters'; readonly maxVoters: number }
 
 export interface ChangedMembership {
@@ -158,7 +161,7 @@ export interface ChangedMembership {
  */
 export interface Tolerance {
   readonly before: number
-  /** The lowest number until the change is complete, which it is when the leader has chosen the voters again. */
+  /** The lowest number of tolerated failures during the change, until the leader has chosen the voters again. */
   readonly during: number
   readonly after: number
 }
@@ -172,7 +175,7 @@ export interface TakenSnapshot extends SnapshotView {
 /** An open snapshot file. The caller must close it. */
 export interface OpenBackup {
   readonly snapshot: TakenSnapshot
-  /** No majority has confirmed the backup, so it may lack every write after this time. Otherwise missing or null. */
+  /** Set if no majority has confirmed the backup: the time after which it may lack writes. */
   readonly unconfirmedAfter?: string | null
   /**
    * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
@@ -182,7 +185,7 @@ export interface OpenBackup {
   close(): Promise<void>
 }
 
-/** Since the start of the process. */
+/** Counts of proposals by outcome, since the process started. */
 export interface ProposalCounters {
   readonly applied: number
   readonly committed: number
@@ -195,7 +198,7 @@ export interface GrantedLock {
   readonly fencingToken: number
 }
 
-/** `unconfirmed`: no quorum has confirmed the session in time, or its client has not pinged. */
+/** Why a lock was lost. `unconfirmed`: no majority has confirmed the session in time, or its client has not pinged. */
 export type LostReason = 'unconfirmed' | 'revoked' | 'session-ended'
 
 export interface JobAttempt {
@@ -205,16 +208,16 @@ export interface JobAttempt {
 }
 
 /**
- * A client holds a lock from `held` until `lost`, but only while the last `alive` or `pong` lasts. The order of the
- * events matters.
+ * An event on a session's stream. Their order matters. A client holds a lock from `held` until `lost`, but only while
+ * the last `alive` or `pong` is valid.
  */
 export type SessionEvent =
   /**
-   * Precedes `alive` and `pong` on each stream. What it does not list is lost. `held` and `job` follow for all that it
-   * lists.
+   * Lists the session's locks and jobs: any others are lost. It precedes `alive` and `pong` on each stream. A `held` or
+   * `job` event follows for each listed item.
    */
   | { readonly type: 'synced'; readonly locks: readonly GrantedLock[]; readonly jobs: readonly JobAttempt[] }
-  /** `untilMs` is a time of the node's monotonic clock. */
+  /** The session is valid until `untilMs`, a time of the node's monotonic clock. */
   | { readonly type: 'alive'; readonly untilMs: number }
   /** Replaces `alive` for a client that pings. `validMs` counts from the moment before the client sent this ping. */
   | { readonly type: 'pong'; readonly ping: number; readonly validMs: number }
@@ -226,15 +229,17 @@ export type SessionEvent =
       readonly group: string | null
       readonly dataJson: string
       readonly details: Details
-      /** Null for some jobs that an earlier release has added. */
+      /** When the job was added. Null for some jobs that an earlier release has added. */
       readonly addedMs: number | null
-      /** Its open waits. A client also learns from this field that the store can end waits. */
+      /** What the job's workflow still waits for. The field also tells a client that the store supports waits. */
       readonly waits?: readonly Wait[] | undefined
-      /** For a job with meta: a failure of this attempt would be final. */
+      /** Set if a failure of this attempt would be final. Only jobs with meta have this field. */
       readonly lastAttempt?: true | undefined
       /** The time until the attempt times out. Missing while the default of `maxRun` applies. */
       readonly runLeftMs?: number | undefined
-      /** Only for a session that asks for its jobs. `lost` counts among the attempts in the job's history. */
+      /**
+       * Extra details for a job that its session took explicitly. `lost` is the number of lost attempts in its history.
+       */
       readonly taken?: { readonly priority: number; readonly startedMs: number; readonly lost: number }
     } & JobAttempt)
   | ({ readonly type: 'cancelled'; readonly reason: 'cancelled' | 'timed-out' | 'passed-on' } & JobAttempt)
@@ -242,19 +247,22 @@ export type SessionEvent =
   | { readonly type: 'ended' | 'replaced' }
 
 export interface SessionListener {
-  /** The call is part of the node's loop. It must return quickly, and neither throw nor call the node. */
+  /** Receives an event inside the node's loop. It must return quickly, and neither throw nor call the node. */
   event(event: SessionEvent): void
 }
 
-/** All else that a session does is a command of the store. The store must have `since.tables`. */
+/** Opens sessions and connects their streams. All other session operations are store commands. Needs `since.tables`. */
 export interface NodeSessions {
-  /** `id` must be new and random. The session ends unless it gets a stream within 10 s. Rejects with ProposalError. */
+  /**
+   * Opens a session, which ends unless it gets a stream within 10 s. `id` must be new and random. Rejects with
+   * ProposalError.
+   */
   open(id: string, label: string | null, timeoutMs: number): Promise<TableResult>
   /** Gives a session of this node its stream. `mustPing`: the client is on another machine. */
   attach(id: string, listener: SessionListener, mustPing: boolean): void
-  /** The client has closed the stream. Without pings, this ends the session. */
+  /** Call it when the client has closed the stream. For a client that does not ping, this ends the session. */
   detach(id: string, listener: SessionListener): void
-  /** Returns false when no stream of this session expects pings here. */
+  /** Records a client's ping. Returns false when no stream of this session expects pings on this node. */
   ping(id: string, number: number): boolean
 }
 
@@ -296,7 +304,7 @@ export interface Node {
   skip(index: number, mode: SkipMode, timeoutMs: number): Promise<SkippedCommand>
   /** What receives the commands of this node. */
   readonly receiver: 'hooks' | 'listener' | 'none'
-  /** The last requests with commands, newest first. */
+  /** Returns the latest attempts to deliver commands to this node's application, newest first. */
   deliveries(): readonly KeptDelivery[]
   /** Sets the listener back to this position, and resolves with its first answer. Rejects with RedeliveryError. */
   redeliver(after: number, timeoutMs: number): Promise<Redelivered>
@@ -307,13 +315,15 @@ export interface Node {
    */
   repair(member: string, from: string | null, timeoutMs: number): Promise<RepairStatus>
   /**
-   * Ends the findings and stops of this member's instance, or with null those of all instances. Resolves with the index
-   * through which their results are not compared any more.
+   * Accepts this member's instance as correct, or all instances with null: clears recorded differences and resumes
+   * delivery. Resolves with the index through which their results are not compared any more.
    */
   accept(member: string | null, timeoutMs: number): Promise<number>
   /** Asks all instances for the digests of their states at one position. */
   compareStates(timeoutMs: number): Promise<ComparedStates>
-  /** What the voters' instances, and those that differ, have answered to this command. Silent members are missing. */
+  /**
+   * Returns each member's result for this command, from the voters and the instances that differ. Omits silent members.
+   */
   quoteResults(index: number): Promise<ReadonlyMap<string, Quote>>
   /**
    * Returns committed commands after this index: at least one, if this node has one. Rejects with CompactedError when
@@ -335,7 +345,7 @@ export interface Node {
     changed: (job: Job, change: JobChange) => void,
     published?: (publication: Publication) => void,
   ): () => void
-  /** A client reads the store without a barrier. A node that was unused then keeps its store more current. */
+  /** Records that a client reads the store without a barrier. An idle node then keeps its store more current. */
   noteLocalRead(): void
   /**
    * Transfers leadership to this voter. When `to` is null, it chooses a voter with a long log, if possible one whose
@@ -357,9 +367,14 @@ export interface Node {
    * time of the call. Rejects with ReadError.
    */
   readBarrier(reader: Reader, timeoutMs: number, mode?: ReadMode): Promise<number>
-  /** Like the barrier of the application, but also waits for a listener. */
+  /**
+   * Like `readBarrier` for the application, but also waits until this node's listener has acknowledged the commands.
+   */
   deliveredBarrier(timeoutMs: number, mode?: ReadMode): Promise<DeliveredBarrier>
-  /** The last command in an application that describes itself. A process compares it with its own after a barrier. */
+  /**
+   * Index of the last command that the application has applied, if it reports `machine`. After a barrier, an
+   * application process compares this with its own position.
+   */
   readonly machinePosition: number | undefined
   /**
    * Resolves when the reader on this node has applied the index. Rejects with ReadError (`index-not-reached` after the
@@ -370,7 +385,7 @@ export interface Node {
   /** True only while this node leads and a quorum has confirmed it within the last election timeout. */
   holdsQuorum(): boolean
   /**
-   * The reader on this node has applied everything through this index. The call must be cheap, because every response
+   * Returns the last index that this node's store or application has applied. It must be cheap, because every response
    * carries the index.
    */
   appliedIndex(reader: Reader): number
@@ -391,13 +406,13 @@ export interface Node {
 
 export type HistoryRange = 'hour' | 'day'
 
-/** One value for each step, oldest first. Null: the step is before `sinceMs`, or has nothing to take the mean of. */
+/** Job statistics, with one value for each interval, oldest first. Null: before `sinceMs`, or no jobs to average. */
 export type Series = Record<'done' | 'failed' | 'retried' | 'waitMs' | 'runMs', (number | null)[]>
 
 export interface QueueHistory {
   /** The node has seen every job from this time on. */
   readonly sinceMs: number
-  /** The beginning of the first step. */
+  /** Start time of the first interval in `series`. */
   readonly fromMs: number
   readonly stepMs: number
   readonly series: readonly Series[]

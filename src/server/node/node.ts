@@ -24,17 +24,19 @@ export interface RaftNode extends Node {
   start(): Promise<void>
   /** Transfers leadership, lets requests in progress finish, and closes everything. `graceMs` bounds the wait. */
   stop(graceMs: number): Promise<void>
-  /** Returns whether workers depend on this node. If so, the other members learn that it will stop. */
+  /** Tells the other members that this node will stop, if workers depend on it. Returns whether they do. */
   announceStop(): boolean
-  /** Call it after `announceStop`. It is described in services/sessions/stopping-workers.ts. */
+  /** Keeps the node running for its workers after `announceStop`. See services/sessions/stopping-workers.ts. */
   outlastWorkers(timeoutMs: number, onWait: () => void): Promise<string | null>
-  /** Call it before `stop`. Resolves with null when this node has left the cluster, otherwise with the reason. */
+  /** Leaves the cluster. Call it before `stop`. Resolves with null on success, otherwise with the reason. */
   leave(timeoutMs: number): Promise<string | null>
-  /** Adds a node that has asked this member. A repeated call gets the same answer. Rejects with MembershipError. */
+  /**
+   * Adds a node that has asked this member to join. A repeated call gets the same answer. Rejects with MembershipError.
+   */
   join(newcomer: Newcomer, timeoutMs: number): Promise<Joined>
   /** What this node tells others about its cluster. Null when it leaves, so that they do not add it again. */
   cluster(): ClusterState | null
-  /** Index for a read under the lease now. Null when this node holds no lease. */
+  /** Returns the index at which the leader can serve a read without asking a majority. Null when it holds no lease. */
   leaseReadIndex(): number | null
   readonly commitIndex: number
   readonly store: Store
@@ -48,7 +50,7 @@ export function createNode(options: NodeOptions): RaftNode {
   const { instances, proposals, reads, routing, symptoms } = parts
   let stopping: Promise<void> | null = null
 
-  /** Only a listener has a wait for `delivered`. Hooks acknowledge a command by applying it. */
+  /** Turns a wait for `delivered` into `applied` unless this node has a listener. Hooks acknowledge by applying. */
   function waitFor(wait: ProposalWait): ProposalWait {
     if (wait !== 'delivered') return wait
     if (!listener) return 'applied'

@@ -22,7 +22,7 @@ export interface Clock {
   monotonicMs(): number
   /** Unix time in milliseconds. It may jump. */
   unixMs(): number
-  /** Runs once, after the I/O that is ready now has been taken in (setImmediate). */
+  /** Calls `run` once, after the I/O that is ready now has been handled (setImmediate). */
   defer(run: () => void): void
   /** Runs once after a delay. The returned function cancels it. */
   after(delayMs: number, run: () => void): () => void
@@ -34,11 +34,13 @@ export interface Clock {
 export interface Storage {
   /** What the disk held when the node started. */
   readonly recovered: Recovered
-  /** What `note` has saved in earlier runs. A boot or a torn end of the log makes the node unconfirmed. */
+  /**
+   * The commit state that `note` saved before this start. After a reboot or a torn log end, the node is unconfirmed.
+   */
   readonly found: CommitState
-  /** The next start knows that the entries through this index are committed. */
+  /** The commit index that is on disk, and so is known after a restart. */
   readonly savedCommitIndex: number
-  /** Saves the state within a second. The state of a sole voter is also saved as soon as the disk is idle. */
+  /** Saves the commit state within a second. A sole voter also saves it as soon as the disk is idle. */
   note(state: CommitState, isSoleVoter: boolean): void
   /**
    * Resolves when the save is durable. Saves become durable in the order of the calls. Saves that arrive during a write
@@ -94,7 +96,9 @@ export interface Storage {
    * other incomplete snapshot. The save that names the snapshot installs it.
    */
   receiveSnapshot(file: SnapshotFile): Promise<IncomingSnapshot>
-  /** Makes the received snapshot the newest one, for a repair. The log holds its last entry, and stays as it is. */
+  /**
+   * Makes the received snapshot the newest one, for a repair. The log already holds its last entry, and is not changed.
+   */
   keepSnapshot(lastIncluded: EntryId): Promise<void>
   /** Whether the disk space that is reserved for emergencies is in use or gone. A leader then refuses proposals. */
   readonly isFull: boolean
@@ -102,7 +106,7 @@ export interface Storage {
   room(): Promise<DiskRoom>
   /** Says which compacted entries stay on the disk for a restore. Call it regularly: it also checks the free space. */
   keepPast(rule: PastRule): void
-  /** A restore finds all entries after this one on the disk. */
+  /** `restore --until` finds every entry after this index on the disk, including compacted ones. */
   readonly pastBaseIndex: number
   /** Whether the entries just before `pastBaseIndex` were removed because the disk was short of space. */
   readonly pastLackedRoom: boolean
@@ -110,11 +114,13 @@ export interface Storage {
 }
 
 export interface PastRule {
-  /** Null while the node does not know. */
+  /** Whether to keep compacted entries for `restore --until`. Null while the node does not know. */
   readonly isWanted: boolean | null
-  /** Entries from before this Unix time may go. */
+  /** Compacted entries from before this Unix time may be deleted. */
   readonly oldestMs: number
-  /** The last entry of the newest backup, if there is one. Later entries go only when the disk is nearly full. */
+  /**
+   * The last entry of the newest backup, if there is one. Later entries are deleted only when the disk is nearly full.
+   */
   readonly backupIndex?: number | undefined
 }
 
@@ -138,7 +144,7 @@ export interface StoredSnapshot {
   close(): Promise<void>
 }
 
-/** Rejects with InvalidSnapshotError when the node could not use this store. */
+/** Validates the store in a received snapshot. Rejects with InvalidSnapshotError when the node could not use it. */
 export type CheckStore = (
   store: AsyncIterable<Uint8Array>,
   metadata: SnapshotMetadata,
@@ -165,7 +171,7 @@ export interface ClusterState {
   readonly configurationIndex: number
   /** Whether the member leads with a majority, or follows such a leader. */
   readonly hasQuorum: boolean
-  /** The last entry of its log. Null when it does not say. */
+  /** The last entry of the member's log. Null when the member does not report it. */
   readonly last: EntryId | null
 }
 
@@ -179,20 +185,24 @@ export type Visited =
         readonly digest: string
         /** The log of the answering node's cluster begins after this entry. */
         readonly after: EntryId
-        /** Empty when the cluster began with earlier data. See peers/introductions/introduction.ts. */
+        /**
+         * The cluster's founding members. Empty after a restore or a recovery. See peers/introductions/introduction.ts.
+         */
         readonly founders: Readonly<Record<NodeId, string>>
       }
-      /** Null when the node is still starting, or runs a release that does not tell. */
+      /**
+       * The state of the answering node's cluster. Null while that node starts, or if its release does not report it.
+       */
       readonly cluster: ClusterState | null
     }
   | {
-      /** Its data directory is empty. */
+      /** The node has an empty data directory, and belongs to no cluster yet. */
       readonly type: 'waiting'
       readonly name: string
       readonly incarnation: string
-      /** Its wall clock. */
+      /** The answering node's wall-clock time. */
       readonly unixMs: number
-      /** Free space on its disk. */
+      /** Free space on the answering node's disk. */
       readonly freeBytes: number
     }
 
@@ -218,13 +228,13 @@ export interface Peer {
    * cannot be reached.
    */
   readonly refusal: string | null
-  /** Where a second process with the name of the peer runs, while this node refuses one. */
+  /** Address of a second process that uses the peer's name, while this node refuses that process. */
   readonly namesakeAt?: string
 }
 
 /** Identifies one start of a process on its data directory. It is durable before the process sends anything. */
 export interface Run {
-  /** Counts from 1. */
+  /** Number of this start on the data directory, counted from 1. */
   readonly number: number
   /** Random for each start, so that a copied data directory continues with a different id than the original. */
   readonly id: string
@@ -248,11 +258,11 @@ export interface Standing {
  * the number and the id.
  */
 export interface KnownPeerStore {
-  /** The standings that were saved last, or an empty map. */
+  /** Returns what was last saved about each peer, or an empty map. */
   load(): ReadonlyMap<NodeId, Standing>
   /**
-   * Resolves when the standings are durable. One call at a time. Rejects with StorageFullError when the disk is full:
-   * try again later.
+   * Saves what is known about each peer, and resolves when that is durable. One call at a time. Rejects with
+   * StorageFullError when the disk is full: try again later.
    */
   save(standings: ReadonlyMap<NodeId, Standing>): Promise<void>
 }
@@ -260,7 +270,7 @@ export interface KnownPeerStore {
 /** The newest committed configurations that a node knows, each by the index of its entry. */
 export interface KnownConfigurations {
   readonly committedIndex: number
-  /** The newest one that holds this node. */
+  /** Index of the newest committed configuration that includes this node. */
   readonly ownIndex: number
   /** Former members that may return. Default: none. */
   readonly departed?: readonly NodeId[]
@@ -272,7 +282,10 @@ export interface TransportEvents {
   configurations(): KnownConfigurations
   /** What this node says about its log in a handshake now. */
   testimony(): Testimony | undefined
-  /** Judges every handshake within the cluster, before membership and lost data. The transport refuses a fork. */
+  /**
+   * Compares a peer's log history with this node's in each handshake, before the other checks. Returns the fork, if the
+   * logs have one, and the transport then refuses the peer.
+   */
   testified(id: NodeId, testimony: Testimony | undefined): Fork | null
   /** Another node refuses this one, because their logs have forked. */
   refusedForFork(by: NodeId, fork: Fork): void
@@ -290,7 +303,9 @@ export interface TransportEvents {
   accusedOfLostData(by: NodeId, standing: Standing, sentence: string): void
   /** A member says that this node was removed: the newest committed configuration does not hold it any more. */
   removed(by: NodeId): void
-  /** The same, but this node may return. That member asks the leader to add it again. */
+  /**
+   * A member says that this node was taken off the configuration, but may return. It asks the leader to add it again.
+   */
   departed(): void
   received(message: PeerMessage): void
   /**
@@ -298,7 +313,7 @@ export interface TransportEvents {
    * the old connection may be lost, or arrive late.
    */
   peerUp(id: NodeId): void
-  /** The connection for Raft's own messages was closed or refused. */
+  /** Called when the connection that carries Raft messages to this peer was closed or refused. */
   peerDown(id: NodeId): void
   /** A node that is not a member has introduced itself or was refused, and can be visited at this address. */
   called(peerAddress: string): void
@@ -318,9 +333,9 @@ export interface Transport {
    * secret. The message of the Error begins with the address. With `isRoutine`, names are resolved one at a time.
    */
   visit(peerAddress: string, isRoutine?: boolean): Promise<Visited>
-  /** The node is awake, so the transport can do its regular checks now, and save a wake-up. */
+  /** Runs the transport's periodic connection checks now, while the node is awake, to save a timer wake-up. */
   checkLinks?(): void
-  /** A visit has met this member at another address than the known one. The transport dials it there, too. */
+  /** Also dials this member at `peerAddress`, where a probe has found it instead of at its known address. */
   dialAt(id: NodeId, peerAddress: string): void
   /** Closes the connections of a member that sent an impossible message. The reason is logged once. */
   reject(id: NodeId, reason: string): void
@@ -329,8 +344,7 @@ export interface Transport {
   /** Sets the nodes to connect to and to accept connections from. This node's own id is ignored. */
   setMembers(members: readonly Member[]): void
   /**
-   * Of the members, connects only to these, and to those that want this node. Null, as at the start: connects to all of
-   * them.
+   * Limits connections to these members, and to members that ask for one. Null, the default: connects to all members.
    */
   setWanted(ids: ReadonlySet<NodeId> | null): void
   /** The peers that should be connected: those from `setWanted`, and those that have asked for a connection. */
@@ -340,25 +354,25 @@ export interface Transport {
 
 /** Which commands of the old cluster a restore or a recovery has kept. See recovery/README.md. */
 export interface KeptRange {
-  /** Every command after this entry is kept. */
+  /** The restore or recovery has kept every command after this index. */
   readonly from: number
   /** The last command before the kept ones, or 0 when there is none. Null when it is unknown. */
   readonly after: number | null
-  /** The last kept command, or 0. */
+  /** Index of the last command that the restore or recovery has kept, or 0. */
   readonly through: number
   /** The first and last index of each part of the old log that was the same on all machines. */
   readonly sure: readonly (readonly [number, number])[]
 }
 
 export interface KeptCommands extends KeptRange {
-  /** Kept commands that are skipped, although the store does not list them. */
+  /** Indexes of the old cluster's commands that must be skipped, although the store does not list them. */
   readonly skipped: ReadonlySet<number>
   /** Position of the instance's state in the first snapshot. Null when it has no such state. */
   readonly statePosition: number | null
   isStored(): boolean
   /** Opens the first snapshot, which the caller must close. Null once it is removed. */
   openSnapshot(): Promise<StoredSnapshot | null>
-  /** The commands from this index on: at least one, unless none is left or the snapshot is removed. */
+  /** Reads the old cluster's commands from this index on. Returns at least one, unless none is left or stored. */
   read(from: number, maxBytes: number): Promise<readonly Entry[]>
 }
 
@@ -373,32 +387,40 @@ export interface Beginning {
   readonly isEmpty: boolean
 }
 
-/** What the node tells delivery about versions, findings and repairs. */
+/** What the node tells delivery about application versions, differences between instances, and repairs. */
 export interface InstanceRules {
   /** The id of this node, which its snapshots carry. */
   readonly member: NodeId
   /**
-   * Call it before a snapshot replaces the state. If another member took the snapshot, the log records that. Resolves
-   * with the index of that entry if the instance has a finding now, otherwise with null. Rejects without a majority.
+   * Records in the log that this instance gets another member's snapshot. Call it before any snapshot replaces the
+   * state. Resolves with the index of that entry if the instance now counts as differing, otherwise with null. Rejects
+   * without a majority.
    */
   recordCopy(snapshot: { readonly index: number; readonly takenBy: NodeId | null }): Promise<number | null>
   /** The application version that is in force at this index. */
   versionAt(index: number): number
-  /** The instance differs from a majority. It still gets commands, but its results go to no client. */
+  /**
+   * Whether the instance is out of service for differing from a majority. It gets commands, but no client gets its
+   * results.
+   */
   readonly isSetAside: boolean
-  /** The command at which a replay has differed from the past, so that delivery must stop. */
+  /**
+   * The command whose result on a replay differed from its earlier result, so that delivery must stop. Otherwise null.
+   */
   readonly stoppedAt: number | null
   /** The entry at which the instances are asked for their digests, or 0. */
   readonly digestIndex: number
-  /** An earlier digest. A replay of the same version is asked for it again. */
+  /** An earlier digest to check again when a replay of the same application version reaches its index. */
   readonly replayedDigest: TakenDigest | null
-  /** Takes each digest. This ends `replayedDigest`. */
+  /** Receives each digest that the application has computed, and clears `replayedDigest`. */
   digested(taken: TakenDigest): void
   /** The running repair of this instance. `hasSnapshot`: the newest snapshot is the one that replaces its state. */
   readonly repair: { readonly index: number; readonly hasSnapshot: boolean } | null
-  /** Takes the results of a batch. Returns the command at which they differ so that delivery must stop, or null. */
+  /**
+   * Compares a batch's results with the earlier ones. Returns the index of a command that must stop delivery, or null.
+   */
   compare(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): number | null
-  /** The application has reported this position. That may end `stoppedAt`. */
+  /** Call it when the application has reported its position. That may clear `stoppedAt`. */
   located(position: number): void
   /** A repair has replaced the state of the application. */
   replaced(): void
@@ -407,11 +429,11 @@ export interface InstanceRules {
 /** The hashes of the application's results, as application/result-hashes.ts encodes them. */
 export interface Past {
   readonly hashes: Uint8Array
-  /** See InstanceRules. */
+  /** The command whose result on a replay differed from its earlier result, or null. */
   readonly stoppedAt: number | null
 }
 
-/** See InstanceDigest. `position` is the last command before `index`. */
+/** A digest of the application's state at log index `index`. `position` is the last command before that index. */
 export interface TakenDigest {
   readonly index: number
   readonly position: number
@@ -420,19 +442,19 @@ export interface TakenDigest {
 }
 
 export interface PastDigest extends TakenDigest {
-  /** Whether the last replay has given another digest. */
+  /** Whether the last replay gave a different digest at the same index. */
   readonly hasDiffered: boolean
 }
 
-/** Keeps the past across restarts. */
+/** Keeps the hashes of the application's earlier results across restarts, so that a replay can be checked. */
 export interface PastStore {
-  /** What was saved last, or null. Later calls return null. */
+  /** Returns what was saved last, or null. Only the first call returns it. */
   load(): Past | null
   /** Replaces what was saved before, in the order of the calls. Never rejects. */
   save(past: Past | null): Promise<void>
   /** The digest of the last call of `saveDigest`, also from an earlier run. `save` does not change it. */
   readonly digest: PastDigest | null
-  /** Never rejects. */
+  /** Saves the digest for the next start. Never rejects. */
   saveDigest(digest: PastDigest): Promise<void>
 }
 
@@ -440,7 +462,7 @@ export interface PastStore {
 export interface Caches {
   /** What an earlier process saved last, or null. */
   found(name: string): object | null
-  /** Null removes what was saved. One call at a time for each name. Never rejects. */
+  /** Saves an object under this name, or removes it with null. One call at a time for each name. Never rejects. */
   save(name: string, value: object | null): Promise<void>
   /** Resolves when the saves in progress have ended. */
   settled(): Promise<unknown>
@@ -469,8 +491,7 @@ export interface DeliverySource {
   /** Whether the cluster is still deciding to skip this command. Delivery stops before it. */
   isHeld(index: number): boolean
   /**
-   * Everything that was committed at the time of the call has at most this index. Resolves when a majority has
-   * confirmed it.
+   * Resolves with an index that covers everything committed at the time of the call, once a majority has confirmed it.
    */
   confirmCommitted(): Promise<number>
   /**
@@ -510,8 +531,8 @@ export type ApplicationResult =
   | { readonly type: 'unknown' }
 
 /**
- * What hooks and a listener have in common. It has no position on purpose: proposals, plain barriers and leadership
- * wait for hooks, but must not wait for a listener.
+ * What delivery to hooks and to a listener have in common. The position is left out on purpose: proposals, plain
+ * barriers and leadership wait for hooks, but must not wait for a listener.
  */
 export interface Receiver {
   /**
@@ -526,11 +547,12 @@ export interface Receiver {
    * time.
    */
   readonly unanswered: { readonly index: number | null; readonly sinceMs: number } | null
-  /** The command that has failed or hung alone, until it passes. It need not be the cause. */
+  /** Index of a command that failed or hung when sent alone, until it is delivered. It need not be the cause. */
   readonly stopsAt: number | null
   /**
-   * What the application has done with a held command. Resolves when no request with the command is in flight, and
-   * after the application has reported its position, if it can. Rejects when the application does not answer.
+   * Resolves with what the application has done with a command whose skip is being decided. It first waits until no
+   * request with the command is in flight, and for the application's position, if it reports one. Rejects when the
+   * application does not answer.
    */
   stateOfCommand(index: number): Promise<'applied' | 'rejected' | 'waiting'>
   close(): Promise<void>
@@ -544,7 +566,7 @@ export interface HookReceiver extends Receiver {
   start(source: DeliverySource, events: DeliveryEvents): void
   /** The application has applied every command through this index. */
   readonly appliedIndex: number
-  /** The last of those commands. */
+  /** Index of the last command that the application has applied. */
   readonly position: number
   /**
    * What the application lacks for safe operation, as a sentence. Null when it lacks nothing. Delivery continues in
@@ -589,15 +611,15 @@ export interface ListenerSource
   readonly unskippedBeforeLog: number | null
   /** Whether it is known that no command lies between this index and `firstIndex`. */
   hasAllCommandsAfter(index: number): boolean
-  /** See Storage. */
+  /** The commit index that is on disk, and so is known after a restart. */
   readonly savedCommitIndex: number
 }
 
 export interface ListenerProgress
   extends Omit<ListenerStatus, 'lagMs' | 'unansweredMs' | 'missedAgoMs' | 'lastAnswer'> {
-  /** The HTTP status, and its monotonic time. Null until this process has had an answer. */
+  /** HTTP status and monotonic time of the listener's last answer. Null until this process has had an answer. */
   readonly lastAnswer: { readonly status: number; readonly atMs: number } | null
-  /** Monotonic time of the request that has given `isHealthy`. Null without APP_HEALTH. */
+  /** Monotonic time of the health check that `isHealthy` is based on. Null without APP_HEALTH. */
   readonly healthAskedMs: number | null
   /** Unix time at which the listener last missed commands that it should have got. */
   readonly missedAtMs: number | null
@@ -613,8 +635,8 @@ export interface Listener extends Receiver {
   start(source: ListenerSource, events: ListenerEvents): void
   readonly progress: ListenerProgress
   /**
-   * The listener has acknowledged every command through this index, or the gap that holds it. 0 while a gap is open, or
-   * while the listener's own position is refused.
+   * The listener has acknowledged every command through this index, or was told that it missed them. 0 until it
+   * acknowledges such a gap, and while its own position is refused.
    */
   readonly acknowledgedIndex: number
   /** Sends the commands after this position again. Rejects with RedeliveryError. */
@@ -627,7 +649,7 @@ export type NodeEvent =
   | { readonly type: 'leader'; readonly leader: NodeId | null; readonly term: number; readonly lost: LostLeader | null }
   | { readonly type: 'configuration'; readonly index: number; readonly configuration: Configuration }
   | { readonly type: 'peer'; readonly id: NodeId; readonly connected: boolean }
-  /** One durable write. */
+  /** One write of entries, term or vote has become durable. */
   | { readonly type: 'saved'; readonly durationMs: number; readonly entries: number }
   /**
    * Proposals of this node's clients that were committed in one step. The latency is that of the oldest proposal, since
@@ -637,7 +659,7 @@ export type NodeEvent =
   | { readonly type: 'applied'; readonly commands: number }
   /** The application has answered a request with commands, or has failed to. */
   | { readonly type: 'answered'; readonly outcome: DeliveryOutcome; readonly durationMs: number }
-  /** The quorum has answered a question of linearizable reads, or the reads have waited too long. */
+  /** A majority has confirmed a group of linearizable reads, or the reads have timed out. */
   | { readonly type: 'read'; readonly outcome: 'confirmed' | 'failed'; readonly durationMs: number }
   | { readonly type: 'snapshotTaken'; readonly file: SnapshotFile; readonly durationMs: number }
   | { readonly type: 'snapshotSkipped'; readonly reason: string }
@@ -660,9 +682,9 @@ export type NodeEvent =
       readonly index: number
       readonly sentence: string
     }
-  /** Actions that have ended. After a start, earlier ones come again. */
+  /** Audit lines of actions that have ended. After a start, the replay of the log reports earlier ones again. */
   | { readonly type: 'audit'; readonly lines: readonly AuditLine[] }
-  /** `timestampMs` is that of the entry. After a start, earlier ones come again. */
+  /** An event of a workflow, with its log entry's timestamp. After a start, the replay reports earlier events again. */
   | { readonly type: 'workflow'; readonly queue: string; readonly event: WorkflowEvent; readonly timestampMs: number }
   | { readonly type: 'compacted'; readonly firstIndex: number }
   | { readonly type: 'storage'; readonly isStalled: boolean; readonly isFull: boolean }

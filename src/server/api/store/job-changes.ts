@@ -1,4 +1,4 @@
-// The conditions and changes of a transaction that concern jobs: their schemas, and what the store gets for them.
+// Schemas of a transaction's conditions and changes that concern jobs, and their conversion to store commands.
 
 import { type Static, Type } from 'typebox'
 import { maxHoldReasonLength } from '../../../common/workflow.ts'
@@ -30,7 +30,7 @@ function yes(description: string) {
   return Type.Optional(Type.Literal(true, { description }))
 }
 
-/** `parseExact` puts a number in its place, so the schema cannot demand an object. */
+/** Schema of a job's `meta`. It cannot demand an object, because `parseExact` replaces the value with a number. */
 const Meta = Type.Optional(
   Type.Unknown({
     description:
@@ -212,7 +212,7 @@ export function additionOf(
   texts: Texts = [],
 ): AddJob {
   const { id, group, priority, name, unique, replace, maxDelay, parent } = options
-  // HTTP clients drop these from a path, so a retry of this job would retry all jobs.
+  // HTTP clients drop "." and ".." from a URL path, so a retry of a job with such an id would retry all jobs.
   if (id === '.' || id === '..') throw wrong(`\`id\` is "${id}", which a path cannot hold: choose another id.`)
   if (replace && unique === undefined) throw wrong('`replace` needs `unique`: give the key of the job to replace.')
   if (maxDelay !== undefined && !replace) throw wrong('`maxDelay` needs `replace`: give both, or neither.')

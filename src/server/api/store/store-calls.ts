@@ -1,4 +1,4 @@
-// What the routes of the store share: proposing a change, reading, and the words for each refusal.
+// Helpers that the store's routes share: proposing a change, reading, and the message for each refusal.
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
@@ -52,7 +52,7 @@ export const PageQuery = Type.Object(
 export const readProblems: readonly Code[] = ['no-leader', 'read-timeout']
 export const changeProblems: readonly Code[] = [...proposalProblems, 'read-timeout', 'upgrade-pending']
 
-/** Resolves with the store when it is as new as the request asks. */
+/** Resolves with the store once it is as up to date as the request's `consistency` demands. */
 export async function readStore({ node }: ApiContext, request: FastifyRequest): Promise<StoreView> {
   const leftMs = await beginCall(node, request)
   if ((request.query as { readonly consistency?: string }).consistency === 'local') node.noteLocalRead()
@@ -60,10 +60,13 @@ export async function readStore({ node }: ApiContext, request: FastifyRequest): 
   return node.store
 }
 
-/** Bound on a page of a listing. A larger item gets its own page. */
+/** Maximum length of one page of a listing, in characters of JSON. A larger item gets its own page. */
 export const maxPageLength = 4 * 1024 * 1024
 
-/** At most `count` items under this name, as many as fit, and at least one if there is one. */
+/**
+ * Returns one page of a listing as JSON, with at most `count` items in the field `name`. The page ends at
+ * `maxPageLength`, but always includes the first item.
+ */
 export function pageOf<Item>(
   name: string,
   items: Iterable<Item>,
@@ -86,7 +89,7 @@ export function pageOf<Item>(
   return `{"${name}":[${page.join(',')}],"more":${more},"next":${JSON.stringify(more ? last : null)}}`
 }
 
-/** A body that is one JSON text. */
+/** Reads a request body that is a single JSON text. Throws for an unsupported content type. */
 export async function readJsonBody(context: ApiContext, request: FastifyRequest): Promise<Buffer> {
   const type = bodyTypeOf(request.headers)
   if (type !== 'json' && type !== 'form') throw unsupportedType(request.headers, 'application/json in UTF-8')
@@ -105,7 +108,7 @@ export async function readEachLine<Read>(
   const maxBytes = Math.min(maxBatchBodyBytes, context.maxPendingBytes)
   const tooLarge = () => new Refusal('batch-too-large', `The batch has more than ${maxBytes} bytes: send it in parts.`)
   const body = await readProposal(request, context, maxBytes, tooLarge)
-  // With the default type of curl, the body may also be one JSON text on several lines.
+  // curl sends the form content type by default. Such a body may also be one JSON text on several lines.
   if (type === 'form' && body.length <= context.maxCommandBytes && jsonProblem(body) === null)
     return [read(body, 'The body')]
   const all: Read[] = []
@@ -118,7 +121,7 @@ export async function readEachLine<Read>(
   return all
 }
 
-/** The leader of a new cluster raises the version within a moment after its election. */
+/** How long a request waits for a new cluster's first version, which the leader sets soon after its election. */
 const versionPatienceMs = 1000
 
 /** Rejects unless every member supports this cluster version. */
@@ -140,7 +143,7 @@ export async function requireClusterVersion(
   )
 }
 
-/** Proposes the payload with the headers of the request. */
+/** Proposes a store command with the request's idempotency key and trace header, and resolves once it is applied. */
 export async function writeStore(
   context: ApiContext,
   request: FastifyRequest,
@@ -154,7 +157,7 @@ export async function writeStore(
   return await recording.propose(payload, (signed) => node.propose({ ...command, payload: signed }, leftMs))
 }
 
-/** Resolves with the fields of the result. Rejects with Refusal when the store has changed nothing. */
+/** Applies one store command, and resolves with its `existed` and `count`. Rejects with Refusal if it is refused. */
 export async function changeStore(
   context: ApiContext,
   request: FastifyRequest,
@@ -224,7 +227,7 @@ export async function transactMany(
   return all
 }
 
-/** A cluster that has the newest version needs no look at the transactions. */
+/** Returns the cluster version that these transactions need. A cluster on the newest version skips the check. */
 function versionFor({ node }: ApiContext, list: readonly Transaction[]): number {
   if (node.store.version >= newestVersion) return newestVersion
   let version: number = needsJobTransactions({ op: 'transactions', list }) ? since.jobTransactions : since.tables
@@ -242,10 +245,16 @@ function lengthOf(change: TransactionChange): number {
   return ('json' in change ? (change.json?.length ?? 0) : 0) + metaLength + stackLength + waitsLength
 }
 
-/** A repeated request must give the same entries on every node and in every release. So this is not a setting. */
+/**
+ * Length at which a batch of transactions continues in a new log entry. It is not a setting, because a repeated request
+ * must give the same entries on every node and in every release.
+ */
 const entryLength = 256 * 1024
 
-/** An entry changes each key and job only once, so that its index names one version. */
+/**
+ * Splits transactions into lists, one for each log entry. An entry changes each key and job only once, so that its
+ * index names one version.
+ */
 function intoEntries(transactions: readonly Transaction[]): readonly (readonly Transaction[])[] {
   const lists: Transaction[][] = []
   let list: Transaction[] = []
@@ -290,7 +299,7 @@ function resultsOf({ result, duplicate }: AppliedCommand, list: readonly Transac
   return transactions
 }
 
-/** A field that the result of such a change always has. */
+/** For each kind of change, a field that its result always has. */
 const resultFields: Partial<Record<TransactionChange['op'], string>> = {
   add: 'id',
   set: 'modifiedIndex',
@@ -314,13 +323,16 @@ export function keyReused(): Refusal {
   return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
 }
 
-/** A repeat with an ordinary key is compared byte for byte, also across an upgrade. So its form never changes. */
+/**
+ * Encodes transactions for the log, in the short form where that is safe. With an ordinary (not numbered) idempotency
+ * key, the form never changes: a retry is compared byte for byte, also across an upgrade.
+ */
 function transactionsPayload({ node }: ApiContext, key: string | null, list: readonly Transaction[]): Buffer {
   const isShort = node.store.version >= since.shortTransactions && (key === null || node.store.isNumbered(key))
   return withinLimit(isShort ? encodeLines(list, node.store.version) : encodeStoreCommand({ op: 'transactions', list }))
 }
 
-/** Quotes in values may take twice the space here, and a message between nodes has a limit. */
+/** Returns the payload, or throws if it is too large to send between nodes. Escaping may double the size of values. */
 function withinLimit(payload: Buffer): Buffer {
   if (payload.length <= maxBatchBodyBytes) return payload
   throw new Refusal(

@@ -1,4 +1,4 @@
-// The parts of a transaction that belong to workflows: the waits or the hold of a finish, and a message.
+// The parts of a transaction that concern workflows: what a job waits for, why it cannot continue, and messages to it.
 
 import { type Static, Type } from 'typebox'
 import {

@@ -13,13 +13,11 @@ export interface Batch {
   readonly type: 'batch'
   /** Commands to deliver, without those that the cluster skips. */
   readonly commands: readonly Entry[]
-  /**
-   * Index of the last entry that is delivered after this batch. It may be higher than the index of the last command.
-   */
+  /** Index of the last log entry that this batch covers. It may be higher than the index of the last command. */
   readonly lastIndex: number
 }
 
-/** Delivery stops before the next command, although the application answers. */
+/** Says why the next command is not delivered: the application rejects it, or its skip is being decided. */
 export interface Stop {
   readonly type: 'stop'
   readonly kind: 'held' | 'rejected'
@@ -52,7 +50,7 @@ export class Batches {
     return this.#rejection
   }
 
-  /** Takes the entries after the applied index. */
+  /** Replaces the pending entries with these, which follow the applied index. */
   add(entries: readonly Entry[]): void {
     this.#entries = entries
   }
@@ -117,7 +115,7 @@ export class Batches {
   }
 
   /**
-   * Lets the rejected command be retried now. The application was away, so a release that accepts it may be running.
+   * Ends the pause before a rejected command is retried. The application was down, so a fixed release may be running.
    */
   retryRejected(): void {
     this.#rejection &&= { ...this.#rejection, retryAtMs: Number.NEGATIVE_INFINITY }

@@ -12,9 +12,7 @@ import { textsOfResults } from './results-text.ts'
 
 export type { HookAnswer }
 
-/**
- * Upper limit for `Retry-After`. With it, an application that works again gets requests after an hour at the latest.
- */
+/** Upper limit for `Retry-After`, so that an application that has recovered gets requests within an hour. */
 export const maxRetryAfterMs = 60 * 60 * 1000
 
 export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[], unixMs: number): ApplyOutcome {
@@ -30,7 +28,7 @@ export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[],
   return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
 }
 
-/** A listener's 409. */
+/** A listener's 409 answer, in which it names the last command that it has applied. */
 export interface NamedPosition extends Extract<ApplyOutcome, { type: 'elsewhere' }> {
   /** Timestamp of the command at that position, if the listener saves it. */
   readonly timestampMs?: number
@@ -47,7 +45,7 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
   return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : failure
 }
 
-/** RFC 3339, and the shorter forms that PostgreSQL and Java print. Without a zone, a time would be ambiguous. */
+/** Accepted timestamps: RFC 3339, and the shorter forms that PostgreSQL and Java print. A time zone is required. */
 const timestampForm = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)$/i
 
 function judgeNamedPosition(answer: HookAnswer): NamedPosition | HookFailure {
@@ -62,7 +60,9 @@ function judgeNamedPosition(answer: HookAnswer): NamedPosition | HookFailure {
   return { ...unfit(answer, wanted), kind: 'misconfigured' }
 }
 
-/** A 409 that names the position which the request has named, too. Sending the batch again would change nothing. */
+/**
+ * Returns the failure for a 409 whose position is the one that the request expected. Resending would change nothing.
+ */
 export function refusedInPlace(position: number): HookFailure {
   return malformed(
     `The application answered 409 although it is at ${position}, as expected. It may be unable to decode the request`,
@@ -84,7 +84,7 @@ export function judgePositionAnswer(answer: HookAnswer): number | null {
   throw new Error(`${asked}: answer 200 {"position":N}`)
 }
 
-/** Call it for an answer to GET {APP_URL}/position that has a position. */
+/** Returns the application's description of itself (`machine`) from a valid answer to GET {APP_URL}/position. */
 export function descriptionIn(answer: HookAnswer): Description {
   return judgeCapabilities(fieldsIn(answer).machine)
 }
@@ -111,7 +111,7 @@ export function judgeSnapshotAnswer(
 ): number | null {
   const { status } = answer
   if (isNotOffered(status)) return null
-  // The hooks libraries explain in this field what the state lacks, with its path and the remedy.
+  // The hooks libraries use the field `error` to say why the state cannot be saved, and how to fix that.
   const { error } = fieldsIn(answer)
   if (status === 500 && typeof error === 'string' && error.startsWith('Cannot '))
     throw new Error(`The application answered 500 ${clipped(error.replace(/^Cannot [^:]*snapshot[^:]*: /, ''), 500)}`)
@@ -193,12 +193,12 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
   return { type: 'applied', results }
 }
 
-/** The body is not JSON, or nests too deep. */
+/** Returns the failure for an answer whose body is not JSON, or nests too deep. */
 function unreadable(answer: HookAnswer, body: string): HookFailure {
   try {
     JSON.parse(body)
   } catch (error) {
-    // The message quotes the place in the body.
+    // The parser's message shows where in the body the error is.
     return malformed(
       `The application answered ${answer.status}, but not with JSON: ${messageOf(error).replaceAll(/\s+/g, ' ')}`,
     )
@@ -252,7 +252,7 @@ function unavailable(answer: HookAnswer, unixMs: number, asked = ''): HookFailur
     reason: `${describe(answer)}${asked}`,
     retryAfterMs,
   }
-  // The timeout of a proxy may be shorter than that of the node.
+  // 504 counts as a timeout, because a proxy may give up sooner than the node.
   return answer.status === 504 ? { ...failure, cause: 'timeout' } : failure
 }
 
@@ -280,7 +280,7 @@ function unfit(answer: HookAnswer, why: string): HookFailure {
   return malformed(`${describe(answer)}, which does not fit the contract: ${why}`)
 }
 
-/** api/cluster/error-texts.ts recognises the quote by the words before it. */
+/** Describes an answer for an error message. api/cluster/error-texts.ts finds the quoted body by this wording. */
 function describe(answer: HookAnswer): string {
   const { status, body } = answer
   if (body === null) return `The application answered ${status} with a body that is too long`

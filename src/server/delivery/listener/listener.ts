@@ -35,7 +35,7 @@ export interface ListenerRequest {
   readonly commands: readonly Entry[]
 }
 
-/** The one route of a listener. */
+/** HTTP client for a listener's only route, APP_WEBHOOK_URL. */
 export interface ListenerHook extends Pick<ApplicationHooks, 'isConnecting'> {
   post(request: ListenerRequest): Promise<ListenerOutcome & Exchange>
   close(): Promise<void>
@@ -44,17 +44,17 @@ export interface ListenerHook extends Pick<ApplicationHooks, 'isConnecting'> {
 export interface ListenerOptions extends BatchLimits {
   readonly hook: ListenerHook
   readonly place: PlaceStore
-  /** Null without APP_HEALTH. */
+  /** Health check that holds back requests while the listener is unhealthy. Null without APP_HEALTH. */
   readonly gate: HealthGate | null
   readonly clock: Clock
   /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly logger: Logger
-  /** The log is damaged, or the disk has failed: the process must end. */
+  /** Called when the log is damaged or the disk has failed. The process must then end. */
   readonly onFatal: (error: FatalError) => void
 }
 
-/** A listener has no route that shows when it is back, so its pauses are short. */
+/** Longest backoff between retries. It is short, because only a retry shows that a listener is back. */
 const maxBackoffMs = 2000
 const maxRetryAfterMs = 30_000
 const stopTimeoutMs = 2000
@@ -73,9 +73,9 @@ export class ListenerDelivery implements Listener {
   /** Number of batches in a row that the listener answered with another position. */
   #moves = 0
   #running = Promise.resolve()
-  /** The request in progress, until its answer has moved the place. */
+  /** The request in progress. It stays set until its answer has been processed. */
   #posting: { readonly lastIndex: number; readonly ended: Promise<void> } | null = null
-  /** Whether the place is in doubt, as after a position from which delivery cannot continue. */
+  /** Whether it is unclear how far the listener is, for example after it has named an unusable position. */
   #isAstray = false
   #lastAnswer: ListenerProgress['lastAnswer'] = null
   /** The position in the listener's last 409, until it acknowledges a command. */
@@ -162,7 +162,7 @@ export class ListenerDelivery implements Listener {
     if (this.#state === 'delivering') this.#sleeper.wake()
   }
 
-  /** The request in progress still counts if the listener answers soon. */
+  /** Stops delivery. The request in progress still counts if the listener answers soon. */
   async close(): Promise<void> {
     const { clock, gate, hook } = this.#options
     this.#state = 'closed'
@@ -193,8 +193,8 @@ export class ListenerDelivery implements Listener {
   }
 
   /**
-   * After a crash, the place may be ahead of the commits that this node remembers. A fork can replace those entries
-   * unnoticed, and the listener would never get the new ones. So they are delivered again.
+   * Moves delivery back to the last commit that this node has saved, if a crash has left delivery ahead of it. A fork
+   * could replace the later entries unnoticed, and the listener would never get the new ones.
    */
   async #returnToSavedCommit(source: ListenerSource): Promise<void> {
     const { index, position, renumberedAfter, renumberedThrough } = this.#place.now
@@ -237,10 +237,10 @@ export class ListenerDelivery implements Listener {
     if (start === null) return await this.#sleeper.sleep(pollMs)
     this.#batches.advance(start.index)
     const isWhole = beginning.isEmpty && start.index === beginning.index
-    // Position 0 proves nothing, because the store does not know the commands from before release 0.7.
+    // Equal positions prove no gap only above 0: the store does not know the commands from before release 0.7.
     if (isWhole || (start.position === position && position > 0)) return this.#place.move(start)
-    // A place from before this cluster began counts as a first delivery, unless the cluster has kept commands. After a
-    // recovery, that place records real deliveries to this listener.
+    // A saved index from before this cluster began counts as a first delivery, unless a restore or a recovery has kept
+    // commands. After a recovery, that index records real deliveries to this listener.
     const isFirstDelivery = index === 0 || (index < beginning.index && kept === null)
     if (isFirstDelivery || start.position === position) return this.#place.move({ ...start, missed: 1 })
     this.#place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
@@ -249,13 +249,13 @@ export class ListenerDelivery implements Listener {
     this.#redelivery.report({ outcome: 'failing', reason: sentence })
   }
 
-  /** The commands that a restore or a recovery has kept come before the log. */
+  /** Reads the next batch from the commands that a restore or a recovery has kept. They come before the log. */
   async #readKept(kept: KeptCommands, source: ListenerSource): Promise<void> {
     const { maxBatchBytes, maxBatchCommands } = this.#options
     const commands = (await kept.read(this.#place.now.index + 1, maxBatchBytes)).slice(0, maxBatchCommands)
-    // Save the place before sending the first command with an unsure index. Such a position is accepted only if the
-    // saved place shows that the listener follows this history. Without the save, a crash would make this node refuse a
-    // position that it has delivered itself.
+    // Save the delivery progress before sending the first command whose index may mean another command elsewhere. Such
+    // a position is accepted only if the saved progress shows that the listener follows this history. Without the save,
+    // a crash would make this node refuse a position that it has delivered itself.
     const unsureAt = commands.findIndex(({ index }) => isUnsure(index, source))
     if (unsureAt === 0) await this.#place.flush()
     if (commands.length > 0) this.#batches.add(unsureAt > 0 ? commands.slice(0, unsureAt) : commands)
@@ -319,7 +319,7 @@ export class ListenerDelivery implements Listener {
 
   #advance({ commands, lastIndex: index }: Batch): void {
     const last = commands.at(-1)
-    // After a foreign position, the listener has a new database, so `doubted` no longer applies.
+    // A listener that had a position of another history now has a new database, so forget what it may have had.
     const doubted = this.#place.now.foreign > 0 ? 0 : this.#place.now.doubted
     this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0, doubted })
     this.#batches.advance(index)
@@ -338,7 +338,9 @@ export class ListenerDelivery implements Listener {
     this.#pause(failure)
   }
 
-  /** Follows a 409. Resolves with the reason if delivery must pause. */
+  /**
+   * Moves delivery to the position that the listener has named in a 409. Resolves with the failure if it must pause.
+   */
   async #continueAfter(source: ListenerSource, named: NamedPosition): Promise<FailedAttempt | null> {
     const { position } = named
     this.#isAstray = true
@@ -364,7 +366,10 @@ export class ListenerDelivery implements Listener {
     return null
   }
 
-  /** Continues with the rest of the batch, or at the gap. Advice then never names a position before the listener's. */
+  /**
+   * Moves delivery forward to a position that has left the log. It continues with the rest of the batch, or at the gap.
+   * Advice to the operator then never names a position before the listener's.
+   */
   #catchUp(position: number): void {
     const { index } = this.#place.now
     const isInBatch = this.#batches.unacknowledged(position, () => false).at(-1)?.index === position

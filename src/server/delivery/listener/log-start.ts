@@ -35,12 +35,15 @@ export async function entryAt(source: ListenerSource, index: number): Promise<En
   return entry?.index === index ? entry : null
 }
 
-/** Position 0 on a shortened log proves nothing, because the store does not know the commands from before 0.7. */
+/**
+ * Whether commands may be missing before this start: its position is 0, although the log has advanced. The store does
+ * not know the commands from before release 0.7.
+ */
 export function mayHideGap({ index, position }: Start, { beginning }: ListenerSource): boolean {
   return position === 0 && index > beginning.index
 }
 
-/** The place after this entry. Null when its previous command is unknown. */
+/** Returns where delivery continues after this entry. Null when the last command up to that entry is unknown. */
 export async function startAt(source: ListenerSource, index: number): Promise<Start | null> {
   for (let through = index; through >= source.firstIndex; through -= entriesPerStep) {
     let position = 0
@@ -57,7 +60,7 @@ export async function startAt(source: ListenerSource, index: number): Promise<St
   return position === null ? null : { index, position }
 }
 
-/** The place after the position that a listener has named, or the reason why there is none. */
+/** Returns where delivery continues after the position that a listener has named, or why it cannot continue. */
 export async function startAfter(
   source: ListenerSource,
   position: number,
@@ -68,7 +71,7 @@ export async function startAfter(
   if (entry !== null) return isCommand(entry) ? { index: position, position } : 'foreign'
   const { kept, commandBeforeLog, unskippedBeforeLog } = source
   const index = source.firstIndex - 1
-  /** Whether only skipped commands lie between the position and this last index. */
+  /** Whether the listener's position is `last`, or only skipped commands lie between the two. */
   const isAtEnd = (unskipped: number | null, last: number) =>
     position === unskipped ||
     position === last ||

@@ -16,7 +16,10 @@ type Verdict =
 
 const copy = "Keep its database aside, and copy another instance's database to it"
 
-/** The advice never moves a position back, because the listener would then apply commands twice. */
+/**
+ * Decides whether delivery can continue from the position in a listener's 409. A refusal never advises an earlier
+ * position, because the listener would then apply commands twice.
+ */
 export async function judgePosition(
   { position, timestampMs }: NamedPosition,
   { source, place, commitIndex }: { readonly source: ListenerSource; readonly place: Place; commitIndex(): number },
@@ -42,7 +45,7 @@ export async function judgePosition(
       '. It may have another command under that index, which only a positionTimestamp can rule out. Without one, use an earlier dump',
     )
   if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
-  // Only the right timestamp shows that the listener has got another database, which is at the same index.
+  // This position was refused before. Only a matching timestamp shows that the listener now has another database.
   if (wasRefused && entry !== undefined && timestampMs === undefined) {
     const logged = new Date(entry.timestampMs).toISOString()
     return await refuse(`. If you have set that position by hand, also set its positionTimestamp to ${logged}`)
@@ -115,7 +118,9 @@ function whyForeign(position: number, place: SavedPlace, source: ListenerSource)
   return `${state}, which ${history}. ${copy}${dump}. ${manual}`
 }
 
-/** Advice on which database dump the restored cluster can continue from. It is appended to a sentence. */
+/**
+ * Returns a clause for an error message: the positions of database dumps from which the restored cluster can continue.
+ */
 function dumpAdvice({ kept, unskippedBeforeLog }: ListenerSource): string {
   if (kept === null) return unskippedBeforeLog ? `, or load a dump whose position is ${unskippedBeforeLog}` : ''
   const first = kept.after ?? kept.from + 1

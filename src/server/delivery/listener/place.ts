@@ -1,5 +1,6 @@
-// Where a listener is in the log. Invariant: the saved place is never ahead of what the listener has acknowledged,
-// unless it also says that commands were missed. So a crash may repeat commands, but leaves none out in silence.
+// The place: this node's saved record of how far it has delivered the log to its listener. Invariant: the saved place
+// is never ahead of what the listener has acknowledged, unless it also says that commands were missed. So a crash may
+// repeat commands, but never leaves one out silently.
 
 import { FatalError, hasCode } from '../../base/errors.ts'
 import type { Clock } from '../../node/ports.ts'
@@ -13,14 +14,14 @@ export interface SavedPlace {
   readonly position: number
   /** 1 if the listener has missed commands and has acknowledged no request since. Otherwise 0. */
   readonly missed: number
-  /** Unix time of the last gap of which the status warns, or 0. */
+  /** Unix time at which the listener last missed commands, for a warning in the status. 0: never. */
   readonly missedAtMs: number
-  /** The old indexes of the entries with which `recover` of release 0.8 has begun this node's log. Otherwise 0. */
+  /** Range of old indexes that `recover` of release 0.8 renumbered to begin this node's log. Otherwise both are 0. */
   readonly renumberedAfter: number
   readonly renumberedThrough: number
-  /** The newest command that the listener was known to have before the last move. A redelivery does not lower it. */
+  /** The newest command that the listener was known to have before this record last moved. A redelivery keeps it. */
   readonly taken: number
-  /** A position of another history that the listener has named. 0 once it is back in this history. */
+  /** The listener's position, if it was refused as part of another cluster history. Otherwise 0. */
   readonly foreign: number
   /** The listener may have the commands through this index, although it has not acknowledged them. */
   readonly doubted: number
@@ -38,7 +39,7 @@ interface PlaceOptions {
   readonly onFatal: (error: FatalError) => void
 }
 
-/** The largest number that the file holds. No log reaches it. */
+/** Largest index that fits into the file of saved delivery progress. No log reaches it. */
 const maxIndex = 2 ** 48 - 1
 
 export class Place {
@@ -62,7 +63,7 @@ export class Place {
     return this.#now
   }
 
-  /** No entry through this index is needed again, also after a crash. */
+  /** Delivery needs no entry through this index again, even after a crash. */
   get safeIndex(): number {
     return Math.min(this.#saver.saved, this.#now.index)
   }
@@ -86,7 +87,7 @@ export class Place {
     this.#isRefusalSaved = await this.flush()
   }
 
-  /** The listener may have the commands through this index. */
+  /** Records that the listener may have the commands through this index, although it has not acknowledged them. */
   doubt(index: number): void {
     const doubted = Math.min(index, maxIndex)
     if (doubted <= Math.max(this.#now.doubted, this.takenIndex)) return
@@ -94,7 +95,7 @@ export class Place {
     void this.flush()
   }
 
-  /** Saves the place now. Resolves with false on a full disk. */
+  /** Saves the delivery progress now. Resolves with false on a full disk. */
   flush(): Promise<boolean> {
     return this.#saver.flush()
   }

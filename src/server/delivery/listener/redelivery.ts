@@ -8,7 +8,7 @@ import { entryAt, mayHideGap, oldestStart, type Start } from './log-start.ts'
 import type { Place } from './place.ts'
 
 interface Order {
-  /** `sending`: the earlier place is saved, and the operator waits for the listener's first answer. */
+  /** `sending`: the earlier position is saved, and the operator waits for the listener's first answer. */
   stage: 'queued' | 'saving' | 'sending'
   readonly after: number
   readonly end: (outcome: Redelivered | RedeliveryError) => void
@@ -28,7 +28,7 @@ export class Redelivery {
     return this.#order?.stage === 'queued'
   }
 
-  /** See Listener.redeliver. */
+  /** Queues a redelivery of the commands after `after`. Resolves with the outcome of its first request. */
   order(after: number, timeoutMs: number): Promise<Redelivered> {
     return new Promise((resolve, reject) => {
       if (this.#order !== null) throw refusal(after, 'another redelivery is beginning. Try again in a moment')
@@ -43,7 +43,7 @@ export class Redelivery {
     })
   }
 
-  /** Carries out the queued order. Resolves with whether the place has moved. */
+  /** Begins the queued redelivery. Resolves with whether delivery was set back. */
   async begin(source: ListenerSource, commitIndex: number): Promise<boolean> {
     const order = this.#order
     if (order === null) return false
@@ -56,7 +56,7 @@ export class Redelivery {
     const before = this.#place.now
     order.stage = 'saving'
     this.#place.move(before.position > 0 && mayHideGap(start, source) ? { ...start, missed: 1 } : start)
-    // If the operator's time has ended meanwhile, the answer has said that the redelivery goes on.
+    // If the operator's request has timed out meanwhile, its answer said that the redelivery continues. So keep it.
     if ((await this.#place.flush()) || this.#order !== order) {
       order.stage = 'sending'
       return true
@@ -66,12 +66,12 @@ export class Redelivery {
     return false
   }
 
-  /** Gives the outcome to the operator of an order that has begun, if there is one. */
+  /** Answers the operator who waits for a redelivery's first request, if there is one. */
   report(outcome: Redelivered): void {
     if (this.#order?.stage === 'sending') this.#order.end(outcome)
   }
 
-  /** Ends the operator's wait for this reason. Only an order that has begun goes on. */
+  /** Ends the operator's wait with this reason. A redelivery that has begun continues, and a queued one is refused. */
   giveUp(reason: string): void {
     const order = this.#order
     if (order?.stage === 'saving')
@@ -80,10 +80,10 @@ export class Redelivery {
     else order?.end(refusal(order.after, `an earlier request is still in progress. ${reason}. Try again`))
   }
 
-  /** The place after this position, or the reason why there is none. */
+  /** Returns where a redelivery after this position starts, or a sentence that says why it cannot. */
   async #startAfter(after: number, source: ListenerSource, commitIndex: number): Promise<Start | string> {
     const { position, foreign } = this.#place.now
-    // The listener would find its own position in the request, and continue on the data of another history.
+    // The listener would accept a request that follows its own position, and continue on data of another history.
     if (after > 0 && after === foreign)
       return "the listener's database was refused at that position. Run `raft-sidecar why`"
     const notReady = 'this node has not caught up with the cluster yet. Try again in a moment'

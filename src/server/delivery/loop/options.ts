@@ -18,12 +18,12 @@ export interface LoopOptions {
   readonly marker: SnapshotMarker
   readonly confirmations: Confirmations
   readonly replacedStates: ReplacedStates
-  /** Saved position of an application that does not report its own. */
+  /** The node's own saved record of the position, for an application that does not report one. */
   readonly cursor: CursorSaver
   readonly suspicion: SuspicionStore
-  /** Remembers whether the application has GET /position, because this node may start amid a deployment. */
+  /** Remembers across restarts whether the application has GET /position. This node may start during a deployment. */
   readonly positionHook: { load(): boolean; save(hasHook: boolean): Promise<void> }
-  /** From this position on, the application is known to follow this cluster's history. 0: not known. */
+  /** Stores the position from which the application is known to follow this cluster's history. 0: not known. */
   readonly trust: { load(): number; save(trustedFrom: number): Promise<void> }
   readonly clock: Pick<Clock, 'after' | 'defer' | 'monotonicMs'>
   /** Returns a random number in [0, 1). */
@@ -31,12 +31,12 @@ export interface LoopOptions {
   readonly maxBatchCommands: number
   readonly maxBatchBytes: number
   readonly logger: Logger
-  /** While the application is not known to be healthy, it gets no requests. Null when it has no health check. */
+  /** Health check that holds back requests until the application is known to be healthy. Null without APP_HEALTH. */
   readonly gate: HealthGate | null
-  /** Called after the application may have been restarted, when it has every command that was committed by then. */
+  /** Called when an application that may have restarted has caught up with the commands that were committed by then. */
   readonly onRefilled: () => void
   /** Called when a repair has replaced the state, so that the kept results of the old state are wrong. */
   readonly onRepaired: () => void
-  /** The log or a snapshot is damaged: nothing more is delivered, and the process must end. */
+  /** Called when the log or a snapshot is damaged. Nothing more is delivered, and the process must end. */
   readonly onFatal: (error: FatalError) => void
 }

@@ -30,7 +30,7 @@ export class ApplicationPosition {
     return this.#hasReported
   }
 
-  /** GET /position has answered a probe, or the check after a restore. From now on, each barrier asks it. */
+  /** Records that the application has answered GET /position. From now on, each read barrier asks for the position. */
   noteReport(): void {
     this.#hasReported = true
   }
@@ -48,8 +48,8 @@ export class ApplicationPosition {
   }
 
   /**
-   * With null, the application does not report its position. Then the saved cursor counts at the start, and later the
-   * last acknowledgement.
+   * Returns the position to continue from: the reported one, if there is one. For null, it is the node's saved position
+   * at the start, and later the last acknowledged command.
    */
   locate(position: number | null): number {
     this.#usesCursor = position === null
@@ -76,7 +76,9 @@ export class ApplicationPosition {
     return true
   }
 
-  /** A repair is about to replace the state, perhaps by an earlier one. */
+  /**
+   * Sets the position to 0, because a repair is about to replace the application's state, perhaps by an earlier one.
+   */
   reset(): void {
     this.#move(0, 0)
     this.#events.rewound(0)
@@ -91,12 +93,12 @@ export class ApplicationPosition {
     this.#events.applied(appliedIndex, commands, results)
   }
 
-  /** Records the application's progress through the kept commands. No client waits for those commands. */
+  /** Records the application's progress through the commands that a restore has kept. No client waits for them. */
   replayed(position: number): void {
     this.#move(position, position)
   }
 
-  /** No entry up to `appliedIndex` is left for the application. */
+  /** Advances to `appliedIndex` past entries that are not for the application. */
   skipTo(appliedIndex: number): void {
     this.advance(appliedIndex, [], [])
   }

@@ -1,5 +1,5 @@
-// Sends the commands that a restore or a recovery has kept. They have their first indexes and
-// versions. After a failure, the next attempt continues at the position that the application reports.
+// Sends the commands that a restore or a recovery has kept, with their original indexes and versions. After a failure,
+// the next attempt continues at the position that the application reports.
 
 import type { Entry } from '../../raft/entry.ts'
 import { BatchSize } from '../batches/batch-size.ts'
@@ -37,7 +37,7 @@ export class Replay {
       onProgress(after)
       const obstacle = await this.#checkRelease()
       if (obstacle !== null) return obstacle
-      // A hold must stop the command from the moment that the store has it, so nothing is awaited after this check.
+      // A pending skip must stop its command at once, so nothing is awaited between this check and the request.
       const heldAt = batch.findIndex(({ index }) => source.isHeld(index))
       const commands = batch
         .slice(0, heldAt === -1 ? undefined : heldAt)
@@ -86,7 +86,9 @@ export class Replay {
     return index === this.#rejectedIndex || (index >= this.#suspects.first && index <= this.#suspects.last)
   }
 
-  /** A deployment may bring back an older release between two batches. */
+  /**
+   * Returns a failure if the application is too old or does not answer. A deployment may roll it back between batches.
+   */
   async #checkRelease(): Promise<FailedAttempt | null> {
     const { hooks, release, clock } = this.#parts
     release.watchConnection()
@@ -117,7 +119,7 @@ export class Replay {
     return outcome
   }
 
-  /** The next batch ends before this command, so that the application gets all earlier ones. */
+  /** Records that the application rejects this command. The next batch ends before it, so all earlier ones arrive. */
   #rejected(index: number, reason: string): FailedAttempt {
     const { source, batches, clock } = this.#parts
     const isFirstTime = this.#rejectedIndex !== index

@@ -10,7 +10,7 @@ import { Replay } from './replay.ts'
 
 /** An upload that fails after this long may have hit the request timeout of the application's server. */
 const longUploadMs = 10_000
-/** Each report of progress is also a line in the journal. */
+/** Interval between progress reports of a restore. Each report also writes a log line. */
 const progressEveryMs = 5000
 
 export class Restorer {
@@ -22,7 +22,7 @@ export class Restorer {
    * meanwhile.
    */
   #failure: string | null = null
-  /** The entry of the last repair that has ended a pause. */
+  /** Log index of the last repair that has cut short the pause after a failed restore. */
   #noticedIndex = 0
 
   constructor(parts: DeliveryParts) {
@@ -34,7 +34,7 @@ export class Restorer {
     return { repair: this.#repair.progress, ...(this.#failure !== null && { refusesSnapshot: true }) }
   }
 
-  /** A new repair does not wait for the pause after a failed restore, which may last 30 s. */
+  /** Ends the pause after a failed restore, which may last 30 s, when a new repair has been ordered. */
   noticeRepair(): void {
     if (this.#failure === null) return
     const { source, state } = this.#parts
@@ -55,12 +55,12 @@ export class Restorer {
     else if (next?.step === 'restore') await this.#replaceState()
   }
 
-  /** The application takes commands, so it no longer needs the restore that failed. */
+  /** Clears the last restore failure. Call it when the application accepts commands, and so needs no restore. */
   forgetFailure(): void {
     this.#failure = null
   }
 
-  /** Resolves with whether a snapshot has replaced the state. */
+  /** Restores the application from the newest snapshot if needed. Resolves with whether its state was replaced. */
   async restore(isRepair = false): Promise<boolean> {
     const { hooks, source, at, release, state, batches, clock, trust } = this.#parts
     const before = state.stage
@@ -109,7 +109,7 @@ export class Restorer {
       return false
     }
     this.#failure = null
-    // The restoration has asked for the position itself, so `isReconnected` no longer tells of another release.
+    // The restore's own position request has used up the sign of a reconnect, so ask again which release runs.
     if (outcome.type === 'restored' && release.machine !== null) release.doubt()
     if (outcome.type !== 'replay') {
       // Everything in a snapshot is committed, even if this node does not know the commit index yet.
@@ -122,7 +122,10 @@ export class Restorer {
     return outcome.type === 'restored'
   }
 
-  /** The log no longer has what the old state needs, so the restore continues even if this fails. */
+  /**
+   * Saves the application's state to a file before a restore replaces it. The restore continues even if this fails,
+   * because the log no longer has what the old state needs.
+   */
   async #saveReplaced(index: number): Promise<void> {
     const { hooks, replacedStates, logger } = this.#parts
     const outcome = await saveReplacedState(index, hooks, replacedStates).then(
@@ -138,7 +141,7 @@ export class Restorer {
   async #saveState(repairIndex: number): Promise<void> {
     const { hooks, replacedStates, release } = this.#parts
     await this.#repair.save(repairIndex, hooks, replacedStates)
-    // Delivery has not taken over the reported position, and the application may have lost commands.
+    // Ask for the position again: delivery ignored the last answer, and the application may have lost commands.
     release.doubt()
   }
 

@@ -4,7 +4,7 @@ import { Sleeper } from '../../base/sleeper.ts'
 import { type FailedAttempt, Obstacle, type ObstacleKind } from '../shared/obstacle.ts'
 import type { LoopOptions } from './options.ts'
 
-/** Each transition makes a new object. So a caller can tell whether anything happened during its request. */
+/** The stage of delivery. Each transition makes a new object, so a caller can detect a change during its request. */
 export type Stage =
   /** The application must report its position before anything else. */
   | { readonly type: 'unlocated'; readonly mayBeRestarted: boolean }
@@ -53,7 +53,7 @@ export class DeliveryState {
     this.sleeper.wake()
   }
 
-  /** The application has reported a position. `before` is the stage when it was asked. */
+  /** Advances the stage after the application has reported its position. `before` is the stage when it was asked. */
   located(before: Stage, { isRewound, isEmpty }: { readonly isRewound: boolean; readonly isEmpty: boolean }): void {
     // If the stage changed meanwhile, the application may have been restarted after it was asked.
     if (this.#stage !== before || !(isRewound || before.type === 'unlocated')) return
@@ -61,7 +61,7 @@ export class DeliveryState {
     this.#stage = isEmpty ? { type: 'empty', mayBeRestarted } : this.#delivering(mayBeRestarted)
   }
 
-  /** The log has the rest of what the application needs. `before` is the stage when the restore began. */
+  /** Continues delivery from the log after a restore. `before` is the stage when the restore began. */
   restored(before: Stage): void {
     if (this.#stage === before) this.#stage = this.#delivering(isDoubted(before))
   }

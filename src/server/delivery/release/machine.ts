@@ -10,7 +10,7 @@ export interface Description {
   readonly machine: Capabilities | null | undefined
   /** What is wrong with the description, as a sentence. */
   readonly problem: string | null
-  /** Only `defineMachine` sends it. Unlike `machine`, it changes from one answer to the next. */
+  /** Status details that only applications built with `defineMachine` send. They change from one answer to the next. */
   readonly report?: MachineReport
 }
 
@@ -29,7 +29,7 @@ export function judgeCapabilities(value: unknown): Description {
     return wrong('machine.version', `a whole number from 1 to ${maxVersion}`)
   if (typeof deterministic !== 'boolean') return wrong('machine.deterministic', 'true or false')
   if (typeof digest !== 'boolean') return wrong('machine.digest', 'true or false')
-  // A later library may add fields, so the others count. But a misspelled guarantee must not be dropped in silence.
+  // An unknown field only causes a warning: a later library may add fields, but a typo must not go unnoticed.
   const [name] = Object.keys(unknown)
   const field = `The field ${JSON.stringify(name?.slice(0, 50))} in the application's answer to GET /position`
   const problem = name === undefined ? null : `${field} is not a part of \`machine\`, so it is ignored. ${example}`
@@ -38,19 +38,22 @@ export function judgeCapabilities(value: unknown): Description {
     return report === undefined ? description : { ...description, report: readReport(report, 'machine.report') }
   } catch (error) {
     if (!(error instanceof WrongField)) throw error
-    // The report may have announced a rehearsal, so the version must not count without it.
+    // An unreadable report may say that the new version is only being tried out, so ignore the version too.
     return wrong(error.path, error.wanted)
   }
 }
 
-/** The application is asked again every second, because a deployment may replace it at any time. */
+/**
+ * Returns the failure for an application that is too old for the cluster's rules. It is retried every second, because a
+ * deployment may replace the application at any time.
+ */
 export function outdated(machine: Capabilities | null, version: number): FailedAttempt {
   const known = `The application knows only version ${machine?.version ?? 1} of its rules`
   const reason = `${known}, and the cluster uses version ${version}. Deploy a release that knows version ${version}`
   return failed('outdated', reason, pollMs)
 }
 
-/** The application has broken its guarantee to be deterministic. */
+/** Returns the failure for a deterministic application that answered this command differently on a replay. */
 export function differs(index: number): FailedAttempt {
   const reason = `On a replay, the application answered command ${index} differently than before. Run "raft-sidecar why"`
   return failed('differs', reason, pollMs)

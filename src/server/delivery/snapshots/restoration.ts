@@ -11,7 +11,9 @@ import type { ApplicationPosition } from '../loop/position.ts'
 import { outdated } from '../release/machine.ts'
 import { type FailedAttempt, firstBackoffMs, slowRetryMs } from '../shared/obstacle.ts'
 
-/** A person may empty or restore the application at any time, and expects it to get commands then. */
+/**
+ * Retry interval for an application that cannot be restored. It is short, because an operator may fix that any time.
+ */
 const checkEveryMs = 1000
 
 export type KeptRecords = NonNullable<ApplicationPart['kept']>
@@ -27,9 +29,11 @@ export interface RestorationOptions extends Pick<LoopOptions, 'trust'> {
   readonly isRepair: boolean
   /** Called before the snapshot through this index is sent to the application. */
   readonly begun: (snapshotIndex: number) => void
-  /** Called before a disputed state replaces that of the application, with the entry that says so. Never rejects. */
+  /**
+   * Saves the application's state before a disputed one replaces it. `index` is the entry of that copy. Never rejects.
+   */
   readonly saveReplaced: (index: number) => Promise<void>
-  /** See Replay.send. */
+  /** Sends the commands that a restore has kept, after `position`. Resolves with the new position, or a failure. */
   readonly replay: (kept: KeptRecords, position: number) => Promise<FailedAttempt | number>
   /** Whether this process is closing. Then the rest of the snapshot is not read. */
   readonly isClosing: () => boolean
@@ -43,7 +47,7 @@ export type Restoration =
   | { readonly type: 'replay' }
   | FailedAttempt
 
-/** Throws FatalError when the snapshot is damaged. */
+/** Restores the application from the newest snapshot, if it needs that. Throws FatalError for a damaged snapshot. */
 export async function restoreNewest(options: RestorationOptions): Promise<Restoration> {
   const { beginning } = options.source
   const { position } = options.at
@@ -66,8 +70,8 @@ export async function restoreNewest(options: RestorationOptions): Promise<Restor
 }
 
 /**
- * A newer snapshot may replace the log while an older one is being opened. Then entries between the older snapshot and
- * the log are missing, so the newer one is opened.
+ * Opens the newest snapshot. Repeats that if the log was compacted past the snapshot meanwhile, because the entries
+ * between the two would be missing.
  */
 async function openNewest(source: DeliverySource): Promise<StoredSnapshot | null> {
   while (true) {
@@ -148,8 +152,8 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
 }
 
 /**
- * After a recovery, an application on another machine may have other commands under the same indexes. Its position
- * then proves nothing. A saved cursor is always from this node's own deliveries.
+ * Whether the application's position may mean other commands than in this cluster. That can happen after a recovery,
+ * for an application on another machine. A position that this node has saved is always from its own deliveries.
  */
 function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart | null, index: number): boolean {
   const { at, source } = options
@@ -158,8 +162,8 @@ function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart 
   const trustedFrom = options.trust.load()
   if (trustedFrom > 0 && position >= trustedFrom) return false
   const sure = (part?.kept ?? source.kept)?.sure
-  // The sure indexes are unknown. A first snapshot without kept commands is a plain backup, so the position is safe. A
-  // later snapshot no longer records them, so the position is in doubt.
+  // It is unknown which old indexes meant the same on all machines. A first snapshot without kept commands is a plain
+  // backup, so the position is safe. A later snapshot no longer records those indexes, so the position is in doubt.
   if (sure === undefined) return index > source.beginning.index
   return !sure.some(([first, last]) => first <= position && position <= last)
 }
@@ -226,7 +230,7 @@ function withoutSnapshot(options: RestorationOptions, why: string, retryAfterMs 
   const next = at.appliedIndex + 1
   if (next >= source.firstIndex) return { type: 'replay' }
   const { index, isEmpty } = source.beginning
-  // The log is whole. An empty application has everything from before its first entry.
+  // The log still begins where the cluster began. No command precedes it, so an empty application lacks nothing.
   if (isEmpty && at.position === 0 && source.firstIndex === index + 1)
     return { type: 'not-behind', appliedIndex: index }
   const reason =

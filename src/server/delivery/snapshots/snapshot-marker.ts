@@ -13,17 +13,17 @@ interface Request {
 }
 
 export class SnapshotMarker {
-  /** Why the state that was captured last may be cut short, as a sentence. */
+  /** Why the last captured state of the application may be truncated, as a sentence. Otherwise null. */
   doubt: string | null = null
   #request: Request | null = null
   #isSecondTry = false
 
-  /** Infinity when no snapshot is wanted. */
+  /** Log index at which the application's state is wanted for a snapshot. Infinity when no snapshot is wanted. */
   get index(): number {
     return this.#request?.index ?? Number.POSITIVE_INFINITY
   }
 
-  /** Replaces an earlier marker. */
+  /** Requests the application's state at this index, and rejects an earlier request. Null: it has no snapshot hook. */
   place(index: number): Promise<AsyncIterable<Uint8Array> | null> {
     this.refuse('a newer one is wanted')
     this.#isSecondTry = false

@@ -1,4 +1,5 @@
-// What the leader writes to the log about the application: a new version, the findings, and requests for digests.
+// What the leader writes to the log about the application: a new version, which instances differ, and requests for
+// digests.
 
 import { isDeepStrictEqual } from 'node:util'
 import { since } from '../../../common/cluster-version.ts'
@@ -18,7 +19,7 @@ type Uses = CoreWith<'configurations' | 'knownIds' | 'raft' | 'store' | 'voters'
 export class ApplicationChanges {
   readonly #core: Uses
   readonly #instances: Instances
-  /** One tally for each version of the instances, about the digests at this index. */
+  /** Comparison of the instances' digests at this log index, with one tally for each application version. */
   #tallies = { index: 0, byVersion: new Map<number, DigestTally>() }
   #lookedMs = Number.NEGATIVE_INFINITY
   #askedMs = Number.NEGATIVE_INFINITY
@@ -28,7 +29,7 @@ export class ApplicationChanges {
     this.#instances = instances
   }
 
-  /** Null when nothing is due. */
+  /** Returns the next command about the application that the leader should propose, or null when none is due. */
   next(clusterTimeMs: number): ApplicationCommand | null {
     const { store, options } = this.#core
     const nowMs = options.clock.monotonicMs()
@@ -41,7 +42,7 @@ export class ApplicationChanges {
     try {
       return this.#changeOfFindings(members, clusterTimeMs, nowMs) ?? this.#requestForDigests(members, nowMs)
     } catch (error) {
-      // A bug here would stop one leader after the other, although all applications may be well.
+      // Log the error instead of throwing: a bug here would stop one leader after the other.
       this.#lookedMs = nowMs + 60_000
       const sentence = `Cannot judge the instances of the application: ${messageOf(error)}. Report this as a bug`
       options.observer.event({ type: 'instancesCompared', outcome: 'failed', index: 0, sentence })
@@ -70,9 +71,10 @@ export class ApplicationChanges {
   }
 
   /**
-   * Digests are due after a finding, a repair and an acceptance. They are also due after a change of the members, which
-   * `restore` and `recover` bring too: a new member may keep an old database. Digests delay delivery, and results that
-   * always differ cause one finding after the other. So there is a pause between two requests.
+   * Returns a command that asks all instances for their digests, or null when none is due. Digests are due after a
+   * difference is found, repaired or accepted. They are also due after a change of the members, including `restore` and
+   * `recover`: a new member may keep an old database. Requests are spaced out, because digests delay delivery, and
+   * results may differ again and again.
    */
   #requestForDigests(members: readonly ReportedInstance[], nowMs: number): ApplicationCommand | null {
     const { store, options, configurations } = this.#core
@@ -88,7 +90,7 @@ export class ApplicationChanges {
     return { op: 'compare-instances' }
   }
 
-  /** Another version may compute its digest in another way, so each version has its own verdict. */
+  /** Compares the instances' digests, separately for each version, because versions may compute digests differently. */
   #verdicts(members: readonly ReportedInstance[], nowMs: number): readonly DigestVerdict[] {
     const { store, voters, options } = this.#core
     const { digestIndex: index } = store.application

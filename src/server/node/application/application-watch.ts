@@ -8,13 +8,13 @@ import type { Listeners } from './listeners.ts'
 
 type Uses = CoreWith<'gate' | 'raft', 'delivery' | 'listener'>
 
-/** The leader's application may fail for this long, so that a quick restart does not move leadership. */
+/** How long the leader's application may fail before leadership moves. A quick restart takes less. */
 const maxFailingMs = 3000
 const maxBehindMs = 10_000
-/** An application that has not answered for longer is not known to work. */
+/** Another member's application counts as working only if no request has waited longer than this for its answer. */
 const maxAnswerMs = 1000
 /**
- * Lag limits for an application that is current, and for one that is behind. The gap keeps leadership from moving
+ * An application is current up to the first lag, and behind from the second. The gap keeps leadership from moving
  * between applications that are about equally slow.
  */
 const currentLagMs = 2000
@@ -22,7 +22,7 @@ const behindLagMs = 3000
 
 export interface Trouble {
   readonly failsTo: 'work' | 'keep up'
-  /** A successor must have applied everything through this index. Otherwise it may fail at the same command. */
+  /** The next leader's application must have applied this index. Otherwise it may fail at the same command. */
   readonly neededIndex: number
 }
 
@@ -45,7 +45,7 @@ export class ApplicationWatch {
   readonly #symptoms: Symptoms
   readonly #listeners: Neighbours['listeners']
   #failing: Onset | null = null
-  /** This includes failures, so that a crash and the replay after it count together. */
+  /** When the application fell behind. Failing counts as behind, so that a crash and the replay after it add up. */
   #behind: Onset | null = null
 
   constructor(core: Uses, { lags, symptoms, listeners }: Neighbours) {
@@ -59,13 +59,16 @@ export class ApplicationWatch {
     return this.#failing !== null || typeof this.#core.options.delivery?.blocked === 'string'
   }
 
-  /** Call it in each new term, because the application may have recovered while another node led. */
+  /**
+   * Forgets earlier trouble. Call it in each new term, because the application may have recovered while another node
+   * led.
+   */
   reset(): void {
     this.#failing = null
     this.#behind = null
   }
 
-  /** Returns the trouble that has lasted too long, or null. */
+  /** Returns the trouble if the application has failed or lagged for too long. Otherwise null. */
   look(nowMs: number): Trouble | null {
     const { delivery } = this.#core.options
     const { commitIndex } = this.#core.raft
@@ -78,7 +81,7 @@ export class ApplicationWatch {
     if (this.#failing !== null && nowMs - this.#failing.sinceMs >= maxFailingMs)
       return this.#trouble('work', this.#failing)
     if (this.#behind === null) return null
-    // After a long election, the state of every application is old for a moment.
+    // After a long election, every application lags briefly. So the lag must also last while this node watches.
     const watchedMs = nowMs - this.#behind.sinceMs
     const isLong = watchedMs >= maxFailingMs && Math.max(watchedMs, behindMs ?? 0) >= maxBehindMs
     return isLong ? this.#trouble('keep up', this.#behind) : null

@@ -1,5 +1,5 @@
-// Decides which instances differ, which of them are set aside, and when a finding ends. Pure. The leader writes the
-// decision to the log, so that every node knows it and no restart forgets it.
+// Decides which instances of the application differ (a "finding"), which are taken out of service, and when that ends.
+// Pure. The leader writes the decision to the log, so that every node knows it and no restart forgets it.
 
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
@@ -14,20 +14,20 @@ import {
 import type { Dissent, InstanceReport } from '../shared/application-views.ts'
 import { areRelated, hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
-/** A member takes no snapshots of its own during a repair, so a repair that cannot finish must end. */
+/** Time after which a repair fails. It needs a limit, because a member takes no snapshots during its repair. */
 export const maxRepairMs = 15 * 60_000
 
 export interface ReportedInstance {
   readonly id: NodeId
-  /** Null while the member does not report. */
+  /** What the member reports about its application instance. Null while it does not report. */
   readonly report: InstanceReport | null
-  /** Whether its application takes commands. */
+  /** Whether the member's application accepts commands. */
   readonly isRunning: boolean
 }
 
 /** What the digests of the instances of one version show. */
 export interface DigestVerdict {
-  /** The entry at which they were taken. */
+  /** Log index at which the digests were taken. */
   readonly index: number
   /** The members with the digest of a majority, and those with another one. */
   readonly agreeing: readonly NodeId[]
@@ -41,13 +41,15 @@ interface Facts {
   readonly index: number
   readonly clusterTimeMs: number
   readonly members: readonly ReportedInstance[]
-  /** The members, and those that have departed: these may return with the same state. */
+  /** Ids of the members, including departed ones, which may return with the same state. */
   readonly knownIds: readonly NodeId[]
   readonly voters: readonly NodeId[]
   readonly verdicts: readonly DigestVerdict[]
 }
 
-/** The records of the instances that follow from the facts. The same facts change nothing a second time. */
+/**
+ * Returns the instances' records, updated from the reports, digests and repairs. Repeating the call changes nothing.
+ */
 export function judgeInstances(before: readonly AppInstance[], facts: Facts): readonly AppInstance[] {
   const records = new Records(before.filter(({ member }) => facts.knownIds.includes(member)))
   for (const { member, repair } of records.instances)
@@ -55,7 +57,7 @@ export function judgeInstances(before: readonly AppInstance[], facts: Facts): re
   for (const verdict of facts.verdicts) followDigests(records, verdict)
   for (const { id, report } of facts.members) if (report !== null) followReport(records, id, report, facts)
   for (const { member } of records.instances) passOnToCopies(records, member)
-  // A difference from an instance that is outvoted, or gone, says nothing against the other side.
+  // Forget differences from an instance that is outvoted or gone: they do not show that the other side is wrong.
   records.dropOpponents((id) => !facts.knownIds.includes(id) || records.of(id).finding?.isOutvoted === true)
   setAside(records, facts.members)
   return records.instances
@@ -90,19 +92,21 @@ class Records {
     this.instances = others.map((each) => (each === before ? { ...before, ...change } : each))
   }
 
-  /** Ends the finding. The instances are then asked for their digests again. */
+  /** Clears the record that this instance differs. All instances are then asked for their digests again. */
   clear(id: NodeId, index: number): void {
     this.change(id, { finding: null, clearedIndex: index, changedIndex: index })
     this.settleCopy(id, index)
   }
 
-  /** The state that the instance had at this index is confirmed. */
+  /**
+   * Marks the state that this instance copied from another member as confirmed, if the copy is from `index` or earlier.
+   */
   settleCopy(id: NodeId, index: number): void {
     const { copy } = this.of(id)
     if (copy !== undefined && copy.snapshotIndex <= index) this.change(id, { copy: { ...copy, isSettled: true } })
   }
 
-  /** Removes members from the findings without a majority. Such a finding ends with its last opponent. */
+  /** Removes these members from each difference that no majority has decided. A difference with no other side ends. */
   dropOpponents(isDropped: (id: NodeId) => boolean): void {
     for (const { member, finding } of this.instances) {
       if (finding === null || finding.isOutvoted) continue
@@ -126,7 +130,8 @@ function followRepair(records: Records, member: NodeId, repair: RepairRecord, fa
     records.change(member, { repair: { ...repair, state: 'done', detail } })
     records.clear(member, facts.index)
     records.dropOpponents((id) => id === member)
-    // The operator may have chosen an outvoted instance as the right one. Its finding ends with its last opponent.
+    // The operator may have repaired from an outvoted instance. That instance is cleared once no member differs from
+    // it.
     const { finding } = records.of(repair.from)
     if (!finding?.others.includes(member)) return
     const others = finding.others.filter((id) => id !== member)
@@ -139,7 +144,7 @@ function followRepair(records: Records, member: NodeId, repair: RepairRecord, fa
 }
 
 function followDigests(records: Records, { index, agreeing, outliers, groups }: DigestVerdict): void {
-  // A digest from before a finding or a repair describes an earlier state.
+  // A digest counts only if it was taken after the instance was last found to differ, or was repaired.
   const counts = (id: NodeId) => records.of(id).changedIndex < index
   const note = (id: NodeId, others: readonly NodeId[], isOutvoted: boolean) => {
     if (!counts(id) || others.length === 0) return
@@ -154,7 +159,7 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
   for (const group of groups) {
     const others = groups.flatMap((other) => (other === group ? [] : other.filter(counts)))
     for (const id of group) note(id, others, false)
-    // Digests do not tell when a difference began, so it may be older than a copy.
+    // Digests do not tell when a difference began, so a copy may have inherited it from its source.
     for (const id of group.filter(counts)) {
       const { copy, finding } = records.of(id)
       if (finding === null || finding.isOutvoted || copy?.isSettled !== false || !group.includes(copy.from)) continue
@@ -163,7 +168,10 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
   }
 }
 
-/** A finding may begin, get a majority, or name an earlier command after the state was copied. */
+/**
+ * Passes this instance's finding (the record that it differs) on to the instances that copied its state. A finding may
+ * begin, get a majority, or name an earlier command after the copy was made.
+ */
 function passOnToCopies(records: Records, id: NodeId): void {
   const source = records.of(id)
   if (source.finding === null) return
@@ -184,7 +192,7 @@ function passOnToCopies(records: Records, id: NodeId): void {
 function followReport(records: Records, id: NodeId, { dissent }: InstanceReport, facts: Facts): void {
   const { finding: before, clearedIndex } = records.of(id)
   let finding = before
-  // A report may be older than the entry that has ended a finding.
+  // Ignore a reported difference from before the entry that has cleared this instance.
   if (dissent !== null && dissent.index > clearedIndex) {
     const others = dissent.others.filter((other) => records.of(other).clearedIndex < dissent.index)
     const news = { ...dissent, by: 'results', others } as const
@@ -197,7 +205,10 @@ function followReport(records: Records, id: NodeId, { dissent }: InstanceReport,
   if (finding !== null) record(records, id, finding, facts)
 }
 
-/** An instance that has a majority with its copy reports no difference. So it gets a finding from its opponent. */
+/**
+ * Records a difference for an instance whose majority relies on a copy of its own state. That instance reports none
+ * itself, so the report of the dissenting member is used.
+ */
 function disputeMajority(records: Records, id: NodeId, by: { id: NodeId; dissent: Dissent }, facts: Facts): void {
   const before = records.of(id).finding
   if (!facts.knownIds.includes(id) || before?.isOutvoted || hasInheritedFinding(records, id)) return
@@ -208,7 +219,7 @@ function disputeMajority(records: Records, id: NodeId, by: { id: NodeId; dissent
 function record(records: Records, id: NodeId, finding: Finding, facts: Facts): void {
   const before = records.of(id).finding
   const machine = facts.members.find((member) => member.id === id)?.report?.machine
-  // This never falls, because a rollback to a release that guarantees nothing does not heal the state.
+  // The flag is never cleared: a rollback to a release that does not claim determinism does not fix the state.
   const isDeterministic = finding.isDeterministic || machine?.deterministic === true
   const isNews = before === null && finding.others.some((other) => !records.of(other).finding?.isOutvoted)
   records.change(id, { finding: { ...finding, isDeterministic }, ...(isNews && { changedIndex: facts.index }) })
@@ -231,7 +242,7 @@ function restsOnCopies(
   return facesCopies || others.some((id) => hasInheritedFinding(records, id) || hasTwin(id))
 }
 
-/** A finding keeps the earliest command, and a majority once it has one. */
+/** Merges a new difference into an instance's finding. The result keeps the earliest command, and stays outvoted. */
 function merged(before: Finding | null, news: Pick<Finding, 'by' | 'index' | 'others' | 'isOutvoted'>): Finding {
   const { by, index, isOutvoted } = news
   if (before === null) return { by, index, others: news.others, isOutvoted, isDeterministic: false, isSetAside: false }
@@ -241,14 +252,17 @@ function merged(before: Finding | null, news: Pick<Finding, 'by' | 'index' | 'ot
   return { ...before, ...place, others, isOutvoted }
 }
 
-/** A result comes before any digest, because digests do not tell when a difference began. */
+/**
+ * Whether the first difference counts as earlier. Results precede digests, which do not tell when a difference began.
+ */
 function isEarlier({ by, index }: Pick<Finding, 'by' | 'index'>, other: Finding): boolean {
   return by === other.by ? index < other.index : by === 'results'
 }
 
 /**
- * Outvoted instances are set aside only while more instances remain. Instances that are set aside stay so when a
- * healthy one restarts, because they would serve wrong answers meanwhile. Only another finding reopens the question.
+ * Takes outvoted deterministic instances out of service, but only if more running instances remain, and at least two.
+ * They stay out while a healthy instance restarts, because they would serve wrong answers. Only another outvoted
+ * instance causes a new decision.
  */
 function setAside(records: Records, members: readonly ReportedInstance[]): void {
   const wrong = members.flatMap(({ id, isRunning }) => {

@@ -25,9 +25,9 @@ type Uses = CoreWith<
   'delivery' | 'observer' | 'storage'
 >
 
-/** An application that takes longer to answer may have been stopped or replaced. */
+/** After this time without an answer, the application's version counts as unknown: it may have been replaced. */
 const maxAnswerMs = 5000
-/** A member that does not lead hears of some members only through a relay, up to 30 s apart. */
+/** Age up to which a relayed report counts. A follower hears of some members only through a relay, up to 30 s apart. */
 const maxRelayedAgeMs = 60_000
 
 export class Instances {
@@ -35,7 +35,7 @@ export class Instances {
   readonly #reports: MemberReports
   readonly #own: OwnResults
   readonly #comparer: ResultComparer
-  /** The findings that the journal knows, as sentences by member. */
+  /** The last logged sentence about each member whose instance differs. */
   #told = new Map<string, string>()
 
   constructor(core: Uses, reports: MemberReports, own: OwnResults, comparer: ResultComparer) {
@@ -50,7 +50,7 @@ export class Instances {
     return versionAt(this.#core.store.application, Number.POSITIVE_INFINITY)
   }
 
-  /** Null without an application. */
+  /** Returns this node's report about its application instance. Null without an application. */
   ownReport(nowMs: number): InstanceReport | null {
     const { delivery } = this.#core.options
     if (delivery === null) return null
@@ -84,7 +84,7 @@ export class Instances {
     }
   }
 
-  /** Changes when the leader should hear from this node without delay. */
+  /** A fingerprint of the instance's status. When it changes, the leader should get a report without delay. */
   get news(): string {
     const instance = this.#core.options.delivery?.instance
     if (instance === undefined) return ''
@@ -93,7 +93,7 @@ export class Instances {
     return `${knownVersion} ${report?.rehearsal === undefined} ${digest?.index} ${repair?.step} ${dissent?.index} ${dissent?.isOutvoted}`
   }
 
-  /** One for each member. */
+  /** Returns the application instance of each member, with its latest report. */
   all(nowMs: number): readonly ReportedInstance[] {
     const { members, options } = this.#core
     return members.map(({ id }) => {
@@ -125,7 +125,9 @@ export class Instances {
     return this.#reports.of(id)?.application === null ? 'no-application' : 'older-sidecar'
   }
 
-  /** Null without an application. */
+  /**
+   * Returns the status of the application's instances: versions, differences and repairs. Null without an application.
+   */
   describe(nowMs: number): MachineStatus | null {
     const { store, members, options } = this.#core
     if (options.delivery === null) return null
@@ -177,7 +179,7 @@ export class Instances {
     })
   }
 
-  /** Tells the journal when a finding begins, changes or ends. */
+  /** Logs an event when a difference between instances begins, changes or ends. */
   tellFindings(): void {
     const findings = this.#findings
     if (findings.length === 0 && this.#told.size === 0) return
@@ -197,7 +199,7 @@ export class Instances {
   }
 }
 
-/** The newest version that may come into force on the word of this instance, or 0. */
+/** The newest version that this instance is ready for. 0 when unknown, or until its upgrade rehearsal passes. */
 export function readyVersion(report: InstanceReport | null): number {
   return report?.rehearsal === undefined ? (report?.knownVersion ?? 0) : 0
 }

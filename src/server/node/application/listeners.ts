@@ -29,9 +29,12 @@ type Uses = CoreWith<
 >
 
 const warnOfGapMs = 24 * 60 * 60 * 1000
-/** Longer than the pause between two relayed reports in the largest cluster. */
+/** Age at which a member's report is stale. It exceeds the pause between relayed reports in the largest cluster. */
 const maxReportAgeMs = 60_000
-/** The leader records a lull of this length although no member is absent, because all nodes may stop together. */
+/**
+ * After this many entries without a command, the leader records the listeners' progress even if no member is absent.
+ * All nodes may stop together.
+ */
 const longLullEntries = 1000
 
 interface Neighbours {
@@ -47,7 +50,7 @@ export class Listeners {
   readonly #stuck: StuckListener
   /** The snapshot from which the store was loaded last. */
   #loaded = { index: 0, lastCommand: 0 }
-  /** Index of the snapshot that is held for the listeners in the lull. */
+  /** Index of the older snapshot that is kept so that a lagging listener misses no command. Null when none is kept. */
   #heldIndex: number | null = null
 
   constructor(core: Uses, neighbours: Neighbours) {
@@ -73,7 +76,7 @@ export class Listeners {
     if (options.listener && store.listeners.members.includes(options.id)) options.listener.commit(index)
   }
 
-  /** See ListenerSource. */
+  /** Index of the last command before the log's first entry. 0 when none is known to exist. Null when it is unknown. */
   get commandBeforeLog(): number | null {
     const { store, beginning, firstIndex } = this.#core
     const base = firstIndex - 1
@@ -82,7 +85,7 @@ export class Listeners {
     return known.find(({ index, lastCommand }) => lastCommand <= base && base <= index)?.lastCommand ?? null
   }
 
-  /** See ListenerSource. */
+  /** Whether it is known that no command lies between this index and the log's first entry. */
   hasAllCommandsAfter(index: number): boolean {
     const lull = this.#lull
     const base = this.#core.firstIndex - 1
@@ -99,10 +102,10 @@ export class Listeners {
   }
 
   /**
-   * Chooses the snapshot to send to this member. A member without a listener also gets the held snapshot, because it
-   * may lead later. A new machine gets the newest, because it may have to replace a voter soon. After a restore, only
-   * the first snapshot has the kept commands. Every machine then gets the first, unless the newest has the
-   * application's state.
+   * Chooses the snapshot to send to this member: the newest, or the older one that is held for lagging listeners. A
+   * member without a listener also gets the held snapshot, because it may lead later. A new machine gets the newest,
+   * because it may have to replace a voter soon. After a restore, only the first snapshot has the old cluster's
+   * commands. Every machine then gets the first, unless the newest has the application's state.
    */
   snapshotFor(id: NodeId): 'held' | 'newest' {
     this.#holdSnapshot()
@@ -121,14 +124,14 @@ export class Listeners {
     const nowMs = options.clock.monotonicMs()
     return members.flatMap((member) => {
       const { id } = member
-      // A lull helps only while a snapshot can be held for it.
+      // A listener can skip entries without commands only while the disk has room to hold a snapshot for it.
       if ((this.#keepsLog ? this.#spareThrough(id) : this.#safeIndexOf(id)) >= index) return []
       const listener = id === options.id ? this.describe(nowMs) : this.#neighbours.reports.of(id)?.listener
       return [{ id, isStuck: this.#isAbsent(member, nowMs) || Boolean(listener?.blocked) }]
     })
   }
 
-  /** Names the absent members that hold the log back, as sentences. Null when there are none. */
+  /** Returns sentences that name the absent members whose listeners prevent compaction. Null when there are none. */
   holders(nowMs: number): string | null {
     if (!this.#keepsLog) return null
     const { members, firstIndex, options } = this.#core
@@ -141,7 +144,7 @@ export class Listeners {
     return `It keeps the commands for the listener of ${some(names)}, which is down or cut off. ${remedy}`
   }
 
-  /** The change of the list that a leader should propose. */
+  /** Returns the command that updates the store's list of members with a listener. Null when the list is current. */
   nextChange(): ListenersCommand | null {
     const { store, members, options } = this.#core
     if (store.version < since.listeners) return null
@@ -161,7 +164,7 @@ export class Listeners {
     return { op: 'listeners', members: wanted, lastCommand, ...(hasLulls && { safeIndexes }) }
   }
 
-  /** The listener of this node. Null when it has none. */
+  /** Returns the status of this node's listener. Null when the node has none. */
   describe(nowMs: number): ListenerStatus | null {
     const { id, listener, clock } = this.#core.options
     if (!listener) return null
@@ -207,7 +210,8 @@ export class Listeners {
 
   #safeIndexOf(id: NodeId): number {
     const { raft, options } = this.#core
-    // A member that loses the end of its log in a crash would get a snapshot, which may pass its listener.
+    // Report at most the durable index. A node that loses later entries in a crash may get a snapshot that skips
+    // commands.
     if (id === options.id)
       return options.listener ? Math.min(options.listener.progress.safeIndex, raft.log.durableIndex) : Infinity
     const reported = this.#neighbours.reports.of(id)?.listener?.safeIndex
@@ -219,7 +223,7 @@ export class Listeners {
     return members.includes(id) ? (safeIndexes?.[members.indexOf(id)] ?? 0) : Number.POSITIVE_INFINITY
   }
 
-  /** Last entry that may leave the log, as far as this member is concerned. */
+  /** Returns the last entry that compaction may remove without harm to this member's listener. */
   #spareThrough(id: NodeId): number {
     const safeIndex = this.#safeIndexOf(id)
     const lull = this.#lull
@@ -236,7 +240,7 @@ export class Listeners {
     return { after: Math.max(after, beginning.index), through: isOver ? nextCommand - 1 : store.appliedIndex, isOver }
   }
 
-  /** No command is known after this index. Infinity while the store may have left one uncounted. */
+  /** Index after which the log has no known command. Infinity while the store may have missed a command. */
   get #commandsEnd(): number {
     return Math.max(this.#lull?.after ?? Number.POSITIVE_INFINITY, this.#core.store.listeners.lastCommand)
   }

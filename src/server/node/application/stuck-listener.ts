@@ -4,7 +4,7 @@
 import type { Symptoms } from '../shared/symptoms.ts'
 
 const stuckAfterMs = 10_000
-/** A listener is late from this delay on, which is the default timeout of a call. */
+/** Delay from which a listener counts as late. It equals the default timeout of an API call. */
 const lateAfterMs = 5000
 /**
  * A listener must be late for this long to be stuck. After an election or a restart, every listener is briefly late.
@@ -36,7 +36,7 @@ export class StuckListener {
     return this.#isStuck
   }
 
-  /** Runs for each report of this node, and never for a command. */
+  /** Updates `isStuck`. It runs each time this node builds a status report, and never for a single command. */
   observe({ behindMs, isHealthy, isRefused, isAwaited }: Observation, nowMs: number): void {
     const age = (sinceMs: number | null) => nowMs - (sinceMs ?? nowMs)
     // The position was repaired, so forget the errors that advise a repair. Following them now would lose commands.

@@ -14,9 +14,11 @@ import { type ApplicationWatch, isCurrent, isWorking, reachedIndex } from './app
 
 type Uses = CoreWith<'enqueue' | 'gate' | 'members' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'transport'>
 
-/** Members that restart together are back within this time, and a transfer has succeeded or failed. */
+/**
+ * How long a zone may fail before leadership leaves it. A joint restart or a leadership transfer ends within this time.
+ */
 const patienceMs = 3000
-/** A command may harm one application after another. Each node passes leadership on only once in this time. */
+/** Minimum time between two handovers by one node, because a command may harm one application after another. */
 const restMs = 60_000
 
 export class UsefulLeader implements Duty {
@@ -37,7 +39,7 @@ export class UsefulLeader implements Duty {
     this.#application = application
   }
 
-  /** While the application or the zone of this node fails, leadership may soon have to move. */
+  /** A tick is due at once while this node's application or zone fails, because leadership may soon have to move. */
   dueMs(nowMs: number): number {
     return this.#application.isFailing || this.#zoneFailsSinceMs !== null ? nowMs : never
   }
@@ -53,7 +55,8 @@ export class UsefulLeader implements Duty {
     this.#zoneFailsSinceMs = this.#isFailing(options.zone) ? (this.#zoneFailsSinceMs ?? nowMs) : null
     if (trouble === null && nowMs - (this.#zoneFailsSinceMs ?? nowMs) < patienceMs) return
     const cause = trouble === null ? 'zone' : 'application'
-    // A node whose instance is set aside may retry sooner. No successor is set aside, so leadership cannot circle.
+    // A node whose application is out of service may retry sooner. Leadership never moves to such a node, so it cannot
+    // loop.
     if (nowMs - this.#triedMs[cause] < (this.#core.gate.isClosed ? patienceMs : restMs)) return
     const to = trouble === null ? this.successor() : this.#currentSuccessor(trouble.neededIndex)
     if (to === null || (trouble === null && !this.#isSafer(to))) return
@@ -75,8 +78,8 @@ export class UsefulLeader implements Duty {
   }
 
   /**
-   * The voters whose applications work and have applied everything through this index. Those that stay, whose zone
-   * works, and that have the longest log come first.
+   * Returns the voters whose applications work and have applied this index, best first. The order prefers voters that
+   * are not leaving, then a working zone, then the longest log.
    */
   #successors(appliedIndex: number): readonly NodeId[] {
     const { raft, voters, options } = this.#core
@@ -97,7 +100,10 @@ export class UsefulLeader implements Duty {
     return sortedBy(suitable, ({ rank }) => rank).map(({ id }) => id)
   }
 
-  /** The last report of a frozen member still looks good, and a failed transfer is not repeated for a minute. */
+  /**
+   * Whether this member has reported recently, and its application keeps up. A frozen member's last report still looks
+   * good, and a failed transfer is not repeated for a minute.
+   */
   #isCurrent(id: NodeId): boolean {
     const { raft, options } = this.#core
     const application = this.#reports.of(id)?.application ?? null
@@ -111,8 +117,8 @@ export class UsefulLeader implements Duty {
   }
 
   /**
-   * Whether at least half of the members in the zone are not connected. One alone says nothing about its zone, and
-   * those that are lost count no more.
+   * Whether at least half of the zone's members, and at least two, are disconnected. Members marked as lost are
+   * ignored.
    */
   #isFailing(zone: string | null | undefined): boolean {
     if (typeof zone !== 'string') return false

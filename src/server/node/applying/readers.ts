@@ -66,8 +66,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   }
 
   /**
-   * Everything through this index is committed. Returns the new entries that are in memory, or null when nothing is
-   * new.
+   * Records that everything through this index is committed. Returns the new entries in memory, or null if none is new.
    */
   takeCommitted(commitIndex: number, nowMs: number): readonly Entry[] | null {
     if (commitIndex <= this.#commitIndex) return null
@@ -87,8 +86,8 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   }
 
   /**
-   * The leader's snapshot replaces everything through its last entry, so this node does not see which of those entries
-   * were committed.
+   * Moves the commit index to the end of the leader's snapshot. This node never sees which entries the snapshot
+   * replaced.
    */
   jumpTo({ lastIncluded: { index, term } }: SnapshotMetadata, nowMs: number): void {
     this.#proposals.installed(term, nowMs)
@@ -116,7 +115,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     this.#followStore()
   }
 
-  /** The store of the leader's snapshot has replaced this node's. */
+  /** Call it after the store was replaced by the store in the leader's snapshot. */
   storeInstalled(): void {
     const { store, options } = this.#core
     const nowMs = options.clock.monotonicMs()
@@ -159,7 +158,10 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     this.#catchUp = 'due'
   }
 
-  /** Called in each turn, before commands are delivered. */
+  /**
+   * Starts a read barrier if this node must catch up before it delivers commands. Called in each turn of the node's
+   * loop.
+   */
   catchUp(): void {
     const { leader, currentTerm: term } = this.#core.raft
     if (leader !== this.#leader || term !== this.#term) this.interrupt()
@@ -177,7 +179,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
         become('done')
         if (this.isCaughtUp) this.#core.guard(() => this.#followStore())
       },
-      // Too many reads may be waiting. A repeat in the next turn would keep the node busy until one of them ends.
+      // Retry after a delay: too many reads may be waiting, and an immediate retry would keep the node busy.
       () => {
         const { clock, raft } = this.#core.options
         if (this.#core.state !== 'running') return

@@ -18,9 +18,12 @@ type Uses = CoreWith<
   'clock' | 'observer' | 'storage'
 >
 
-/** Applying more entries in one turn would block the event loop for longer than 5 ms. */
+/** Most entries that are applied in one turn of the event loop. More would block it for longer than 5 ms. */
 const maxEntriesInTurn = 1000
-/** A small entry can take long, such as new data for a job with 100,000 steps. One batch may bring thousands. */
+/**
+ * Time limit for applying entries in one turn of the event loop. Even a small entry can be slow, such as new data for a
+ * job with 100,000 steps.
+ */
 const maxTurnMs = 50
 const maxReadBytes = 256 * 1024
 
@@ -31,7 +34,9 @@ interface Neighbours {
   readonly ownResults: { skipped(index: number): void }
 }
 
-/** Applies entries over several turns, because they are many, slow, or only on disk. */
+/**
+ * The state in which entries are applied over several event loop turns, because they are many, slow, or only on disk.
+ */
 interface Reading {
   readonly name: 'reading'
   /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
@@ -44,7 +49,7 @@ type State =
   | Reading
   /** The leader's snapshot is being saved and loaded. `hasOldRead`: a read from before the snapshot has not ended. */
   | { readonly name: 'installing'; readonly loaded: Promise<void>; readonly hasOldRead: boolean }
-  /** The snapshot is loaded, and the next read waits for the end of the old one. Its entries are discarded. */
+  /** The snapshot is loaded, but a log read from before it is still running. That read's entries are discarded. */
   | { readonly name: 'discarding' }
 
 const successors: Readonly<Record<State['name'], readonly State['name'][]>> = {
@@ -107,15 +112,12 @@ export class StoreApplier {
     return this.#postponed !== null
   }
 
-  /** Whether further entries should not be postponed, because they would be too many for one turn. */
+  /** Whether so many entries wait for `applyPostponed` that no more should be added: they must fit into one turn. */
   get hasManyPostponed(): boolean {
     return (this.#postponed?.entries.length ?? 0) >= maxEntriesInTurn / 4
   }
 
-  /**
-   * Everything through this index is committed. `entries` are the last of these entries, in order. They wait for
-   * `applyPostponed`.
-   */
+  /** Queues committed entries for `applyPostponed`. `entries` are the last entries through `commitIndex`, in order. */
   postpone(commitIndex: number, entries: readonly Entry[]): void {
     const before = this.#postponed
     const follows = before !== null && entries[0]?.index === before.commitIndex + 1
@@ -133,12 +135,12 @@ export class StoreApplier {
     else if (entries.length > maxEntriesInTurn) this.#readIfBehind(entries)
     else {
       const left = this.#apply(entries)
-      // The time of this turn is over, so the read must not begin before the next one.
+      // This turn's time limit is used up, so the remaining entries wait for the next turn of the event loop.
       if (left.length > 0) this.#readIfBehind(left, this.#core.nextTurn())
     }
   }
 
-  /** A snapshot through `index` replaces the log. It is on disk when `durable` resolves. */
+  /** Loads the store from the leader's snapshot through `index`, once `durable` says that the snapshot is on disk. */
   install(index: number, durable: Promise<void>): void {
     this.#commitIndex = index
     this.#postponed = null
@@ -173,7 +175,7 @@ export class StoreApplier {
     return this.#core.state === 'stopped'
   }
 
-  /** `backlog` holds the next entries, if the caller has them. The read begins when `after` resolves. */
+  /** Starts applying entries if the store is behind, once `after` resolves. `backlog`: the next entries, if known. */
   #readIfBehind(backlog: readonly Entry[] = [], after?: Promise<void>): void {
     if (this.#isStopped || this.#state.name !== 'idle') return
     if (this.#core.store.appliedIndex >= this.#commitIndex) return
@@ -209,7 +211,9 @@ export class StoreApplier {
     }
   }
 
-  /** A release that is too old may not understand what follows, and its store would differ from the others. */
+  /**
+   * Throws if the cluster version is newer than this release supports, because this node's store would then diverge.
+   */
   #checkVersion(): void {
     const { version } = this.#core.options
     if (this.#core.store.version > version) throw tooOld(this.#core.store.version, version)
@@ -265,7 +269,7 @@ function applyTo(store: Store, entry: Entry): StoreResult | null {
   }
 }
 
-/** The parser accepts only known operations, so the result is never text of a user. */
+/** Returns the entry's store operation, or null. Only known operations parse, so the result never holds user text. */
 function operationOf({ kind, payload }: Entry): string | null {
   try {
     return kind === 'store' ? (parseStoreCommand(payload)?.op ?? null) : null

@@ -12,7 +12,7 @@ import type { CoreWith } from '../shared/core.ts'
 
 type Uses = CoreWith<'members' | 'nextTurn' | 'state' | 'store', 'observer' | 'storage'>
 
-/** A node keeps several digests, so that a slow or restarted member finds one for the same index. */
+/** Number of digests that a node keeps, so that a slow or restarted member finds one for the same index. */
 const keptDigests = 4
 
 export class StoreDigests {
@@ -20,7 +20,9 @@ export class StoreDigests {
   #newest: readonly StoreDigest[] = []
   /** Cluster time of the first write after the last `compare`. Null when there was none. */
   #writtenMs: number | null = null
-  /** The copy that is read next. A newer one replaces it, because a replay of the log may pass many such entries. */
+  /**
+   * The store copy whose digest is computed next. A newer copy replaces it, because a replay may pass many `compare`s.
+   */
   #waiting: { readonly index: number; readonly copy: StoreCopy } | null = null
   #isReading = false
 
@@ -28,7 +30,7 @@ export class StoreDigests {
     this.#core = core
   }
 
-  /** Oldest first. */
+  /** The last few digests of this node's store, oldest first. */
   get newest(): readonly StoreDigest[] {
     return this.#newest
   }
@@ -45,7 +47,10 @@ export class StoreDigests {
     return Math.floor(clusterTimeMs / periodMs) > Math.floor(this.#writtenMs / periodMs)
   }
 
-  /** Call it after each entry, before the store applies the next one. */
+  /**
+   * Starts a digest at a `compare` entry, and notes writes. Call it after each entry, before the store applies the
+   * next.
+   */
   applied({ kind, index, clusterTimeMs }: Entry, result: StoreResult | null): void {
     if (result !== null && 'comparedIndex' in result) {
       this.#writtenMs = null
@@ -65,7 +70,7 @@ export class StoreDigests {
         this.#newest = [...this.#newest, { index, digest }].slice(-keptDigests)
       } catch (error) {
         if (this.#core.state === 'stopped') return
-        // A bug here would stop all nodes at the same entry, although their stores are correct.
+        // Log the error instead of throwing: a bug here would stop all nodes at the same entry.
         const sentence = `Cannot compare the store at entry ${index}: ${messageOf(error)}. Report this as a bug`
         this.#core.options.observer.event({ type: 'storesCompared', outcome: 'failed', index, sentence })
       }

@@ -14,7 +14,7 @@ interface Steps extends Pick<Node, 'readBarrier'> {
   open(): Promise<OpenBackup>
 }
 
-/** See Node.openBackup. */
+/** Tries to catch up with a majority, takes a snapshot, and opens it. Rejects with SnapshotError. */
 export async function takeBackup({ readBarrier, lastWriteMs, take, open }: Steps): Promise<OpenBackup> {
   const unconfirmedAfter = await readBarrier('store', confirmMs).then(
     () => null,

@@ -21,14 +21,14 @@ interface Neighbours {
   readonly forgetAnswers: (index: number) => Promise<void>
 }
 
-/** How soon the node notices that an operator has deleted a copy. */
+/** Interval for checking whether an operator has deleted the old copies of the data that delay an erasure. */
 const listEveryMs = 2000
 
 export class Eraser implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
   readonly #neighbours: Neighbours
-  /** `copies` are the paths that only an operator may delete. */
+  /** The last erasure of files on this node. `copies` are the remaining paths, which only an operator may delete. */
   #erased = { index: 0, copies: [] as readonly string[], atMs: 0 }
   #isRemoving = false
 
@@ -37,7 +37,9 @@ export class Eraser implements Duty {
     this.#neighbours = neighbours
   }
 
-  /** The log should now lose all entries through this index. 0 when it has, or must keep them. */
+  /**
+   * Index through which an erasure needs the log compacted now. 0 when that is done, or a listener needs the entries.
+   */
   get dueIndex(): number {
     const index = this.#index
     return index < this.#core.firstIndex || this.#neighbours.listeners.needing(index).length > 0 ? 0 : index

@@ -24,7 +24,7 @@ export function excessThrough({ raft, snapshots, storage }: Options): number {
   return storage.lastBeyond(snapshot.lastIncluded.index, keptBytes)
 }
 
-/** The log should be compacted through this entry, by the count of its entries or by their bytes. */
+/** Returns the index through which the log should be compacted to meet its limits on entries and bytes. */
 export function compactionTarget(options: Options): number {
   const snapshotIndex = options.storage.newestSnapshot?.lastIncluded.index ?? 0
   return Math.max(snapshotIndex - options.raft.maxLogEntries, excessThrough(options))

@@ -1,5 +1,5 @@
-// Tells storage whether to keep compacted entries for `restore --until`, and for how long. It never asks for a tick,
-// because even an idle node has enough of them.
+// Tells storage whether to keep compacted entries for `restore --until`, and for how long. This duty never schedules a
+// tick, because even an idle node ticks often enough.
 
 import { since } from '../../../common/cluster-version.ts'
 import { nodeName } from '../../raft/configuration.ts'

@@ -14,7 +14,7 @@ export class Saves {
   readonly #core: Uses
   readonly #diskWatch: DiskWatch
   readonly #installation: Installation
-  /** The newest save that is durable. */
+  /** Id of the newest save that is durable. */
   #savedId = 0
   #hasChanged = false
   #durableTerm = 0
@@ -37,7 +37,7 @@ export class Saves {
     return { term: this.#durableTerm, lastIndex: this.#durableIndex }
   }
 
-  /** Resolves when the save is durable. */
+  /** Starts writing a save (new entries, term and vote) to disk. Resolves when it is durable. */
   begin(save: Save, nowMs: number): Promise<void> {
     const { options } = this.#core
     // Save in a microtask, after the messages of this turn were sent. So the peers write to their disks at the same

@@ -34,13 +34,13 @@ const smallBytes = 64 * 1024
  */
 const restFactor = 4
 /**
- * A fast log would cause several snapshots in each second, and lose a quarter of its speed to them. So the pause after
- * a quick snapshot has a larger factor. It ends after `maxMs`, and never delays a log that is slower than this rate.
+ * Parameters of a longer pause after a quick snapshot. Without it, a fast log would cause several snapshots per second,
+ * and lose a quarter of its speed. The pause lasts at most `maxMs`, and never delays a log slower than `entriesPerMs`.
  */
 const longRest = { factor: 40, maxMs: 2000, entriesPerMs: 2.5 }
 /**
- * Limit for the pause, because a snapshot may take long only while the machine is suspended or the application does not
- * answer.
+ * Longest pause between snapshots. The pause grows with a snapshot's duration, which a suspended machine or a hung
+ * application inflates.
  */
 const maxRestMs = 60 * 60 * 1000
 /**
@@ -49,7 +49,10 @@ const maxRestMs = 60 * 60 * 1000
  */
 const retryShare = 0.1
 const retryMs = 1000
-/** The snapshot after an upgrade does not wait for new entries either, because the cluster may be idle. */
+/**
+ * Delay before a failed snapshot after an application upgrade is retried. It needs no new entries: the cluster may be
+ * idle.
+ */
 const retryAfterUpgradeMs = 15_000
 /** Delay before the snapshot for an erasure is retried. `snapshot --erase` waits a little longer before it gives up. */
 const retryErasureMs = 3000
@@ -59,7 +62,7 @@ const retryErasureMs = 3000
  */
 const patienceOnFullDiskMs = 1000
 const logPollMs = 10
-/** A snapshot on request waits for a sync in progress, for half a minute. */
+/** How often a requested snapshot polls for a disk sync in progress before it gives up: half a minute in total. */
 const maxSyncPolls = 30_000 / logPollMs
 
 const entryUnsaved = 'this entry is not on disk yet. Try again'
@@ -92,7 +95,7 @@ export class SnapshotTaker implements Duty {
   #problem: string | null = null
   readonly #turns: SnapshotTurns
   readonly #reusable: ReusablePart
-  /** The application has answered this process that it has no snapshot hook. */
+  /** Whether the application has answered, since this node started, that it has no snapshot hook. */
   #isHookMissing = false
 
   constructor(core: Uses, events: Events, turns: SnapshotTurns) {
@@ -116,11 +119,11 @@ export class SnapshotTaker implements Duty {
 
   get #lacksState(): boolean {
     const { beginning, options } = this.#core
-    // The log may begin with a snapshot that holds nothing.
+    // The snapshot at the cluster's beginning may be empty, so it does not count.
     return options.delivery !== null && this.#newestIndex > beginning.index && !this.#hasState
   }
 
-  /** Whether the newest snapshot has the state of an instance. The first one may have only kept commands. */
+  /** Whether the newest snapshot has the application's state. The first one after a restore may have only commands. */
   get #hasState(): boolean {
     return this.#core.options.storage.hasApplicationState && !this.#hasOnlyCommands
   }
@@ -155,7 +158,7 @@ export class SnapshotTaker implements Duty {
     return this.#problem
   }
 
-  /** An erasure waits for a snapshot through this entry. 0: none does. */
+  /** Requests a snapshot through this entry, for an erasure. 0 withdraws the request. */
   requireThrough(index: number): void {
     // The operator may have fixed the cause of an earlier failure.
     if (index > this.#requiredIndex) this.#problem = null
@@ -195,8 +198,8 @@ export class SnapshotTaker implements Duty {
     const { storage, snapshots, delivery } = this.#core.options
     if (storage.isFull) return this.#newestIndex + 1
     if (this.#isDueAfterUpgrade || this.#isDueByBytes) return this.#newestIndex + 1
-    // The newest snapshot may be from before the cluster had an application. Only another one shows that.
-    // After a recovery without a state, a joining instance that is beyond the kept commands needs one too.
+    // The newest snapshot may predate the application, so take another to get the application's state. After a recovery
+    // without a state, a joining instance that is past the recovered commands needs a new snapshot too.
     const isAfterKept = this.#hasOnlyCommands && (delivery?.appliedIndex ?? 0) > this.#newestIndex
     const mayAsk = (this.#lacksState || isAfterKept) && !this.#isHookMissing && delivery?.blocked === null
     if (mayAsk && this.#applicationDifference() === null) return Math.max(this.#newestIndex + 1, this.#notBefore)
@@ -204,7 +207,10 @@ export class SnapshotTaker implements Duty {
     return isLogSmall ? Number.POSITIVE_INFINITY : Math.max(this.#newestIndex + snapshots.threshold, this.#notBefore)
   }
 
-  /** Until a snapshot holds the upgrade, a restart of the application needs its old rules. */
+  /**
+   * Whether an application upgrade makes a snapshot due. Until one is taken, a restarted application needs its old
+   * rules.
+   */
   get #isDueAfterUpgrade(): boolean {
     const { store, options } = this.#core
     const { delivery, clock } = options
@@ -215,9 +221,7 @@ export class SnapshotTaker implements Duty {
     return this.#problem === null || clock.monotonicMs() - this.#startedMs >= retryAfterUpgradeMs
   }
 
-  /**
-   * The disk has just become full. The next tick takes a snapshot without a pause, so that the log can be compacted.
-   */
+  /** Ends the pause between snapshots. Call it when the disk has become full, so that the log can be compacted soon. */
   hurry(): void {
     this.#restUntilMs = Number.NEGATIVE_INFINITY
   }
@@ -270,13 +274,13 @@ export class SnapshotTaker implements Duty {
     // node would report only the snapshot's index, with an older term. Other nodes would then take the missing entries
     // for lost data.
     if (durableTerm < currentTerm) return `term ${currentTerm}`
-    // A start with a log that ends before the snapshot would keep the segment with the data that must be erased.
+    // Wait until the erasure's entry is durable. Otherwise a restart could keep the log file with the data to erase.
     return log.durableIndex < this.#core.store.erasureIndex ? 'the erasure' : null
   }
 
   /**
-   * A log that ends before the snapshot is replaced at the next start. But it may be the only copy of the application's
-   * state.
+   * Whether a snapshot at this index could lose the only copy of the application's state, which is the log. A start
+   * discards a log that ends before the snapshot.
    */
   #wouldReplaceLog(index: number): boolean {
     return this.#core.raft.log.durableIndex < index && this.neededFrom <= index
@@ -306,8 +310,8 @@ export class SnapshotTaker implements Duty {
   }
 
   /**
-   * Describes members with and without an application. No snapshot may be taken then, because the snapshot of a member
-   * without an application lacks the application's state.
+   * Returns a sentence if some members have an application and others have none. Otherwise null. No snapshot may be
+   * taken then, because the snapshot of a member without an application lacks the application's state.
    */
   #applicationDifference(): string | null {
     const { id, delivery, transport } = this.#core.options
@@ -355,8 +359,8 @@ export class SnapshotTaker implements Duty {
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
-      // Large entries would exceed the log's limit during the full pause, so they get a shorter one. Only an
-      // application needs that pause, to apply commands.
+      // Large entries would exceed the log's byte limit during the full pause between snapshots, so they get a shorter
+      // one. Without an application, which needs time to apply commands, they get none.
       this.#shortRestUntilMs = clock.monotonicMs() + (options.delivery === null ? 0 : durationMs * restFactor)
       this.#problem = null
       this.#logBytes -= logBytes
@@ -390,8 +394,8 @@ export class SnapshotTaker implements Duty {
   }
 
   /**
-   * The store's part is written immediately. The application's state follows when delivery has reached the same entry,
-   * which may take long.
+   * Writes a snapshot: the store immediately, and the application's state once delivery has reached the same entry.
+   * That may take long.
    */
   async #write(metadata: SnapshotMetadata, reused: AsyncIterable<Uint8Array> | null): Promise<SnapshotFile> {
     const { store, options } = this.#core
@@ -410,8 +414,9 @@ export class SnapshotTaker implements Duty {
   }
 
   /**
-   * A start discards a log that ends before the snapshot. The application or listeners may need that log, so the
-   * snapshot waits. It cannot wait before it begins, because under load the store is always ahead of a slow disk.
+   * Yields the store's part of a snapshot, then waits until the log is durable that far, if the application or
+   * listeners need the log. A start discards a log that ends before the snapshot. Waiting beforehand would not work:
+   * under load, the store is always ahead of a slow disk.
    */
   async *#storePart(
     copy: AsyncIterable<Uint8Array>,
@@ -456,7 +461,7 @@ export class SnapshotTaker implements Duty {
     }
   }
 
-  /** A node that stops cancels the snapshot in progress. */
+  /** Throws if the node has stopped, which cancels the snapshot in progress. */
   #mustGoOn(): void {
     if (this.#core.state === 'stopped')
       throw new SnapshotError('shutting-down', 'Cannot take a snapshot: this node is shutting down')

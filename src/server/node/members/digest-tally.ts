@@ -10,30 +10,30 @@ import type { StoreComparison, StoreDigest } from '../contract.ts'
 export interface Witness {
   readonly id: NodeId
   readonly isVoter: boolean
-  /** Its state is a copy of another member's, so it counts towards no majority. */
+  /** Whether this member's state is a copy of another member's. A copy counts towards no majority. */
   readonly isCopy?: boolean
-  /** Empty when it has reported none, or runs another release. */
+  /** The member's recent digests. Empty when it has reported none, or runs another release. */
   readonly digests: readonly StoreDigest[]
 }
 
-/** The members that have one digest at one index. */
+/** The members that have the same digest at the same index. */
 type Group = readonly Witness[]
 
 /** How a member has compared with the majority. */
 interface Standing {
-  /** The last index at which it was compared, and the last one at which it was equal. */
+  /** The last index at which the member was compared, and the last at which it matched the majority. */
   readonly index: number
   readonly equalIndex: number | null
-  /** The first index after `equalIndex` at which it has differed. */
+  /** The first index after `equalIndex` at which the member differed from the majority. */
   readonly differentIndex: number | null
 }
 
 /** The stores differ, and no digest has a majority. */
 interface Split {
-  /** The first index at which that was so. */
+  /** The first index at which the digests differed without a majority. */
   readonly index: number
   readonly groups: readonly Group[]
-  /** The missing voters may still decide it, so it is shown only from this time on. */
+  /** Time from which the status shows the disagreement. Until then, missing voters may still form a majority. */
   readonly shownFromMs: number
 }
 
@@ -49,7 +49,7 @@ export class DigestTally {
     this.#patienceMs = patienceMs
   }
 
-  /** `members` are all current members. */
+  /** Compares the digests of `members`, which must be all current members. Returns which of them agree or differ. */
   update(members: readonly Witness[], nowMs: number): StoreComparison {
     const voters = countVoters(members)
     for (const [index, groups] of groupsByIndex(members)) {
@@ -104,7 +104,7 @@ export class DigestTally {
     if (split !== null)
       return { equalIndex, agreeing: [], difference: { index, outliers: [], groups: split.groups.map(namesOf) } }
     if (outliers.length === 0) return { equalIndex, agreeing, difference: null }
-    // Voters are replaced first, because the other members get their snapshots from them.
+    // List voters first: they should be replaced first, because the other members get their snapshots from them.
     const inOrder = outliers.toSorted((a, b) => Number(b.isVoter) - Number(a.isVoter))
     return { equalIndex, agreeing, difference: { index, outliers: namesOf(inOrder), groups: [] } }
   }
@@ -112,7 +112,7 @@ export class DigestTally {
 
 const never = Number.POSITIVE_INFINITY
 
-/** In the order of the indexes. */
+/** Groups the members by equal digest at each index, in ascending order of the indexes. */
 function groupsByIndex(members: readonly Witness[]): readonly (readonly [index: number, groups: readonly Group[]])[] {
   const byIndex = new Map<number, Map<number, Witness[]>>()
   for (const member of members) {
@@ -127,8 +127,8 @@ function groupsByIndex(members: readonly Witness[]): readonly (readonly [index: 
 }
 
 /**
- * Members without a vote do not count, because many of them may have copied one snapshot. An only voter needs one of
- * them on its side, and more than are against it.
+ * Whether this group has a majority of the voters. Non-voters do not count, because many may have copied one snapshot.
+ * In a cluster with one voter, the group needs a second member, and more than half of all who reported.
  */
 function isMajority(group: Group, groups: readonly Group[], voters: number): boolean {
   if (2 * countVoters(group.filter(({ isCopy }) => !isCopy)) <= voters) return false

@@ -31,15 +31,15 @@ export interface KnownPeersOptions {
   readonly id: NodeId
   readonly store: KnownPeerStore
   readonly after: Clock['after']
-  /** Whether the node votes. Default: none does. */
+  /** Whether the node with this id is a voter. By default, no node is. */
   readonly isVoter?: (id: NodeId) => boolean
   /** The disk failed, so the process must stop. Called once. */
   readonly onFailure: (error: unknown) => void
 }
 
 /**
- * Beyond this number, the node that has not reported for the longest time is forgotten, unless it votes. The cluster
- * relies only on what voters have reported as durable.
+ * Most peers that are remembered. Beyond that, the non-voter with the oldest report is forgotten. The cluster relies
+ * only on what voters have reported as durable.
  */
 export const maxKnownPeers = 64
 
@@ -52,11 +52,11 @@ const retryMs = 500
 
 interface Known {
   readonly incarnation: string
-  /** The newest run that the member has reported. */
+  /** The newest run (one start of its process) that the member has reported. */
   run: Run
   /**
-   * Whether this process has accepted the current run. Later reports of that run are not checked, because they may be
-   * older than its acknowledgements, and a running process does not lose data.
+   * Whether the member's current run has passed this process's check for lost data. Later reports of that run are not
+   * checked: they may be older than its acknowledgements, and a running process does not lose data.
    */
   isWhole: boolean
   /** The highest durable term that the member has reported. */
@@ -67,19 +67,17 @@ interface Known {
    * The last acknowledgement to this process, committed or not. It counts only while the member is in the same term.
    */
   acknowledged: { term: number; index: number }
-  /** Resolves when the incarnation and the run are durable on this node. They count only then. */
+  /** Resolves when this node has saved the member's directory id and run. The member is accepted only then. */
   durable: Promise<void>
 }
 
 export class KnownPeers {
   readonly #options: KnownPeersOptions
-  /** In the order of the last report, newest last. */
+  /** What this node knows about each peer, ordered by the peer's last report, newest last. */
   readonly #known = new Map<NodeId, Known>()
   /** The newest save. After a save has failed, all later saves fail. */
   #saved: Promise<void> = Promise.resolve()
-  /**
-   * The newest save while it waits for the previous one. It will include everything that is learned until it begins.
-   */
+  /** The queued save, until the previous save ends. It will include everything that is learned before it begins. */
   #waiting: Promise<void> | null = null
   #cancelTimer: (() => void) | null = null
   readonly #sleeper: Sleeper
@@ -96,7 +94,10 @@ export class KnownPeers {
     }
   }
 
-  /** See TransportEvents. Rejects when a new incarnation or run cannot be saved. */
+  /**
+   * Checks a member's handshake. Resolves with a sentence if it has lost data, otherwise with null once it is recorded.
+   * Rejects when a new incarnation or run cannot be saved.
+   */
   async greeted(id: NodeId, standing: Standing): Promise<string | null> {
     const lostData = this.judge(id, standing)
     if (lostData !== null) return lostData
@@ -164,7 +165,9 @@ export class KnownPeers {
     return `reports run ${number} of a copied data directory: its run ${run.number} is ${then}, but it reported ${run.id} to ${own} before`
   }
 
-  /** Compares the term and the log with what the member has reported and acknowledged before. */
+  /**
+   * Returns a clause if the member's term or log is behind what it has reported or acknowledged before. Otherwise null.
+   */
   #lessThanBefore(known: Known, shown: Standing): string | null {
     const { id: own } = this.#options
     if (known.isWhole && shown.run.number === known.run.number) return null
@@ -226,7 +229,9 @@ export class KnownPeers {
     return saved
   }
 
-  /** Retries while the disk is full. New members and new runs wait for this. */
+  /**
+   * Writes the known peers to disk, and retries while the disk is full. New or restarted members wait for this write.
+   */
   async #store(): Promise<void> {
     while (true) {
       try {

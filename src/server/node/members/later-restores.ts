@@ -33,8 +33,8 @@ export class LaterRestores {
   }
 
   /**
-   * Whether a member of this cluster answers as a cluster that was restored later. `isNamed`: MEMBERS or JOIN has the
-   * address. At any other address, a machine may only have the name of a member.
+   * Whether the answer comes from a member's machine that now runs a cluster that was restored later. `isNamed`:
+   * MEMBERS or JOIN has the address. At any other address, a machine may only have the name of a member.
    */
   isRestore({ id, founding }: Visited & { type: 'member' }, peerAddress: string, isNamed: boolean): boolean {
     const { members, options } = this.#core
@@ -54,7 +54,9 @@ export class LaterRestores {
     this.#ledAtMs = restores.reduce((ms, after) => Math.max(ms, timeOfBeginning(after)), this.#core.unixMs())
   }
 
-  /** Whether this node waits because of the restore whose log begins after this entry. */
+  /**
+   * Whether this node must not stand for election because of the restored cluster whose log begins after this entry.
+   */
   mustWaitFor(after: EntryId): boolean {
     const { raft } = this.#core
     return raft.leader === null && timeOfBeginning(after) > Math.max(raft.log.lastTimes.timestampMs, this.#ledAtMs)

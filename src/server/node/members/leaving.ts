@@ -1,5 +1,5 @@
-// A node that leaves the cluster before it stops (LEAVE_ON_STOP). It only says so in its reports. The leader then finds
-// a successor for its vote, and takes it off the list (voter-plan.ts).
+// Leaves the cluster before the node stops (LEAVE_ON_STOP). The node only announces this in its reports. The leader
+// then gives its vote to another member, and takes it off the configuration (voter-plan.ts).
 
 import { hasDeparted, isVoter } from '../../raft/configuration.ts'
 import type { CoreWith } from '../shared/core.ts'
@@ -29,7 +29,8 @@ export async function leave(core: Uses, timeoutMs: number): Promise<string | nul
 }
 
 /**
- * The source of the log may close its connections before it has passed the entry on. Its refusal then says the same.
+ * Whether this node has left the cluster. A peer's refusal also confirms that, because the peer may disconnect before
+ * it has sent the new configuration.
  */
 function hasLeft({ raft, isLeavingConfirmed }: Uses): boolean {
   return isLeavingConfirmed || hasDeparted(raft.log.configurationAt(raft.commitIndex).configuration, raft.id)

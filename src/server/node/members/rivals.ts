@@ -1,7 +1,7 @@
 // Of two clusters that can see each other, one accepts writes. Two clusters with the same name arise when `recover` or
-// `restore` runs on several machines, or when a machine starts with an old image of its disk. This node visits the
-// addresses in MEMBERS at which it has no connected member, and the nodes that call it from elsewhere. When a stronger
-// cluster answers, this node does not lead. So its cluster has no leader, and refuses writes.
+// `restore` runs on several machines, or when a machine starts with an old image of its disk. This node visits (probes)
+// the addresses in MEMBERS at which it has no connected member, and the nodes that call it from elsewhere. When a
+// stronger cluster answers, this node does not lead. So its cluster has no leader, and refuses writes.
 //
 // The rule: of two clusters with a majority, the one with more voters continues. On a tie, it is the one that was
 // founded or recovered later. Both sides compare the same numbers, so exactly one of them continues. Both accept writes
@@ -56,24 +56,26 @@ type Uses = CoreWith<
   'clock' | 'transport'
 >
 
-/** What two clusters compare. */
+/** The values that decide which of two clusters with the same name continues. */
 export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'configurationIndex'>
 
 const visitEveryMs = 1000
-/** A caller that does not belong to another cluster is not visited again for this time, except by the leader. */
+/** Pause before an address is probed again when no other cluster was found there. The leader may probe sooner. */
 const ignoreCallerMs = 10_000
-/** A member without a vote answers the visit of another member with its own at most this often. */
+/** Minimum pause before a non-voter probes a member in return for that member's probe. */
 const ignoreMemberMs = 60_000
 const maxCallers = 8
-/** How long the first leader waits for answers. */
+/** How long the first election after a start waits for the probes that look for another cluster. */
 const firstRoundMs = 2000
 /**
- * How long the first leader waits for answers when only a restore could stop this cluster. Without the wait, the
- * election could end before the answer arrives.
+ * How long the first election waits for the probes when only a restored cluster could stop this one. Without the wait,
+ * the election could end before the answer arrives.
  */
 const restoreRoundMs = 1000
 const decideEveryMs = 200
-/** A cluster that was seen with a majority may be electing its next leader. */
+/**
+ * Minimum time for which another cluster's majority still counts after it was seen. It may only be electing a leader.
+ */
 const minHoldMs = 5000
 
 /** Whether the other cluster continues if both have a majority. */
@@ -87,10 +89,7 @@ export function isStronger(other: Strength, own: Strength): boolean {
   return other.digest > own.digest
 }
 
-/**
- * Whether machines that are not connected members of this cluster could have a majority in another one that is at least
- * as large.
- */
+/** Whether the `missing` machines could be the majority of another cluster with at least as many voters as this one. */
 export function couldBeWeaker(voters: number, missing: number): boolean {
   return 2 * missing - 1 >= voters
 }
@@ -98,7 +97,7 @@ export function couldBeWeaker(voters: number, missing: number): boolean {
 /** An address at which another cluster may be. */
 interface Place {
   readonly peerAddress: string
-  /** Whether MEMBERS or JOIN names it. Otherwise a node has called from there. */
+  /** Whether MEMBERS or JOIN names this address. Otherwise a node has called from it. */
   readonly isNamed: boolean
   isVisiting: boolean
   dueMs: number
@@ -118,7 +117,7 @@ interface Place {
 interface Found {
   readonly cluster: Omit<FoundCluster, 'hasQuorum'>
   readonly heardMs: number
-  /** When it last had a majority. */
+  /** When the other cluster was last seen with a majority. */
   readonly quorumMs: number
   /** Whether the other cluster was restored after this one began, on the machine of one of this cluster's members. */
   readonly isRestore: boolean
@@ -132,7 +131,7 @@ export class Rivals implements Duty {
   readonly #membership: Membership
   readonly #restores: LaterRestores
   readonly #places = new Map<string, Place>()
-  /** The addresses for which an order is in progress. A departed node calls often, and one order is enough. */
+  /** Addresses of departed members that are being added again. Such a node calls often, and one request is enough. */
   readonly #readmitting = new Set<string>()
   readonly #holdMs: number
   #startedMs = 0
@@ -155,7 +154,7 @@ export class Rivals implements Duty {
     for (const peerAddress of discovery.addresses) this.#add(peerAddress, true)
   }
 
-  /** Call it when the transport has started, and before the first election. */
+  /** Begins to look for other clusters. Call it when the transport has started, and before the first election. */
   start(nowMs: number): void {
     this.#startedMs = nowMs
     this.#nextMs = nowMs
@@ -178,7 +177,7 @@ export class Rivals implements Duty {
     this.#decide(nowMs)
   }
 
-  /** Each visit is a call, too. Without limits for members, two of them would keep each other busy. */
+  /** Whether this address should be probed now. Members are probed rarely: each probe prompts a probe in return. */
   #isDue({ isVisiting, dueMs, visitedMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
     const { raft, members, isManaged } = this.#core
     if (isVisiting) return false
@@ -186,21 +185,21 @@ export class Rivals implements Duty {
     if (raft.role.name === 'leader' && hasCalled && nowMs >= visitedMs + visitEveryMs) return true
     if (nowMs < dueMs) return false
     if (!isManaged || raft.leader === null) return true
-    // `dueMs` is 0 after the call of a machine that was silent or has departed. That one is visited immediately.
+    // `dueMs` is 0 after a call from a machine that was silent or has departed. That machine is probed immediately.
     const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
     if (isVoter(raft.log.configuration.configuration, raft.id)) return isNamed || hasCalled || !isOfMember
-    // Only voters lead, so the other members need not look for rivals.
+    // Only voters lead, so the other members need not look for another cluster with the same name.
     return hasCalled && (!isOfMember || nowMs >= dueMs + ignoreMemberMs)
   }
 
   /**
-   * A node that is not a connected member has called from this address. Visits it soon, because MEMBERS may not name
-   * it.
+   * Schedules a probe of this address, from which a node that is not a connected member has called. MEMBERS may not
+   * name the address.
    */
   called(peerAddress: string): void {
     const known = this.#places.get(peerAddress)
     if (known !== undefined) {
-      // A machine that did not answer has just started.
+      // A call from a machine that was silent means that it has just started, so probe it at once.
       known.hasCalled = true
       if (!known.isSilent && !this.#hasDeparted(known.member)) return
       known.dueMs = this.#nextMs = 0
@@ -224,7 +223,7 @@ export class Rivals implements Duty {
     }
   }
 
-  /** What this node has found itself, for its reports to the other members. */
+  /** Returns another cluster that this node has found itself, for its reports to the other members. Null if none. */
   found(nowMs: number): FoundCluster | null {
     return this.#strongest(this.#foundHere(nowMs))
   }
@@ -245,13 +244,15 @@ export class Rivals implements Duty {
     if (other === null) return null
     const isNewerState = other.digest === this.#strength.digest
     const continues = this.#isBeaten(other) ? 'there' : this.own.hasQuorum ? 'here' : 'neither'
-    // A follower that lacks the newest configuration soon gets it.
+    // Do not report a newer state of this same cluster to a follower that only lags: it soon gets that configuration.
     if (isNewerState && (continues !== 'there' || this.#reachesLeader)) return null
     const isEarlier = other.after.index < this.#strength.after.index
     return { ...other, continues, isNewerState, ...(isEarlier && { isEarlier }) }
   }
 
-  /** The restored cluster that this node waits for, however long ago it has answered. */
+  /**
+   * The restored cluster for which this node stays out of elections, however old its last answer is. Otherwise null.
+   */
   get #awaitedRestore(): Found['cluster'] | null {
     return this.#knownRestores.find(({ after }) => this.#restores.mustWaitFor(after)) ?? null
   }
@@ -275,7 +276,7 @@ export class Rivals implements Duty {
 
   /** Why this cluster accepts no writes, as a clause. Null when no other cluster is the reason. */
   get refusal(): string | null {
-    // Every proposal asks this.
+    // Skip the costly `status` when possible, because every proposal reads this getter.
     const other = this.#reason === null ? null : this.status
     return other?.continues === 'there' ? `${this.#describe(other)}. \`raft-sidecar status\` says what to do` : null
   }
@@ -285,7 +286,7 @@ export class Rivals implements Duty {
     this.#places.set(peerAddress, { peerAddress, isNamed, hasCalled: !isNamed, visitedMs: 0, ...unvisited })
   }
 
-  /** Whether this node is connected to the member at this place, or is there itself. */
+  /** Whether this address belongs to a connected member, or to this node itself. */
   #isMet({ peerAddress, member }: Place): boolean {
     const { members, options } = this.#core
     if (member === options.id) return true
@@ -336,7 +337,7 @@ export class Rivals implements Duty {
     const isSame = founding.digest === this.#strength.digest
     if (isSame) place.member = id
     if (isSame && id !== options.id && members.some((member) => member.id === id) && !this.#isMet(place)) {
-      // One of the two has lost the cluster, and may not know any of the present voters.
+      // One of the two nodes has no leader, and may not know any of the present voters. So connect them.
       if (cluster?.hasQuorum === false || !this.own.hasQuorum) this.#contacts.reach([id], ignoreCallerMs)
       options.transport.dialAt(id, peerAddress)
     }
@@ -360,7 +361,7 @@ export class Rivals implements Duty {
     this.#membership
       .change({ kind: 'add', peerAddress, isForced: false }, this.#holdMs, false)
       .catch((error) => {
-        // The node calls again.
+        // A refused change needs no retry here, because the departed node calls again.
         if (!(error instanceof MembershipError)) this.#core.fail(error)
       })
       .finally(() => this.#readmitting.delete(peerAddress))
@@ -430,7 +431,9 @@ export class Rivals implements Duty {
     })
   }
 
-  /** The cluster that continues instead of this one, if there is any. */
+  /**
+   * Picks a cluster that continues instead of this one, or otherwise the first that was found. Null for an empty list.
+   */
   #strongest(found: readonly FoundCluster[]): FoundCluster | null {
     const stronger = found.filter((other) => this.#isBeaten(other))
     return stronger.find(({ isStarting }) => !isStarting) ?? stronger[0] ?? found[0] ?? null

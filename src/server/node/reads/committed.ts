@@ -21,7 +21,10 @@ const maxEntries = 10_000
 /** Upper bound for the number of entries at the end of a log that are not known to be committed. */
 const maxUnsureEntries = 1_000_000
 
-/** See Node.readCommitted. */
+/**
+ * Returns committed commands after `after`: at least one, if this node has one. Rejects with CompactedError when the
+ * log no longer holds them.
+ */
 export async function readCommitted(
   core: Uses,
   after: number,
@@ -51,11 +54,12 @@ export async function readCommitted(
 }
 
 /**
- * The next commands from before a restore or a recovery. Null when the position is not known to be among them.
+ * Reads the next commands from before a restore or a recovery. Null when the position is not known to be among them.
  *
- * A position in the unsure end of a recovered log may be from a machine that had other commands there. So a page that
- * ends there names an unused index instead. It lies as far before the new log as its command lies before the last one.
- * The unsure end of an earlier recovery moves halfway to the next part of the log, where no index was used either.
+ * The end of a recovered log may never have been committed, so another machine may have other commands at its indexes.
+ * A page that ends there therefore returns an unused index as its position. The indexes are shifted so that the last
+ * kept command maps to the beginning of the new log. For an earlier recovery, they are shifted by half of the unused
+ * gap before the next part of the log.
  */
 async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<CommittedRead | null> {
   const { after, limit, maxBytes } = page

@@ -22,18 +22,20 @@ type Uses = CoreWith<
 >
 
 /**
- * Number of questions that are remembered. Without a quorum, a read may wait for days, and its question is repeated at
- * every heartbeat interval. An answer that arrives after so many repetitions is ignored.
+ * Most ReadIndex requests that are remembered. Without a quorum, a read may wait for days, and its request is repeated
+ * at every heartbeat interval. An answer to a forgotten request is ignored.
  */
 const maxQuestions = 1000
 
-/** After a read or a proposal, a node expects more of them for this time. */
+/** How long a node counts as in use after a read or a proposal. */
 export const usedForMs = 5000
 
 interface Question {
   readonly readId: number
   readonly askedMs: number
-  /** The answer is valid for all reads that had arrived before the question. This is the number of the last one. */
+  /**
+   * Sequence number of the last read that arrived before this ReadIndex request. The answer is valid up to that read.
+   */
   readonly through: number
 }
 
@@ -51,11 +53,11 @@ export class Reads implements Duty {
   /** Clients that follow the log, and wait for the next commit. */
   readonly #followers: IndexWaits
   /**
-   * Questions that may still be answered, oldest first. A repeated question stays while reads wait for it. Otherwise no
-   * answer would count when every round trip takes longer than the interval of the repetitions.
+   * ReadIndex requests that may still be answered, oldest first. A request stays after it is repeated, while reads wait
+   * for it. Otherwise no answer would count when every round trip takes longer than the repeat interval.
    */
   #questions: Question[] = []
-  /** Whether the next question must wait for the answer to the newest one. */
+  /** Whether the next ReadIndex request must wait for the answer to the newest one. */
   #isPatient = false
   #lastReadId: number
   #lastArrival = 0
@@ -76,7 +78,7 @@ export class Reads implements Duty {
     this.#followers = new IndexWaits(maxWaiting)
   }
 
-  /** See Node.readBarrier. */
+  /** Resolves with an index once the store or application has applied everything that was committed before the call. */
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
     this.#noteUse()
     const deadlineMs = this.#lastReadMs + timeoutMs
@@ -84,12 +86,12 @@ export class Reads implements Duty {
     const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
     if (reader === 'application') await this.#confirmApplication(index, deadlineMs)
-    // The gate may have closed while the read waited.
+    // The application may have been taken out of service while the read waited.
     if (reader === 'application') this.#passGate()
     return index
   }
 
-  /** See Node.deliveredBarrier. */
+  /** Like `barrier` for the application, but also waits until this node's listener has acknowledged the commands. */
   async deliveredBarrier(timeoutMs: number, mode: ReadMode): Promise<DeliveredBarrier> {
     const { listener, delivery } = this.#core.options
     const nowMs = this.#nowMs
@@ -108,13 +110,16 @@ export class Reads implements Duty {
     return { index, position: listener.progress.position }
   }
 
-  /** In a quiet cluster, only APP_HEALTH shows that a listener is down. */
+  /**
+   * The index that the listener has acknowledged, or 0 while it is unhealthy. In a quiet cluster, only APP_HEALTH shows
+   * that a listener is down.
+   */
   get #deliveredIndex(): number {
     const { listener } = this.#core.options
     return listener?.progress.isHealthy ? listener.acknowledgedIndex : 0
   }
 
-  /** Like `release`, for the listener. */
+  /** Ends the waits for the listener that are satisfied or have timed out. */
   releaseDelivered(): void {
     if (this.#delivered.newest > 0) this.#delivered.update(this.#deliveredIndex, this.#nowMs)
   }
@@ -123,20 +128,20 @@ export class Reads implements Duty {
     if (this.#core.gate.isClosed) throw new ReadError(...this.#core.gate.refusal('read'))
   }
 
-  /** See Node.waitApplied. */
+  /** Resolves when the store or application has applied this index. Rejects with ReadError after the timeout. */
   async waitApplied(reader: Reader, index: number, timeoutMs: number): Promise<void> {
     this.noteRead()
     await this.#waitFor(reader, index, this.#nowMs + timeoutMs, 'index-not-reached')
   }
 
-  /** See Node.waitCommitted. */
+  /** Resolves with the store's applied index once it is above `after`, the time is over, or `signal` is aborted. */
   waitCommitted(after: number, timeoutMs: number, signal?: AbortSignal): Promise<number> {
     this.noteRead()
     this.#core.wakeBy(this.#nowMs + timeoutMs)
     return this.#followers.wait(after + 1, this.#core.appliedIndex('store'), this.#nowMs + timeoutMs, null, signal)
   }
 
-  /** A client reads what this node has, without a question to the quorum. */
+  /** Records that a client reads this node's local state, without asking a majority. */
   noteRead(): void {
     if (!this.followsCommits(this.#nowMs)) this.#core.schedule()
     this.#noteUse()
@@ -144,7 +149,8 @@ export class Reads implements Duty {
   }
 
   /**
-   * Whether a client would notice a late commit. A linearizable read does not: its question brings the commit index.
+   * Whether a client would notice if this node learned of commits late. A linearizable read would not: it fetches the
+   * commit index.
    */
   followsCommits(nowMs: number): boolean {
     return this.#followers.newest > 0 || nowMs - this.#lastLocalMs < usedForMs || this.awaitsEntries
@@ -152,7 +158,7 @@ export class Reads implements Duty {
 
   #noteUse(): void {
     const nowMs = this.#nowMs
-    // The next turn asks for entries or applies them, if this node has put that off.
+    // Wake an idle node, which may have put off fetching or applying entries.
     if (!this.isUsed(nowMs)) this.#core.schedule()
     this.#lastReadMs = nowMs
   }
@@ -168,12 +174,12 @@ export class Reads implements Duty {
     return Math.max(store.newest, application.newest) > this.#core.raft.commitIndex
   }
 
-  /** When the quorum has last answered a question, even if that was too late for its reads. */
+  /** When a majority last answered a ReadIndex request, even if that was too late for its reads. */
   get answeredMs(): number {
     return this.#answeredMs
   }
 
-  /** Id of the next question for the algorithm. Null when no question is due. */
+  /** Returns the id of the next ReadIndex request that Raft should send. Null when none is due. */
   takeQuestion(nowMs: number): number | null {
     if (this.#isPatient || this.#asking.oldest > this.#lastArrival) return null
     this.#lastReadId += 1
@@ -184,8 +190,8 @@ export class Reads implements Duty {
   }
 
   /**
-   * `index` is null when no answer is possible now. The question is then repeated a little later, or when another
-   * leader is known.
+   * Takes the answer to a ReadIndex request. `index` is null when no answer is possible now. The request is then
+   * repeated a little later, or when another leader is known.
    */
   answered(readId: number, index: number | null): void {
     if (index === null) return
@@ -195,7 +201,7 @@ export class Reads implements Duty {
     this.#observe('confirmed', question.askedMs)
     this.#confirmed = { through: question.through, index }
     this.#endReads()
-    // Reads that arrived after the question can be asked now. Otherwise they would wait for the next tick.
+    // Send the next ReadIndex request now for the reads that arrived meanwhile. Otherwise they would wait for a tick.
     if (this.#asking.oldest <= this.#lastArrival) this.#core.schedule()
   }
 
@@ -206,7 +212,7 @@ export class Reads implements Duty {
     if (reader === 'store') this.#followers.update(index, this.#nowMs)
   }
 
-  /** Repeats the open question in the next turn, because another leader may be known. */
+  /** Lets the next turn repeat the open ReadIndex request, because another leader may be known. */
   repeat(): void {
     this.#isPatient = false
   }
@@ -218,7 +224,7 @@ export class Reads implements Duty {
     return Math.min(repeatMs, this.#asking.dueMs, this.#followers.dueMs, readersMs)
   }
 
-  /** Repeats a question without an answer, because messages may be lost. Rejects reads whose time is over. */
+  /** Repeats an unanswered ReadIndex request, because messages may be lost. Rejects reads whose time is over. */
   tick(nowMs: number): void {
     const youngest = this.#questions.at(-1)
     if (youngest !== undefined && nowMs - youngest.askedMs >= this.#core.options.raft.heartbeatIntervalMs) this.repeat()
@@ -248,12 +254,12 @@ export class Reads implements Duty {
             'Cannot read: no quorum confirmed the leader in time. `raft-sidecar status` says why',
           )
     })
-    // A turn that cannot ask a question would only cost time.
+    // Schedule a turn only if it can send a ReadIndex request. Otherwise just wake up for the deadline.
     if (!this.#isPatient) this.#core.schedule()
     else this.#core.wakeBy(deadlineMs)
     await confirmed
-    // The answer to a later question may have replaced the first one. Its index is valid too, because this read had
-    // arrived before that question.
+    // This may be the answer to a later ReadIndex request. It is valid too, because this read arrived before that
+    // request.
     return this.#confirmed.index
   }
 
@@ -267,7 +273,7 @@ export class Reads implements Duty {
   async #waitFor(reader: Reader, index: number, deadlineMs: number, code: ReadError['code']): Promise<void> {
     const reached = this.#core.appliedIndex(reader)
     if (reached >= index) return
-    // The next turn asks for the entries, if this node fetches them.
+    // Schedule a turn, so that a node that fetches its log asks for the missing entries.
     if (index > this.#core.raft.commitIndex) this.#core.schedule()
     else this.#core.wakeBy(deadlineMs)
     await this.#waits[reader].wait(index, reached, deadlineMs, (applied) => {
@@ -308,7 +314,7 @@ export class Reads implements Duty {
     this.#core.options.observer.event({ type: 'read', outcome, durationMs: this.#nowMs - askedMs })
   }
 
-  /** Forgets questions that no read waits for. */
+  /** Forgets the ReadIndex requests that no read waits for. */
   #forgetIdle(): void {
     const youngest = this.#questions.at(-1)
     this.#questions = this.#questions.filter(({ through }) => through >= this.#asking.oldest)
