@@ -10,7 +10,7 @@ import type { AppendEntries, InstallSnapshot } from './messages.ts'
 import { extendQuietTime } from './quiet-time.ts'
 import { becomeFollower, isHardStateDurable, leaderTimeoutMs, type RaftState } from './state.ts'
 
-/** The message has the current term, because the term rule has already run. */
+/** Handles AppendEntries on a follower. The caller has already checked that the message has the current term. */
 export function handleAppendEntries(s: RaftState, message: AppendEntries): void {
   followSender(s, message)
   const { toldIndex = 0 } = message
@@ -42,7 +42,7 @@ export function followSender(s: RaftState, message: AppendEntries | InstallSnaps
   if (role.name === 'follower' && role.leader === message.from) {
     role.lastLeaderContactMs = s.nowMs
     role.electionDeadlineMs = s.nowMs + leaderTimeoutMs(s.options)
-    // The refused nodes had lost the leader, but it is alive. So they need no second answer.
+    // The leader is alive, so forget the refused pre-vote requests instead of answering them again later.
     if (role.refusedPreVotes.size > 0) role.refusedPreVotes = new Map()
     role.deferredFor = null
     return
@@ -64,18 +64,20 @@ function acknowledge(s: RaftState, message: AppendEntries, matchIndex: number, l
 }
 
 /**
- * Says that this log is durable and equal to the leader's through `matchIndex`. If this is true only after the pending
- * saves, send it after the save.
+ * Builds the response that this log is durable and equal to the leader's through `matchIndex`. If that depends on
+ * pending saves, send the response after them.
  */
 export function success(s: RaftState, to: NodeId, round: number, matchIndex: number, leaseMs: number) {
-  // A literal that begins with a spread would give each answer its own layout, which slows down all that reads it.
+  // Keep the spread last. With a leading spread, V8 gives each response its own object layout, which slows down every
+  // reader.
   if (s.isPatient) return { success: true, matchIndex, isPatient: true, ...answerTo(s, to, round, leaseMs) } as const
   return { success: true, matchIndex, ...answerTo(s, to, round, leaseMs) } as const
 }
 
 /**
- * The leader puts off its notices while it takes this node for patient, so it gets another answer. That answer
- * names only committed entries, and confirms no round. It waits in `sendAfterSave`, so it overtakes no earlier answer.
+ * Records whether this follower is patient: it can wait for the next heartbeat to learn of commits. When it stops being
+ * patient, it tells the leader with an extra response, which names only committed entries and confirms no round. The
+ * response waits in `sendAfterSave`, so it overtakes no earlier response.
  */
 export function handlePatience(s: RaftState, isPatient: boolean): void {
   const { role, commitIndex } = s
@@ -91,7 +93,7 @@ function refuse(s: RaftState, message: AppendEntries, hint: EntryId, leaseMs: nu
   else s.outbox.sendAfterSave.push(response)
 }
 
-/** The fields that both forms of the answer have. */
+/** Builds the fields that successful and failed AppendEntries responses share. */
 function answerTo(s: RaftState, to: NodeId, round: number, leaseMs: number) {
   const { currentTerm: term, options, storage } = s
   return {

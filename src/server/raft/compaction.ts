@@ -29,14 +29,14 @@ export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): v
 }
 
 /**
- * Entries from `neededFrom` on stay in the log. Called at every tick, because the reason to keep other entries may be
- * gone.
+ * Drops log entries that the snapshot covers, but keeps those from `neededFrom` on. It runs at every tick, because
+ * followers may no longer need old entries.
  */
 export function compact(s: RaftState, { neededFrom, erasureIndex = 0, excessThrough = 0 }: Tick): void {
   if (s.snapshot === null) return
   const { maxLogEntries } = s.options
   const erased = erasureIndex <= s.snapshot.lastIncluded.index ? erasureIndex : 0
-  // The storage may know a newer snapshot than this state does.
+  // Cap `excessThrough` at the snapshot that Raft knows, because the storage may already have a newer snapshot.
   const excess = Math.min(excessThrough, s.snapshot.lastIncluded.index)
   const through = Math.min(
     // Some entries before the snapshot stay for slow followers. On a full disk, such followers have to take the

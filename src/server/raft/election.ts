@@ -58,8 +58,8 @@ function standForElection(s: RaftState, role: Follower | Precandidate | Candidat
 }
 
 /**
- * The leader is silent, and may have given up. Otherwise this node would still tell clients and other clusters that
- * there is a leader.
+ * Forgets a leader that has gone silent. Otherwise this node would still tell clients and other clusters that there is
+ * a leader.
  */
 function forgetLeader(s: RaftState, role: Follower | Precandidate | Candidate): void {
   if (role.name !== 'follower' || role.leader === null) return
@@ -78,8 +78,8 @@ function mayCampaign(s: RaftState): boolean {
 }
 
 /**
- * A vote leaves this node only after its disk has completed the save. If the disk hangs, an election would only raise
- * terms and disturb the other nodes.
+ * Whether a save is in progress, in which case this node starts no election. With a hung disk, an election would only
+ * raise terms and disturb other nodes.
  */
 function isDiskBusy(s: RaftState): boolean {
   return s.storage.waitingSinceMs !== null
@@ -135,7 +135,7 @@ function startElection(s: RaftState, leadershipTransfer: boolean, reason: string
   if (leadershipTransfer) loseLeader(s, 'transferred')
   s.currentTerm += 1
   s.votedFor = s.options.id
-  // The node's own vote counts in `handleHardStateSaved`.
+  // The candidate's own vote is counted later, in `handleHardStateSaved`, once that vote is on disk.
   becomeRole(
     s,
     { name: 'candidate', votes: new Map(), electionDeadlineMs: s.nowMs + randomElectionTimeoutMs(s.options) },
@@ -183,7 +183,10 @@ function tally(s: RaftState, votes: ReadonlyMap<string, Vote>): 'won' | 'lost' |
   return refused > cast.length - quorum(cast.length) ? 'lost' : 'undecided'
 }
 
-/** Whether a majority would vote for this node, but is not confirmed. */
+/**
+ * Whether a majority has granted the pre-vote, counting nodes whose disk may have lost writes. Such votes need one
+ * extra vote (confirmation.ts).
+ */
 function lacksOnlyExtraVote(s: RaftState): boolean {
   const { role } = s
   if (role.name !== 'precandidate') return false
@@ -200,7 +203,7 @@ function voteIn({ voteGranted, isUnconfirmed }: RequestPreVoteResponse | Request
   return isUnconfirmed ? 'unconfirmed' : 'granted'
 }
 
-/** A granted pre-vote does not bind: a node may grant it to several nodes. */
+/** Answers a pre-vote request. A grant is not binding, so a node may grant pre-votes to several nodes. */
 export function handleRequestPreVote(s: RaftState, message: RequestPreVote): void {
   const isFree = !hearsLeader(s) && !isBound(s)
   const voteGranted = message.term > s.currentTerm && isFree && isUpToDate(message.lastEntry, s.log.lastEntry)
@@ -214,8 +217,8 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
     // this node may be the only one that can win.
     if (voteGranted && s.role.deferredFor === null) deferFor(s, s.role, message.from)
   }
-  // The other node has tired of waiting for this one. When the missing voter returns, both would win their pre-votes,
-  // and split the vote. Asked again, the other node gives way.
+  // The sender has stopped waiting for this node's election. Ask it for a pre-vote again, so that it gives way.
+  // Otherwise both would win their pre-votes when the missing voter returns, and split the vote.
   if (voteGranted && lacksOnlyExtraVote(s)) askPreVote(s, message.from)
   s.outbox.send.push({
     type: 'RequestPreVoteResponse',
@@ -236,9 +239,9 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
 }
 
 /**
- * Followers that lose a leader ask each other for pre-votes at the same time. The one with the newest log wins, or the
- * one with the lowest id among equal logs. Its request arrives before its answer, so the other node gives way before it
- * could win too, and the vote is not split.
+ * Whether the sender should win when it and this node ask for pre-votes at the same time. The newer log wins, and among
+ * equal logs the lower id. The winner's request arrives before its answer, so the loser gives way in time and the vote
+ * is not split.
  */
 function isPreferred(s: RaftState, { from, lastEntry }: RequestPreVote): boolean {
   return from < s.options.id || !isUpToDate(s.log.lastEntry, lastEntry)
@@ -264,12 +267,12 @@ export function handleRequestPreVoteResponse(s: RaftState, message: RequestPreVo
   if (s.role.name !== 'precandidate') return
   // This is a late grant for an earlier pre-vote.
   if (message.voteGranted && message.term !== s.currentTerm + 1) return
-  // A refusal may be a late answer to an earlier request. A grant for this term never is.
+  // A grant replaces an earlier answer, but a refusal does not, because the refusal may belong to an older request.
   if (message.voteGranted || !s.role.votes.has(message.from)) s.role.votes.set(message.from, voteIn(message))
   countPreVotes(s, s.role.votes)
 }
 
-/** The message has the current term, or an older one, which is refused. */
+/** Grants or refuses a vote. The request has the current term, or an older term, in which case it is refused. */
 export function handleRequestVote(s: RaftState, message: RequestVote): void {
   // This node votes even if it is a learner in its own configuration. The candidate's configuration may already contain
   // its promotion to voter.
@@ -302,8 +305,8 @@ export function handleRequestVoteResponse(s: RaftState, message: RequestVoteResp
 }
 
 /**
- * Lease guarantees do not forbid this election. A guarantee to the current leader is void, because that leader has
- * given up its lease. A guarantee to an earlier leader is void, because the current leader has replaced it.
+ * Starts an election because the leader is transferring leadership to this node. Lease guarantees do not forbid this
+ * election: the current leader has given up its lease, and has replaced all earlier leaders.
  */
 export function handleTimeoutNow(s: RaftState, message: TimeoutNow): void {
   if (s.role.name !== 'follower' || !isSelfVoter(s) || isDiskBusy(s) || s.standsBack) return
@@ -335,14 +338,17 @@ export function handlePeerDown(s: RaftState, role: Follower, id: NodeId): void {
 }
 
 /**
- * Without a leader to wait for, the first election begins as soon as another node is connected. A leader would refuse
- * the pre-vote.
+ * Starts an election as soon as a peer connects, if this follower knows no leader. If a leader exists, the pre-vote is
+ * refused.
  */
 export function handlePeerUp(s: RaftState, role: Follower): void {
   if (role.leader === null && role.deferredFor === null) standForElection(s, role, 'no leader is known')
 }
 
-/** A leader or candidate gives up. A follower continues to follow, and to vote. */
+/**
+ * Forbids this node to lead, or allows it again when `reason` is null. A leader or candidate steps down. A follower
+ * still follows and votes.
+ */
 export function handleStandBack(s: RaftState, reason: string | null): void {
   s.standsBack = reason !== null
   if (reason === null || s.role.name === 'follower') return

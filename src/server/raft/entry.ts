@@ -18,7 +18,7 @@ export type CommandKind = 'json' | 'bytes'
 /** The kind names the reader of an entry: `store` entries change the built-in store and never reach the application. */
 export type EntryKind = 'noop' | 'configuration' | 'store' | CommandKind
 
-/** Neither value decreases along the log. */
+/** The two timestamps of a log entry. Neither decreases from one entry to the next. */
 export interface EntryTimes {
   /** Wall clock of the quorum, in Unix ms. */
   readonly timestampMs: number
@@ -32,11 +32,14 @@ export interface EntryTimes {
 /** What the proposer of an entry decides. The leader adds the position and the times. */
 export interface Proposal {
   readonly kind: EntryKind
-  /** The process that proposed the entry: 48 bits, drawn at its start (origin.ts). 0 for Raft's own entries. */
+  /**
+   * Id of the process that proposed the entry: 48 bits, chosen when the process starts (origin.ts). 0 for Raft's own
+   * entries.
+   */
   readonly origin: number
   /**
-   * Counts the proposals of that process. With `origin`, it identifies the request that waits for this entry. 48 bits.
-   * In a leader's no-op, it is the id of the term (history.ts).
+   * Number of this proposal within its process (48 bits). With `origin`, it identifies the request that waits for this
+   * entry. In a leader's no-op, it holds the id of the term instead (history.ts).
    */
   readonly sequence: number
   /** Idempotency key: 1 to 255 visible ASCII characters. Null when the proposer gave none. */

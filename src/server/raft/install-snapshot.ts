@@ -6,7 +6,9 @@ import type { InstallSnapshot } from './messages.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import type { RaftState } from './state.ts'
 
-/** The message has the current term, because the term rule has already run. */
+/**
+ * Handles a complete snapshot from the leader. The caller has already checked that the message has the current term.
+ */
 export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): void {
   followSender(s, message)
   const { snapshot, from } = message

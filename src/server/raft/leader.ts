@@ -49,24 +49,28 @@ export function becomeLeader(s: RaftState): void {
     toldIndex: 0,
   }
   becomeRole(s, role, `a majority of ${voters(s).length} voters voted for it`)
-  // After a disk went back, a term can have a second leader. A random id tells their entries apart (fork.ts).
+  // If a disk is rolled back, two leaders can get the same term. A random id tells their entries apart (fork.ts).
   const termId = 1 + Math.floor(s.options.random() * (2 ** 48 - 1))
   const noop = { ...ownProposal('noop', new Uint8Array(0)), sequence: termId }
   // §8: everything before an entry of the current term commits together with it.
   const entries = appendToLog(s, role, [noop], s.log.lastTimes.timestampMs)
-  // The no-op repeats both times of the last entry, because readers convert one into the other.
+  // Advance cluster time only after appending the no-op. The no-op must repeat both times of the last entry, because
+  // readers convert one time into the other.
   role.clusterTimeOffsetMs += quietMs
   trackMembers(s, role)
   tickLeader(s, role)
   for (const [to, follower] of role.progress) {
     // Most followers hold the same log, so the no-op does not wait for their first answer.
     sendEntries(s, role, to, follower, entries)
-    // When it is committed, a follower knows which commands it must forward again.
+    // Tell the follower promptly when the no-op commits, because it then knows which commands it must forward again.
     follower.awaitsCommitOf = noopIndex
   }
 }
 
-/** See Raft.tickDueMs. A patient follower learns of a commit at a tick. It causes one only if it may relay the log. */
+/**
+ * Returns when the leader next needs a tick (see Raft.tickDueMs). A follower's pending commit notice makes a tick due
+ * only if some members fetch the log from followers.
+ */
 export function leaderDueMs(s: RaftState, role: Leading): number {
   const { nowMs, storage, options } = s
   if (role.transfer !== null || storage.isFull || !isSelfVoter(s)) return nowMs
@@ -101,7 +105,8 @@ export function tickLeader(s: RaftState, role: Leading): void {
     announceCommit(s, role, 'all')
     return
   }
-  // After a heartbeat without an answer, more of them follow, so that a few lost ones do not start an election.
+  // Send heartbeats three times as often while no quorum answers, so that a few lost heartbeats do not start an
+  // election.
   const isUnanswered = silenceMs > 1.5 * heartbeatIntervalMs
   role.heartbeatDueMs = s.nowMs + heartbeatIntervalMs / (isUnanswered ? 3 : 1)
   dropExpiredProgress(s, role)
@@ -168,7 +173,7 @@ export function handleSaved(s: RaftState, role: Leading): void {
   handleDurableEntries(s, role)
 }
 
-/** More entries are durable, here or on a follower. */
+/** Advances the commit index after more entries have become durable, on the leader or on a follower. */
 function handleDurableEntries(s: RaftState, role: Leading): void {
   if (!advanceCommit(s, role)) return
   continueReads(s, role)

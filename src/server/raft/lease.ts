@@ -42,7 +42,7 @@ export function boundFromStart(options: RaftOptions, configuration: IndexedConfi
   if (promisedMs === null || recovered.hardState.currentTerm === 0) return Number.NEGATIVE_INFINITY
   // A node that was founded as the only voter never had another leader.
   if (configuration.index === 0 && isOnlyVoter(configuration.configuration, id)) return Number.NEGATIVE_INFINITY
-  // 0.4 did not store the duration.
+  // Wait at least one election timeout, because release 0.4 did not store how long its lease guarantees lasted.
   return nowMs + Math.max(promisedMs, electionTimeoutMinMs)
 }
 
@@ -63,7 +63,7 @@ export function countGuarantee(s: RaftState, role: Leading, progress: Progress, 
   const sent = role.rounds.findLast(({ round }) => round <= message.round)
   if (sent === undefined) return
   const { maxClockDriftPpm, electionTimeoutMinMs } = s.options
-  // Whatever the other nodes guarantee, the lease ends no later than `holdsQuorum`.
+  // Cap the follower's guarantee at this node's election timeout, so that the lease never outlasts `holdsQuorum`.
   const leaseMs = Math.min(message.leaseMs, electionTimeoutMinMs) * (1 - (2 * maxClockDriftPpm) / 1_000_000)
   progress.guaranteedUntilMs = Math.max(progress.guaranteedUntilMs, sent.startedMs + leaseMs)
 }

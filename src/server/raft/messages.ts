@@ -14,7 +14,10 @@ export interface Envelope {
   readonly term: number
 }
 
-/** The node adds the testimony, and checks it before the algorithm sees the message (node/members/forks.ts). */
+/**
+ * A message that may carry evidence of the sender's log history, to detect forks. The node adds and checks that
+ * evidence outside the Raft algorithm (node/members/forks.ts).
+ */
 export interface Testified {
   readonly testimony?: Testimony | undefined
 }
@@ -27,7 +30,7 @@ export interface RequestPreVote extends Envelope, Testified {
 export interface RequestPreVoteResponse extends Envelope {
   readonly type: 'RequestPreVoteResponse'
   readonly voteGranted: boolean
-  /** See confirmation.ts. */
+  /** The voter may have lost acknowledged writes in a reboot, so its vote does not count fully. See confirmation.ts. */
   readonly isUnconfirmed?: true
 }
 
@@ -41,14 +44,14 @@ export interface RequestVote extends Envelope {
 export interface RequestVoteResponse extends Envelope {
   readonly type: 'RequestVoteResponse'
   readonly voteGranted: boolean
-  /** See confirmation.ts. */
+  /** The voter may have lost acknowledged writes in a reboot, so its vote does not count fully. See confirmation.ts. */
   readonly isUnconfirmed?: true
 }
 
 export interface AppendEntries extends Envelope, Testified {
   readonly type: 'AppendEntries'
   readonly prev: EntryId
-  /** Empty in a heartbeat or a probe. */
+  /** The entries to append after `prev`. Empty in a heartbeat or a probe. */
   readonly entries: readonly Entry[]
   readonly leaderCommit: number
   /** Number of the leader's confirmation round, which the answer repeats (reads, lease). */
@@ -74,7 +77,10 @@ export type AppendEntriesResponse = Envelope & {
         readonly success: true
         /** The follower's log is durable and equal to the leader's through this index. */
         readonly matchIndex: number
-        /** Nothing on the follower waits for the writes of other nodes, so a heartbeat may bring it the commit. */
+        /**
+         * Nothing on the follower waits for other nodes' writes, so the leader may delay news of a commit until the
+         * next heartbeat.
+         */
         readonly isPatient?: true
       }
     | {
@@ -96,7 +102,10 @@ export type AppendEntriesResponse = Envelope & {
 export interface InstallSnapshot extends Envelope {
   readonly type: 'InstallSnapshot'
   readonly snapshot: SnapshotMetadata
-  /** The snapshot is from the node that this one fetches the log from. It needs no answer. */
+  /**
+   * True when the snapshot comes from the member from which this node fetches the log. Such a snapshot needs no
+   * response.
+   */
   readonly isRelayed?: boolean
 }
 
@@ -128,7 +137,7 @@ export interface ReadIndexRequest extends Envelope {
 export interface ReadIndexResponse extends Envelope {
   readonly type: 'ReadIndexResponse'
   readonly readId: number
-  /** Null when this node is not the leader, or cannot serve reads now. */
+  /** The index at which the read is safe. Null when the sender is not the leader, or cannot serve reads now. */
   readonly index: number | null
 }
 

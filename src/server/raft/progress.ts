@@ -13,7 +13,10 @@ interface InFlight {
 export class Progress {
   /** The follower's log is durable and equal to the leader's through this index. */
   matchIndex = 0
-  /** The follower may hold the log through this index, although `nextIndex` has gone back: answers can be lost. */
+  /**
+   * Highest index that the follower may hold, even after `nextIndex` was lowered. Its acknowledgements may have been
+   * lost.
+   */
   mayHoldIndex = 0
   /** The next entry to send. */
   nextIndex: number
@@ -38,10 +41,10 @@ export class Progress {
   /** The `toldIndex` that the follower was last sent (early-commit.ts). */
   sentToldIndex = 0
   /**
-   * The follower waits to hear of the commit of this entry, such as the no-op or the newest proposal that it forwarded.
+   * Index of the entry whose commit the follower waits for, such as the no-op or the newest proposal that it forwarded.
    */
   awaitsCommitOf = 0
-  /** See AppendEntriesResponse. */
+  /** Whether the follower can wait for the next heartbeat to learn of a commit. See AppendEntriesResponse. */
   isPatient = false
   /** Whether the follower's disk has free space. False until its first answer. */
   hasRoom = false

@@ -70,7 +70,7 @@ export class Raft {
   readonly #s: RaftState
   #lastSaveId = 0
   #lastSavedId = 0
-  /** Hard states that are being saved, each with the save that contains it. */
+  /** Terms and votes that are being written to disk, each with the id of its save. */
   #hardStatesInFlight: { readonly id: number; readonly hardState: HardState }[] = []
   #lastIssuedHardState: HardState
   #announcedConfiguration: IndexedConfiguration
@@ -230,7 +230,7 @@ export class Raft {
     const configuration = s.log.configuration
     const isNewConfiguration = configuration !== this.#announcedConfiguration
     this.#announcedConfiguration = configuration
-    // In Node.js 20, a spread that is followed by more properties takes microseconds.
+    // List every field instead of spreading: in Node.js 20, a spread followed by more properties is slow.
     return {
       send,
       saves,
@@ -354,8 +354,8 @@ export class Raft {
   }
 
   /**
-   * The term rule of §5.1, which is the same for every message. Only pre-votes are an exception, because no node has
-   * their term yet.
+   * Applies the term rule of §5.1, and returns whether to process the message. Pre-votes are exempt, because no node
+   * has their term yet.
    */
   #acceptsTerm(message: Received): boolean {
     const s = this.#s
@@ -434,7 +434,10 @@ export class Raft {
     return knownCommitIndex(this.#s)
   }
 
-  /** What may be saved now. Null while the current term, or a received snapshot, is not on disk. */
+  /**
+   * The commit state that is safe to write to disk now. Null while the current term or a received snapshot is not on
+   * disk.
+   */
   get commitState(): CommitState | null {
     const { log, unconfirmed } = this.#s
     const commitIndex = Math.min(this.commitIndex, log.durableIndex)
@@ -443,7 +446,10 @@ export class Raft {
     return { commitIndex, commitTerm, isUnconfirmed: unconfirmed !== null }
   }
 
-  /** When this node is confirmed at the latest. Null when it is confirmed. */
+  /**
+   * The latest time from which this node's vote counts fully after a reboot (confirmation.ts). Null when it already
+   * counts fully.
+   */
   get unconfirmedUntilMs(): number | null {
     return this.#s.unconfirmed?.untilMs ?? null
   }
@@ -553,7 +559,7 @@ function whyFollowed({ role }: RaftState, from: NodeId): string {
   return `it transferred leadership to ${from}: ${role.transfer.reason}`
 }
 
-/** `message` has a newer term. */
+/** Returns why this node has lost its leader, given a message with a newer term. */
 function whyReplaced(s: RaftState, message: Received): LostLeader['reason'] {
   const isTransfer =
     s.role.name === 'leader'

@@ -23,7 +23,10 @@ export interface Follower {
   toldIndex: number
 }
 
-/** `unconfirmed`: granted by a node whose disk may have gone back (confirmation.ts). */
+/**
+ * A voter's answer in an election. `unconfirmed` is a grant from a node whose disk may have lost writes
+ * (confirmation.ts).
+ */
 export type Vote = 'granted' | 'unconfirmed' | 'refused'
 
 export interface Precandidate {
@@ -42,7 +45,7 @@ export interface Leading {
   readonly name: 'leader'
   /** Progress of the members that the leader replicates to: see `trackMembers`. */
   readonly progress: Map<NodeId, Progress>
-  /** The follower from which each of the other members fetches the log, as far as the leader knows. */
+  /** Maps each member that fetches the log to the follower from which it fetches, as far as the leader knows. */
   readonly sources: Map<NodeId, NodeId>
   /**
    * The commit index at the last heartbeat, and at least the index of the no-op. A member that holds this entry at the
@@ -75,7 +78,10 @@ export interface Leading {
   uncommittedBytes: number
   /** The newest item of `uncommitted` has not been sent yet, so further proposals join it. */
   isBatchOpen: boolean
-  /** Followers may know that this log is durable through this index (early-commit.ts). It only rises. */
+  /**
+   * The index through which the leader may have told followers that its log is durable (early-commit.ts). It never
+   * decreases.
+   */
   toldIndex: number
 }
 
@@ -107,7 +113,10 @@ export interface Transfer {
 
 export type Role = Follower | Precandidate | Candidate | Leading
 
-/** Progress of the follower that must learn of a commit, so that this member learns of it. */
+/**
+ * Returns the progress of the follower through which member `id` learns of commits: that member itself, or the follower
+ * from which it fetches the log.
+ */
 export function progressToward({ progress, sources }: Leading, id: NodeId): Progress | undefined {
   return progress.get(id) ?? progress.get(sources.get(id) ?? id)
 }

@@ -8,11 +8,17 @@ import { assertLegalTransition, type PendingRead, type Role } from './role.ts'
 import type { SnapshotMetadata } from './snapshot.ts'
 import type { HardState, Impossible, Load, LostLeader, ReadOutcome, Recovered, SnapshotToSend } from './work.ts'
 
-/** What a node saves late, and without waiting for it. */
+/** The commit position that a node writes to disk in the background, without waiting for the write. */
 export interface CommitState {
-  /** The durable log holds this entry, and the term in which its commit was learnt is durable too. */
+  /**
+   * Index of a committed entry that is in the durable log. The term in which this node learned of the commit is durable
+   * too.
+   */
   readonly commitIndex: number
-  /** The term of that entry. A log that loses its last write may get back the entries which that write replaced. */
+  /**
+   * Term of the entry at `commitIndex`. It identifies the entry, because a lost write can bring back older entries at
+   * the same index.
+   */
   readonly commitTerm: number
   readonly isUnconfirmed: boolean
 }
@@ -20,9 +26,9 @@ export interface CommitState {
 export interface RaftOptions {
   readonly id: NodeId
   readonly recovered: Recovered
-  /** Default: nothing was saved. */
+  /** The commit state that an earlier run saved to disk. Default: nothing was saved. */
   readonly saved?: CommitState
-  /** A node stays unconfirmed for at most this long after its start (confirmation.ts). Default: 0. */
+  /** Maximum time after a start for which this node's vote does not count fully (confirmation.ts). Default: 0. */
   readonly bootWaitMs?: number
   readonly encodeEntry: EncodeEntry
   /** Returns a number in [0, 1). */
@@ -44,12 +50,15 @@ export interface RaftOptions {
    * original.
    */
   readonly replaceAfterMs: number
-  /** AppendEntries with entries that may be in flight to one follower. */
+  /** Maximum number of unacknowledged AppendEntries with entries, per follower. */
   readonly maxInFlightMessages: number
-  /** Limit for their total size. By default, all of them may be full. */
+  /**
+   * Maximum total size of the unacknowledged entries, per follower. By default, every in-flight message may have the
+   * maximum size.
+   */
   readonly maxInFlightBytes?: number
   readonly maxMessageBytes: number
-  /** The leader refuses proposals while this much is appended but not committed. */
+  /** The leader refuses proposals while this many bytes are appended but not committed. */
   readonly maxUncommittedBytes: number
   /** Entries before a snapshot that stay in the log for followers that lag. */
   readonly maxLogEntries: number
@@ -67,17 +76,20 @@ export interface RaftState {
   /** The term and vote that are on disk. */
   durable: HardState
   commitIndex: number
-  /** Null once the node is confirmed. `goal` is a leader's term and `maxCommitIndex`. See confirmation.ts. */
+  /**
+   * Set while this node may have lost writes in a reboot, otherwise null. `goal` is a leader's term and
+   * `maxCommitIndex`, which this log must reach. See confirmation.ts.
+   */
   unconfirmed: { readonly untilMs: number; goal: EntryId | null } | null
-  /** See the input `standBack`. */
+  /** Whether this node must not lead now. It still votes and follows. See the input `standBack`. */
   standsBack: boolean
   /** Until this time, this node does not help another node to become leader (lease.ts). */
   boundUntilMs: number
-  /** See the input `tick`. */
+  /** Entries from this index on should stay in memory, because members are about to fetch them. Set by each tick. */
   fetchedFrom: number
-  /** See the input `tick`. */
+  /** Whether all members know the rules of early-commit.ts. Set by a tick, and then stays true. */
   mayCommitEarly: boolean
-  /** See AppendEntriesResponse. */
+  /** Whether this follower can wait for the next heartbeat to learn of a commit. See AppendEntriesResponse. */
   isPatient: boolean
   /** The newest snapshot, taken or received. A received snapshot may not be durable yet. */
   snapshot: SnapshotMetadata | null
@@ -86,7 +98,7 @@ export interface RaftState {
    * progress.
    */
   readonly storage: { waitingSinceMs: number | null; isFull: boolean }
-  /** From when to when the log has ended at this index under the leader of this term. See quiet-time.ts. */
+  /** The period in which the log has not grown beyond `index` under the leader of `term`. See quiet-time.ts. */
   readonly quiet: { term: number; index: number; sinceMs: number; untilMs: number }
   role: Role
   /** Why the node has its role, as a clause for the log and the status. */
@@ -96,7 +108,7 @@ export interface RaftState {
   outbox: PendingWork
 }
 
-/** See Work for the fields. */
+/** The work collected since the last `takeWork`. See Work for the fields. */
 export interface PendingWork {
   send: Message[]
   sendAfterSave: Message[]
@@ -161,7 +173,7 @@ export function becomeFollower(s: RaftState, term: number, leader: NodeId | null
   )
 }
 
-/** §5.2: chosen at random for every election, so that split votes are rare. */
+/** Returns a new random election timeout, so that split votes are rare (§5.2). */
 export function randomElectionTimeoutMs(options: RaftOptions): number {
   const { electionTimeoutMinMs, electionTimeoutMaxMs, random } = options
   return electionTimeoutMinMs + random() * (electionTimeoutMaxMs - electionTimeoutMinMs)
@@ -176,8 +188,8 @@ export function leaderTimeoutMs(options: RaftOptions): number {
 }
 
 /**
- * Followers lose a leader together, and their lease guarantees end together. So their elections are spread over a tenth
- * of the timeout.
+ * Returns a random delay of up to a tenth of the election timeout. It staggers the elections of followers that lose
+ * their leader together.
  */
 export function spreadMs({ electionTimeoutMinMs, random }: RaftOptions): number {
   return electionTimeoutMinMs * (0.01 + 0.09 * random())
@@ -189,7 +201,7 @@ export function spreadMs({ electionTimeoutMinMs, random }: RaftOptions): number 
  */
 export function preVoteDelayMs(options: RaftOptions, currentTerm: number): number {
   const { base, lastIndex } = options.recovered
-  // A cluster may begin with a term above those of earlier clusters.
+  // Compare with the log's base instead of term 0, because a restored cluster begins at a higher term.
   const isFirst = currentTerm === base.term && lastIndex === base.index
   return randomElectionTimeoutMs(options) / (isFirst ? 5 : 1)
 }
@@ -200,7 +212,10 @@ export function leaderOf({ role, options }: RaftState): NodeId | null {
   return role.name === 'follower' ? role.leader : null
 }
 
-/** Includes what earlier runs have saved. `commitIndex` itself begins at the snapshot, and rises only with a leader. */
+/**
+ * Returns the highest known commit index, including the one saved by earlier runs. After a restart, `commitIndex`
+ * starts at the snapshot and needs a leader to rise.
+ */
 export function knownCommitIndex(s: RaftState): number {
   return Math.max(s.commitIndex, s.options.saved?.commitIndex ?? 0)
 }

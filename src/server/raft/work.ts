@@ -29,7 +29,10 @@ export type Input =
        * Entries through this index are not kept for slow followers, because later entries already fill the byte limit.
        */
       readonly excessThrough?: number
-      /** Once a snapshot holds this entry, no entry through it stays for slow followers. */
+      /**
+       * Entries through this index contain erased data. Once a snapshot covers them, they are not kept for slow
+       * followers.
+       */
       readonly erasureIndex?: number
       /** This entry and all later ones should stay in memory, because members are about to fetch them. */
       readonly fetchedFrom?: number
@@ -53,7 +56,8 @@ export type Input =
   /** Answers a `Load` with entries in order from `from`, or with none when they are gone. */
   | { readonly type: 'loaded'; readonly to: NodeId; readonly from: number; readonly entries: readonly Entry[] }
   /**
-   * `readId` must be new, even across restarts of this node, because an answer to an earlier process may arrive late.
+   * Asks for an index that is safe to read at. `readId` must be unique even across restarts, because an answer to an
+   * earlier process may arrive late.
    */
   | { readonly type: 'readIndex'; readonly readId: number }
   /** The connection to this peer was closed or refused. This does not prove that the peer is down. */
@@ -61,7 +65,7 @@ export type Input =
   /** This follower should learn the commit index now, and not at the next tick. */
   | { readonly type: 'announceCommit'; readonly to: NodeId }
   | { readonly type: 'peerUp'; readonly id: NodeId }
-  /** See AppendEntriesResponse.isPatient. */
+  /** Says whether this follower can wait for the next heartbeat to learn of a commit. */
   | { readonly type: 'patience'; readonly isPatient: boolean }
   /** This member fetches the log from `source`, so `source` should learn of the commits that the member waits for. */
   | { readonly type: 'fetchesFrom'; readonly id: NodeId; readonly source: NodeId }
@@ -96,7 +100,7 @@ export interface HardState {
 
 /** Saves must become durable in the order of their ids. Within a save, the order is hard state, snapshot, entries. */
 export interface Save {
-  /** Counts up from 1, without gaps. */
+  /** Number of this save. Ids count up from 1, without gaps. */
   readonly id: number
   readonly hardState: HardState | null
   /** A received snapshot to install. It replaces the whole log, which begins again after the snapshot's last entry. */
@@ -140,7 +144,7 @@ export interface Impossible {
 }
 
 export interface Work {
-  /** May be sent immediately, because they depend on nothing that is not durable yet. */
+  /** Messages that may be sent immediately, because they depend only on durable state. */
   readonly send: readonly Message[]
   /**
    * A large save is split into several saves, in order. So the first part need not wait for the rest, and a slow disk

@@ -1,5 +1,5 @@
-// Decides what the first snapshot holds for the application. Only the application can apply commands, so the old
-// cluster's commands are kept there, after the newest state that leads to them.
+// Decides what a restored cluster's first snapshot holds for the application: the newest application state, and the old
+// cluster's commands after that state. The commands are kept because only the application can apply them.
 
 import { emptyState } from '../founding/empty-state.ts'
 import type { KeptResult, StoredSnapshot } from '../node/ports.ts'
@@ -26,12 +26,12 @@ export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'
 
 export interface Kept {
   readonly application: StoredSnapshot['application']
-  /** Whether an empty instance with hooks can get its whole state. */
+  /** Whether the snapshot holds enough for an empty application with hooks to rebuild its whole state. */
   readonly hasState: boolean
   /** `kept` counts the kept commands, and `skipped` those that are left out because they were skipped. */
   readonly kept: number
   readonly skipped: number
-  /** A listener can continue from each position in this range. Null when there is none. */
+  /** The range of positions from which a listener can continue. Null when there is no such position. */
   readonly positions: { readonly first: number; readonly last: number } | null
 }
 
@@ -74,7 +74,7 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
     from: before?.from ?? from,
     after: before ? before.after : commandBefore(from, keeping, replayed),
     through: found.through,
-    sure: sureRanges(
+    sure: rangesEqualOnAllMachines(
       before?.sure ?? [],
       { from, log, lastIndex, hasHooks: state !== null },
       { ...replayed, held: undecided },
@@ -116,12 +116,17 @@ async function stateOf({ nextTurn }: ReplayOptions, { log, start }: Keeping) {
   return null
 }
 
-/** Every cluster is founded with the empty state, so that state alone does not show an application. */
+/**
+ * Whether this snapshot part shows that the cluster had an application with hooks. The empty state alone does not,
+ * because every cluster is founded with it.
+ */
 function hasHooks({ origin, later }: ApplicationPart, log: OldLog): boolean {
   return origin === 'instance' || (origin === 'empty' && (log.hadHooks || later !== undefined))
 }
 
-/** The last command through this entry that is not skipped, or 0 when there is none. Null when it is unknown. */
+/**
+ * Returns the index of the last unskipped command at or before `from`: 0 when there is none, null when it is unknown.
+ */
 function commandBefore(from: number, { log, start, atFrom }: Keeping, { listenersBefore }: Replayed): number | null {
   if (log.isWhole && from === log.baseIndex) return 0
   if (atFrom !== undefined) return lastUnskipped(atFrom, atFrom.lastCommand)
@@ -133,12 +138,12 @@ function commandBefore(from: number, { log, start, atFrom }: Keeping, { listener
 }
 
 /** The ranges of indexes that hold the same commands on every machine of the old cluster. */
-function sureRanges(
+function rangesEqualOnAllMachines(
   before: KeptHead['sure'],
   { from, log, lastIndex, hasHooks }: Pick<Keeping, 'from' | 'log' | 'lastIndex'> & { readonly hasHooks: boolean },
   { held, skips }: Pick<Replayed, 'skips'> & { readonly held: readonly number[] },
 ): KeptHead['sure'] {
-  // Other instances may have decided otherwise about a command whose skip is not known to be committed.
+  // If a command's skip is not known to be committed, some application instances may have applied it and others not.
   const undecided = [...held, ...[...skips].flatMap(([command, entry]) => (entry > log.commitIndex ? [command] : []))]
   const limits = hasHooks ? undecided.map((index) => index - 1) : []
   const last = limits.reduce((a, b) => Math.min(a, b), Math.min(log.commitIndex, lastIndex))

@@ -14,7 +14,7 @@ export type ReplacingCommand = 'restore' | 'recover' | 'reset'
 
 export interface NamedCommand {
   readonly command: ReplacingCommand
-  /** What else decides its result, such as the point of a restore. */
+  /** The argument that determines the command's result, such as the point in time of a restore. */
   readonly choice?: string | undefined
   /** Name of the old directory for the current files. */
   readonly name: string
@@ -47,7 +47,7 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
   return true
 }
 
-/** Records among the new files which command has made them. */
+/** Writes a file into the new directory that records which command created it. */
 export function saveCommandNote(
   disk: Disk,
   path: string,

@@ -12,11 +12,11 @@ import { type HeldDirectory, replaceFiles } from './replace-files.ts'
 
 export interface NewCluster extends Pick<RestoreOptions, 'identity' | 'segmentBytes'> {
   readonly held: HeldDirectory
-  /** Name of the old directory for the current files. Null: the directory must be unused. */
+  /** Name of the subdirectory in which the current files are kept. If null, the data directory must be unused. */
   readonly oldName: string | null
   /** Other data directories of this machine, whose indexes must not repeat either. */
   readonly sources?: readonly string[]
-  /** The last entry that other nodes have named. See others.ts. */
+  /** The highest index and term that other nodes have reported. The new cluster begins after them (see others.ts). */
   readonly others: EntryId
   /** Whether the queues and schedules wait for `resume`. */
   readonly isPaused: boolean
@@ -32,7 +32,7 @@ export async function beginCluster(plan: ClusterPlan, options: NewCluster): Prom
   const { held, oldName, identity, segmentBytes } = options
   const { disk, mayGoOn } = held
   let known = latestOf(plan.known, options.others)
-  // After an undo, the cluster that was given up has the highest fencing tokens.
+  // Search the old directories too. After an undo, the abandoned cluster there has issued the highest fencing tokens.
   for (const directory of [held.directory, ...(options.sources ?? [])])
     known = await lastEntryIn(disk, directory, known)
   const after = spread(beginningAfter(known, options.unixMs), options.random)
@@ -50,8 +50,8 @@ export async function beginCluster(plan: ClusterPlan, options: NewCluster): Prom
 }
 
 /**
- * The first entries of the new log, so no job starts and no due time runs before them. This node is the only member, so
- * it may raise the cluster version of an earlier release's backup, as it would as the first leader.
+ * Builds the first entries of the new log, which pause all queues and schedules before any job can start. They first
+ * raise the cluster version if needed, which is safe because this node is the only member.
  */
 function pausing({ term, timestampMs, clusterTimeMs }: Moment, after: EntryId) {
   const common = { term, timestampMs, clusterTimeMs, origin: 0, sequence: 0, key: null, traceparent: null }

@@ -36,7 +36,7 @@ export interface RestoreOptions {
   /** Identity of this node, which is the only member of the new cluster. */
   readonly identity: {
     readonly cluster: string
-    /** Its NODE_ID. */
+    /** This node's NODE_ID. */
     readonly name: string
     readonly peerAddress: string
     /** 64 random bits in hexadecimal. */
@@ -49,7 +49,7 @@ export interface RestoreOptions {
   readonly after: EntryId
   /** Entries that follow `after.index`. */
   readonly entries: readonly Entry[]
-  /** What this machine's application has got already. Default: nothing is known of it. */
+  /** How far commands were already delivered to this machine's application or listener. Default: unknown. */
   readonly delivered?: (Survivor['cursor'] & Pick<Survivor, 'place'>) | undefined
   readonly segmentBytes: number
   /** Throws when the directory may no longer be written. */
@@ -139,7 +139,7 @@ function copyState({ disk, directory, state, after, identity, mayGoOn }: Restore
   )
 }
 
-/** Writes the entries after `base` with the log of a running node. */
+/** Creates the new log, which begins after `base`, with the same Log class that a running node uses. */
 async function createLog(options: RestoreOptions, base: EntryId): Promise<void> {
   const { disk, directory, identity, segmentBytes, entries } = options
   const logOf = logIdentity(identity.cluster, identity.incarnation)
@@ -147,7 +147,7 @@ async function createLog(options: RestoreOptions, base: EntryId): Promise<void> 
   const ignore = () => {}
   const noReserve = { reserveBytes: 0, besideBytes: 0, after: () => ignore, onSpace: ignore }
   const space = await Space.open({ disk, directory, ...noReserve, onFailure: ignore })
-  // Otherwise the log would wait for space on a full disk.
+  // Close the disk-space watcher first. Otherwise the log would wait for space on a full disk instead of failing.
   await space.close()
   const log = await Log.open(
     { disk, reading: disk, space, directory, identity: logOf, segmentBytes, onFailure: ignore },
@@ -186,8 +186,8 @@ async function removeRemains(disk: Disk, directory: string): Promise<void> {
 }
 
 /**
- * Whether an unused directory may hold this file: the lock, old directories, and what a file system or a restore that
- * had hardly begun leaves.
+ * Whether an unused data directory may hold this file: the lock, old directories, `lost+found`, or leftovers of a
+ * barely started node or restore.
  */
 function isHarmless(name: string): boolean {
   const names = [...newcomerFiles, 'lost+found', undoneName, restoringName + temporaryEnding]

@@ -22,7 +22,7 @@ export type NodeFiles =
       readonly timestamp: string
     }
 
-/** The current files come first, with the name null. The old directories follow, newest first. */
+/** Describes the current files (with the name null), and then each old directory, newest first. */
 export async function contentsOfAll(
   disk: ReadOnlyDisk,
   directory: string,

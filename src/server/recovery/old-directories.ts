@@ -8,12 +8,15 @@ import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
 import { type MetafileContent, metafileName, readMetafile } from '../storage/small-files/metafile.ts'
 import { joinOnlyName } from '../storage/small-files/newcomer-file.ts'
 
-/** Their names, newest first. */
+/** Returns the names of the `old-…` subdirectories that keep replaced files, newest first. */
 export async function oldDirectoriesIn(disk: ReadOnlyDisk, directory: string): Promise<string[]> {
   return (await disk.list(directory)).filter(isOldDirectoryName).reverse()
 }
 
-/** The name sorts after all others, even if the clock has gone back. */
+/**
+ * Returns the name for a new `old-…` directory. The name sorts after all existing ones, even if the clock has gone
+ * back.
+ */
 export async function nextOldName(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<string> {
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
   return oldNameAt(Math.max(unixMs, timeOfOldName(newest) + 1000))
@@ -23,14 +26,14 @@ export function oldNameAt(unixMs: number): string {
   return `old-${new Date(unixMs).toISOString().replace(/[-:]|\.\d+/g, '')}`
 }
 
-/** 0 when the name has no time. */
+/** Returns the Unix time in the name of an `old-…` directory, or 0 when the name has no time. */
 export function timeOfOldName(name: string): number {
   return Date.parse(name.replace(oldDirectoryPattern, '$1-$2-$3T$4:$5:$6Z')) || 0
 }
 
 /**
- * Name of the old directory that an undo puts back, or null. A command that is repeated keeps the result of its first
- * run, with which no node has been a member. The operator wants the files from before that.
+ * Returns the name of the old directory that an undo puts back, or null. It skips directories with which no node has
+ * run, such as those left by a repeated restore.
  */
 export async function lastUsedIn(disk: ReadOnlyDisk, directory: string): Promise<string | null> {
   const olds = await oldDirectoriesIn(disk, directory)
@@ -56,7 +59,7 @@ export async function logDirectoryFor(disk: ReadOnlyDisk, directory: string, ind
     if (!(await disk.list(path)).includes(metafileName)) continue
     chosen = path
     const metafile = await metafileUnlessDamaged(disk, path)
-    // The caller reports the damage. An older directory might hold a history that was given up.
+    // Stop at a damaged metafile too, which the caller reports. An older directory might hold an abandoned history.
     if (metafile === null || (metafile.run !== null && metafile.identity.after.index <= index)) break
   }
   return chosen
@@ -69,7 +72,7 @@ function metafileUnlessDamaged(disk: ReadOnlyDisk, path: string): Promise<Metafi
   })
 }
 
-/** Whether an old directory holds a cluster that began after this time, and has run. An undo leaves such a one. */
+/** Whether an old directory holds a cluster that began after this time, and has run. That is the case after an undo. */
 export async function hasLaterCluster(disk: ReadOnlyDisk, directory: string, unixMs: number): Promise<boolean> {
   for (const name of await oldDirectoriesIn(disk, directory)) {
     const path = `${directory}/${name}`

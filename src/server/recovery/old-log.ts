@@ -26,7 +26,7 @@ export interface OldLog extends Pick<Survivor, 'hadHooks' | 'place' | 'results' 
   readonly first: Earlier | null
   /** The time of the snapshot after which the log begins. */
   readonly baseMs: number | null
-  /** Later entries may have been replaced by another leader. */
+  /** The last index that is known to be committed. Another leader may have replaced later entries. */
   readonly commitIndex: number
   /** The highest index and term that this member has seen. */
   readonly known: EntryId
@@ -38,7 +38,7 @@ export interface OldLog extends Pick<Survivor, 'hadHooks' | 'place' | 'results' 
 /** The log with its past segments, for `restore --until`. Rejects with FatalError. The caller must close it. */
 export async function openOldLog(disk: ReadOnlyDisk, directory: string): Promise<OldLog> {
   const survivor = await openSurvivor(await withPast(disk, directory), directory).catch((error: unknown) => {
-    // The usual remedy is for a node that starts.
+    // Replace the error's advice, which is meant for a starting node and not for a restore.
     throw error instanceof DamageError ? new DamageError(error.path, error.offset, error.problem, remedy) : error
   })
   const { missing } = survivor
@@ -54,7 +54,7 @@ export function oldLogOf(survivor: Survivor): OldLog {
   const { identity, recovered, commitIndex, first, hadHooks, place, results, close } = survivor
   const { base, termRuns, snapshot, lastIndex, hardState } = recovered
   const beginning = beginningOf(identity)
-  // The id of a term is in its first entry, which the log may no longer hold.
+  // Include the snapshot's history, because a term's id is in its first entry, which the log may no longer hold.
   const terms = [...termRuns, ...(snapshot?.history ?? [])]
   return {
     baseIndex: base.index,

@@ -1,5 +1,5 @@
-// What other nodes say before `restore` or `recover` begins a new cluster. A function of their answers, so that it can
-// be simulated.
+// Decides from other nodes' answers whether `restore` or `recover` may begin a new cluster. It does no I/O, so that it
+// can be simulated.
 
 import { latestOf } from '../founding/beginning.ts'
 import type { Heard } from '../founding/judge.ts'
@@ -16,7 +16,10 @@ export interface Others {
   readonly last: EntryId
 }
 
-/** `last` is the last entry of the data with which the new cluster would begin. `asked` has the answers by address. */
+/**
+ * Collects objections to a new cluster from the other nodes' answers, which `asked` holds by address. `last` is the
+ * last entry of the data to restore.
+ */
 export function considerOthers(last: EntryId, asked: ReadonlyMap<string, Asked>): Others {
   const objections: string[] = []
   let latest = last

@@ -11,9 +11,9 @@ export interface ClusterPlan extends Pick<StoredSnapshot, 'store' | 'application
   readonly last: Moment
   /** The new cluster must begin after this index and term. */
   readonly known: EntryId
-  /** Whether an empty instance with hooks can get its whole state. */
+  /** Whether the snapshot holds enough for an empty application with hooks to rebuild its whole state. */
   readonly hasState: boolean
-  /** What this machine has delivered. Only `recover` keeps that. */
+  /** How far this machine has delivered commands to its application or listener. Only `recover` sets it. */
   readonly delivered?: RestoreOptions['delivered']
 }
 

@@ -13,13 +13,21 @@ import type { Survivor } from './survivor.ts'
 
 export interface RecoveryPlan extends ClusterPlan, Pick<Kept, 'positions'> {
   readonly identity: { readonly cluster: string; readonly name: string; readonly peerAddress: string }
-  /** Set if the survivor's instance differs from a majority. The whole new cluster would get its state. */
+  /**
+   * Set if the recovered node's application differs from a majority. The whole new cluster would inherit that differing
+   * state.
+   */
   readonly outvoted: Finding | null
-  /** The first command that the survivor's listener lacks is not kept. */
+  /**
+   * Whether the recovered node's listener will miss commands, because the next command that it needs is no longer kept.
+   */
   readonly hasListenerGap: boolean
 }
 
-/** Rejects with FatalError. Closing the plan closes the survivor. */
+/**
+ * Plans a recovery from one surviving member's data directory. Rejects with FatalError. Closing the plan closes the
+ * survivor.
+ */
 export async function planRecovery(
   survivor: Survivor,
   options: ReplayOptions & { readonly without?: readonly number[] | undefined },
@@ -84,7 +92,10 @@ async function loadStore({ snapshot, identity }: Survivor, nextTurn: NextTurn) {
   }
 }
 
-/** This machine's application has got only commands of this log, so it continues where it is. */
+/**
+ * Returns the delivery positions for the recovered node. Its application has received only commands from this log, so
+ * delivery continues where it stopped.
+ */
 function deliveredOf({
   cursor,
   place,
@@ -98,7 +109,8 @@ function deliveredOf({
     position: cursor.position,
     trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,
   }
-  // Without a place, the listener gets a request at once, and must name its position before a barrier passes.
+  // Drop a listener position that cannot be trusted. The listener is then called immediately, and must report its
+  // position before a barrier passes.
   if (place === null || place.position > last.index || isUndone) return { ...hooks, place: null }
   const index = Math.min(place.index, last.index)
   const notRenumbered = { renumberedAfter: 0, renumberedThrough: 0 }

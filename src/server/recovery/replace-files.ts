@@ -41,10 +41,12 @@ interface Marker {
   readonly areOldFilesOut: boolean
 }
 
-/** See named-command.ts. */
+/** Name of the file that records which command created the directory. See named-command.ts. */
 export const commandNoteName = 'made-by'
 const newFilesName = 'replacing-files'
-/** Written by telemetry/audit-journal.ts. A test resets a real node, and finds any file that stays behind. */
+/**
+ * Name of a file that telemetry/audit-journal.ts writes. A test checks that `reset` leaves no file of a node behind.
+ */
 const auditPositionName = 'audit-position'
 
 /** Keeps the node's files in the old directory `to`, and replaces them with those that `create` writes durably. */
@@ -86,7 +88,8 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
   const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
   const wasUndo = marker.from !== newFilesName
   if (marker.areOldFilesOut && !(await disk.list(directory)).includes(restoringName)) {
-    // Only the marker was left to remove. Release 0.7 ignores it, and may have written to the new files since.
+    // The replacement is complete except for removing the marker. Do not roll back: release 0.7 ignores the marker, and
+    // may have written to the new files.
     await finish(held, { isUndone: wasUndo })
     return false
   }
@@ -107,10 +110,12 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
   return true
 }
 
-/** Whether the last replacement was undone or rolled back. A repeated undo must not bring back yet other files. */
+/**
+ * Whether the last replacement was undone or rolled back. If so, a repeated undo must not bring back even older files.
+ */
 export async function isUndone({ disk, directory }: HeldDirectory): Promise<boolean> {
   if (!(await disk.list(directory)).includes(undoneName)) return false
-  // The rollback of a repeated command returns only to the result of its first run, which is still to be undone.
+  // If a restore ran twice and the second run was rolled back, the first run still needs its undo.
   const old = (await isUnused(disk, directory)) ? await lastUsedIn(disk, directory) : null
   return old === null || (await isUnused(disk, `${directory}/${old}`))
 }
@@ -141,9 +146,11 @@ export function markJoinOnly(disk: Disk, directory: string): Promise<void> {
 
 async function begin(held: HeldDirectory, marker: Marker): Promise<void> {
   const { disk, directory } = held
-  // The reserve holds no data, and makes room for the markers on a full disk. The next start creates it again.
+  // Delete the disk reserve, a file without data, so that the markers fit on a full disk. The next start creates it
+  // again.
   await disk.remove(`${directory}/${reserveName}`).catch(unlessMissing)
-  // What an interrupted plain restore has left loses its marker, and must not look empty after an undo.
+  // The files of an interrupted restore are about to lose their marker. Mark them as join-only, so that after an undo
+  // the node does not found a new cluster.
   if ((await disk.list(directory)).includes(restoringName)) await markJoinOnly(disk, directory)
   await writeMarker(held, marker)
 }
@@ -166,7 +173,10 @@ async function finish({ disk, directory }: HeldDirectory, { isUndone }: { readon
   await disk.syncDirectory(directory)
 }
 
-/** Release 0.7 knows only this marker. It never stands alone, because a plain restore would then delete the files. */
+/**
+ * Writes the `restoring` marker, the only one that stops release 0.7 from starting. It must never exist without the
+ * `replacing` marker, or a plain restore would delete the files.
+ */
 function keepEarlierReleasesOut({ disk, directory }: HeldDirectory): Promise<void> {
   return createDurably(disk, directory, restoringName, () => {})
 }

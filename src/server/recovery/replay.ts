@@ -13,7 +13,7 @@ import type { OldLog } from './old-log.ts'
 export interface ReplayOptions {
   readonly digest: Digest
   readonly nextTurn: NextTurn
-  /** Called for each entry that a step reads, with the share of the step that is done. */
+  /** Reports progress for each entry that is read: the name of the step, and the fraction that is done. */
   readonly onProgress: (step: string, share: number) => void
 }
 
@@ -30,7 +30,7 @@ export interface OldWrites {
 export interface Replayed {
   /** The store at the last kept entry. */
   readonly copy: StoreCopy
-  /** The store after the whole replay, which may have passed that entry. */
+  /** The store after the whole replay, which may continue beyond the last kept entry. */
   readonly store: Store
   /** What the store knew of commands and listeners before the replay. */
   readonly listenersBefore: Store['listeners']
@@ -51,7 +51,7 @@ export class FailingEntryError extends FatalError {
   }
 }
 
-/** Rejects with FatalError. */
+/** Replays the old log into a store, leaving out the failing entries named in `without`. Rejects with FatalError. */
 export async function replayLog(options: ReplayOptions, given: OldWrites): Promise<Replayed> {
   const leftOut = new Set<number>()
   for (;;) {
@@ -68,12 +68,15 @@ export async function replayLog(options: ReplayOptions, given: OldWrites): Promi
     const list = [...leftOut, index].join(',')
     const advice = `Leave it out with \`raft-sidecar recover --without ${list}\`, or ${back}`
     if (!given.without.includes(index)) throw new FailingEntryError(index, cause, advice)
-    // The entry may have changed half of what it meant to, so the replay begins again.
+    // The failed entry may have changed the store partly, so replay from the start without it.
     leftOut.add(index)
   }
 }
 
-/** The store continues after the last kept entry, because a kept command may have been skipped later. */
+/**
+ * Replays the log once, and returns the result or the entry at which the store threw. It continues past the last kept
+ * entry, because a later entry may skip a kept command.
+ */
 async function replayOnce(
   options: ReplayOptions,
   { log, loadStore, lastIndex }: OldWrites,
@@ -105,7 +108,10 @@ async function replayOnce(
   return { copy, store, listenersBefore, skips, lost }
 }
 
-/** The entry keeps its idempotency key. Otherwise the retry of its client would stop the new cluster too. */
+/**
+ * Replaces the entry with one that has no effect. It keeps the idempotency key, or the client's retry would crash the
+ * new cluster too.
+ */
 function withoutEffect(entry: Entry): Entry {
   const { index, term, timestampMs, clusterTimeMs, origin, sequence, key, record } = entry
   const payload = Buffer.from('{"op":"left-out"}')
@@ -123,7 +129,7 @@ function refusal(why: string, advice: string): FatalError {
   return new FatalError(exitCodes.dataError, `${why}. Nothing was changed. ${advice}.`)
 }
 
-/** The caller gets a turn after this many bytes of the log. */
+/** Reading the old log yields to the event loop after this many bytes. */
 const bytesInTurn = 256 * 1024
 
 export async function* readOldLog(

@@ -15,7 +15,10 @@ export interface RestorePlan extends ClusterPlan, Pick<Kept, 'positions'> {
   readonly hasListeners: boolean
 }
 
-/** Rejects with FatalError or InvalidSnapshotError. The caller must close the plan. */
+/**
+ * Verifies one backup and plans its restore. Rejects with FatalError or InvalidSnapshotError. The caller must close the
+ * plan.
+ */
 export async function planRestore(disk: ReadOnlyDisk, path: string, nextTurn: NextTurn): Promise<RestorePlan> {
   const backup = await checkBackup(disk, path)
   const { listeners } = await checkContents(disk, backup, nextTurn)

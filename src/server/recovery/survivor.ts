@@ -33,10 +33,13 @@ export interface Survivor {
   readonly first: OpenSnapshot | null
   /** Whether APP_URL was set at the last run. */
   readonly hadHooks: boolean
-  /** Whether this machine has been in a later cluster, so that its application may have other commands. */
+  /**
+   * Whether this machine was in a later cluster that was undone. Its application may then have commands that this log
+   * lacks.
+   */
   readonly isUndone: boolean
   readonly cursor: Awaited<ReturnType<typeof readCursor>>
-  /** Null without a listener. */
+  /** The saved delivery position of this node's listener. Null without a listener. */
   readonly place: ListenerPlace | null
   /** All entries in the log after this index, committed or not. */
   entriesAfter(index: number): AsyncGenerator<Entry>
@@ -45,7 +48,7 @@ export interface Survivor {
   close(): Promise<void>
 }
 
-/** Rejects with FatalError. The caller must close the survivor. */
+/** Opens a stopped member's data directory for reading. Rejects with FatalError. The caller must close the survivor. */
 export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promise<Survivor> {
   const opened: OpenSnapshot[] = []
   const close = async () => {

@@ -9,7 +9,10 @@ export type UndoPlan =
   | { readonly type: 'undone' }
   | { readonly type: 'missing'; readonly from: string | null }
 
-/** `wanted` is the name of an old directory. Null: the files from before the last command. */
+/**
+ * Chooses the old directory that an undo puts back: `wanted`, or if that is null, the files from before the last
+ * command.
+ */
 export async function planUndo(held: HeldDirectory, wanted: string | null): Promise<UndoPlan> {
   const { disk, directory } = held
   if (wanted === null && (await isUndone(held))) return { type: 'undone' }

@@ -12,7 +12,7 @@ import { describeMoment, type Moment } from './plan.ts'
 import { type ReplayOptions, readOldLog, replayLog } from './replay.ts'
 import type { RestorePlan } from './restore.ts'
 
-/** The last entry to keep. A time means the last entry that is not later. */
+/** The point to restore to: the index of the last entry to keep, or a time, which keeps all entries up to that time. */
 export type Point = { readonly index: number } | { readonly unixMs: number }
 
 export interface UntilOptions extends ReplayOptions {
@@ -25,7 +25,7 @@ export interface UntilOptions extends ReplayOptions {
 }
 
 export interface UntilPlan extends RestorePlan {
-  /** Newer backups that would have fitted, but cannot be loaded. */
+  /** Paths of newer backups that precede the restore point, but cannot be loaded. */
   readonly unusable: readonly string[]
   /** The last entry that is known to be committed. */
   readonly end: Moment
@@ -38,8 +38,8 @@ interface Candidate extends Moment {
 }
 
 /**
- * Rejects with FatalError, which says what is possible instead. The plan reads the log again, so the files must stay in
- * place until the caller closes it.
+ * Plans `restore --until`. Rejects with a FatalError that says what is possible instead. The plan reads the log again,
+ * so the files must stay in place until the caller closes the plan.
  */
 export async function planUntil(options: UntilOptions): Promise<UntilPlan> {
   const { disk, directory, nextTurn } = options

@@ -2,12 +2,15 @@
 // that has not stepped down yet. With this node, that leader would have a majority again, and could fork the history.
 // Most machines take longer than this to boot, so their nodes do not wait.
 
-/** A leader steps down one election timeout after its last answers. An election in progress may take another one. */
+/**
+ * Returns the minimum time between a boot and the first connection to peers. A deposed leader steps down within one
+ * election timeout, and an election may take another.
+ */
 export function shortestBootMs(electionTimeoutMaxMs: number): number {
   return 2 * electionTimeoutMaxMs
 }
 
-/** How long an unconfirmed node must still wait before it connects. */
+/** Returns how long a node that may have lost writes in a reboot must still wait before it connects to its peers. */
 export function bootPauseMs(electionTimeoutMaxMs: number, uptimeSeconds: number): number {
   return Math.max(shortestBootMs(electionTimeoutMaxMs) - 1000 * uptimeSeconds, 0)
 }

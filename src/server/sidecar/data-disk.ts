@@ -7,8 +7,8 @@ import { readBootId } from '../storage/directory/directory-lock.ts'
 import { isPastName } from '../storage/log/past-segments.ts'
 
 /**
- * Identifies the file system, and measures the past segments that the node would delete for a backup. That excludes
- * `neededBytes`, the segments after the newest backup.
+ * Returns the id of the data's file system, and the size of the old log segments that the node could delete to fit a
+ * backup. `neededBytes`, the segments after the newest backup, are not counted.
  */
 export async function describeDataDisk(
   directory: string,
@@ -22,8 +22,8 @@ export async function describeDataDisk(
 }
 
 /**
- * A device has the same number in every mount namespace. Other machines use that number too, so the id includes the
- * kernel's boot id. Null when the directory or the boot id cannot be read.
+ * Returns an id of the directory's file system that is equal in all containers of this machine, or null if it cannot be
+ * read. The id includes the kernel's boot id, because other machines use the same device numbers.
  */
 export async function fileSystemId(directory: string): Promise<string | null> {
   try {

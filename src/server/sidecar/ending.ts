@@ -43,7 +43,10 @@ export class ProcessEnding {
     else void this.answerClients().finally(() => this.#exit(line))
   }
 
-  /** A person may have started the node, so the message also goes to standard error as plain text. */
+  /**
+   * Exits after a failed start. The message also goes to standard error as plain text, because a person may have
+   * started the node.
+   */
   failStart(error: unknown): never {
     const line = lastLineOf(error)
     const text = `raft-sidecar: ${forService(line.message, serviceName())}`
@@ -65,7 +68,7 @@ export class ProcessEnding {
     }
   }
 
-  /** A start may wait for days, and can be ended at any moment. */
+  /** Ends the process on a signal during the start, which may wait days for the cluster. */
   readonly #endStart = (signal: NodeJS.Signals): void => {
     const exitCode = 128 + constants.signals[signal]
     const logger = this.#anyLogger()

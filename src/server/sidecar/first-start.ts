@@ -42,17 +42,20 @@ export function peerOptions(config: Config, credentials: CredentialFiles | null,
   }
 }
 
-/** What the data directory of an earlier start must hold. The rest of the identity is in the directory. */
+/**
+ * Returns the cluster name and node id that an existing data directory must match. The rest of the identity is read
+ * from that directory.
+ */
 export function knownIdentity({ cluster, nodeId }: Config): WantedIdentity {
   return { cluster, nodeId, newIncarnation: '', foundingConfiguration: null }
 }
 
 export interface FirstStart {
-  /** For the new data directory. */
+  /** The identity to write into the new data directory. */
   readonly identity: WantedIdentity
   /**
-   * Call it when the directory exists. Nodes that wait for the founding then take part in it, while this node prepares
-   * its start.
+   * Tells waiting nodes that the cluster is founded, so that they can take part while this node starts. Call this once
+   * the data directory exists.
    */
   announce(identity: Identity): void
   /** Frees the addresses on which the node is going to listen. */
@@ -142,8 +145,8 @@ function newIncarnation(): string {
 }
 
 /**
- * A name may have the addresses of several nodes. A name that cannot be resolved stays, so that the attempt to dial it
- * gives the reason.
+ * Resolves each host name to all its addresses, which may belong to several nodes. An unresolvable name is kept, so
+ * that dialling it reports the error.
  */
 async function resolveAll(addresses: readonly Address[]): Promise<readonly Address[]> {
   const resolved = addresses.map(async ({ host, port }) => {

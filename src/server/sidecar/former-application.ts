@@ -10,7 +10,10 @@ import { decodePart } from '../storage/snapshots/application-part.ts'
 import type { DurableStorage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/logger.ts'
 
-/** Call it at a start without APP_URL. Rejects with FatalError when the node must not run. */
+/**
+ * Saves a former application's state to a file. Call this at a start without APP_URL. Rejects with FatalError when the
+ * node must not run.
+ */
 export async function leaveApplication(config: Config, storage: DurableStorage, logger: Logger): Promise<void> {
   const { dataDir, appWebhookUrl } = config
   const disk = storage.background
@@ -19,10 +22,11 @@ export async function leaveApplication(config: Config, storage: DurableStorage, 
   try {
     const part = snapshot && (await decodePart(snapshot.application()))
     const position = part?.later?.through ?? part?.state.position ?? 0
-    // The state before the first command holds nothing.
+    // At position 0, the application has applied no command, so there is no state to save.
     if (snapshot && part && position > 0) {
       if (appWebhookUrl !== null) throw refusal('its snapshot holds the state of an application')
-      // Only a node can give later commands to an application, so they stay in a file that `restore` accepts.
+      // If the snapshot also holds commands after the state, save it whole as a backup, because only a node can deliver
+      // those commands.
       const bytes = part.later === undefined ? part.state.body : wholeFile(snapshot)
       const saved = replacedStatesIn(disk, dataDir).save(snapshot.file.lastIncluded.index, async () => bytes)
       const path = await saved.catch((error: unknown) => Promise.reject(notKept(error)))

@@ -8,10 +8,10 @@ import { nodeOptions } from '../config/environment.ts'
 import { derivedHeapMiB } from '../node/shared/heap.ts'
 import { memoryLimitBytes } from './memory-limit.ts'
 
-/** The rest is left to the system and the application. */
+/** Fraction of the machine's memory that this process may use. The rest is left to the system and the application. */
 const shareOfMachine = 7 / 8
 
-/** Empty when the heap should stay as it is. */
+/** Returns the --max-old-space-size option that fits MAX_STORE_BYTES. Empty when the heap should stay as it is. */
 export function heapFlag(): string {
   const maxStoreBytes = givenStoreBytes()
   const isChosenByUser = /--max[-_](old[-_]space|heap)[-_]size/.test(nodeOptions())

@@ -15,7 +15,7 @@ export interface LastLine {
 
 export function lastLineOf(error: unknown): LastLine {
   if (error instanceof FatalError && (error.exitCode !== exitCodes.software || error.cause === undefined))
-    return lineOfCondition(error)
+    return lineOfExpectedError(error)
   const cause = error instanceof FatalError ? error.cause : error
   const entry = error instanceof ApplyError ? error.entry : null
   // Outside the store, the message of an InvariantError is safe to log: it names only indexes, terms and members.
@@ -27,7 +27,7 @@ export function lastLineOf(error: unknown): LastLine {
   return { fields: { ...fields, entry }, message: `Stopped because of a bug: ${what}. ${advice}. ${summary}` }
 }
 
-function lineOfCondition(error: FatalError): LastLine {
+function lineOfExpectedError(error: FatalError): LastLine {
   const { exitCode, message, cause } = error
   const hasStack = exitCode === exitCodes.software || exitCode === exitCodes.ioError || exitCode === exitCodes.dataError
   const stack = hasStack ? { stack: describeBug(error, true).stack } : {}

@@ -9,7 +9,7 @@ export function memoryLimitBytes(): number {
   return Math.min(process.constrainedMemory() || unlimited, parentLimitBytes())
 }
 
-/** The lowest limit of the parents that this process can see. Infinite without one. */
+/** Returns the lowest memory limit of this process's visible parent cgroups, or Infinity if they have none. */
 export function parentLimitBytes(read = readOrNothing): number {
   const groups = read('/proc/self/cgroup')
   const version1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1]

@@ -76,14 +76,17 @@ export class CredentialFiles {
     this.#logger = logger
   }
 
-  /** Rejects like `readCredentials`. A certificate with a flaw is used, because the peers may still accept it. */
+  /**
+   * Reads the credential files, and rejects like `readCredentials`. A certificate that fails a handshake with itself is
+   * still used, because peers may accept it.
+   */
   static async open(source: PeerCredentialSource, nodeId: string, logger: Pick<Logger, 'info' | 'warn'>) {
     const files = new CredentialFiles(source, nodeId, await readCredentials(source, nodeId), logger)
     files.#flaw = await flawOf(files.#used)
     return files
   }
 
-  /** Why the present files are not used. */
+  /** Why the credential files now on disk are not in use. Null when they are in use. */
   get problem(): string | null {
     return this.#problem
   }
@@ -113,7 +116,7 @@ export class CredentialFiles {
    * nothing.
    */
   async renew(use: (credentials: Credentials) => void): Promise<void> {
-    // Otherwise, reads would accumulate on a file system that does not answer.
+    // Allow one read at a time, so that reads do not pile up on a file system that hangs.
     if (this.#isReading) return
     this.#isReading = true
     try {
@@ -141,7 +144,8 @@ export class CredentialFiles {
       throw new Error(`the new ${kind} certificate is not valid ${state === 'expired' ? 'after' : 'before'} ${time}`)
     }
     const flaw = await flawOf(credentials)
-    // If TLS_CA lists only the peers, every certificate of this node fails, and must still be renewable.
+    // Refuse a flawed certificate only if the current one has no flaw. If TLS_CA lists only the peers, every own
+    // certificate fails the check.
     if (flaw !== null && (await flawOf(this.#used)) === null) throw new Error(flaw)
     use(credentials)
     this.#flaw = flaw
@@ -168,7 +172,10 @@ function check<T>(name: string, path: string, parse: () => T): T {
   }
 }
 
-/** A file that is being written may end after its first certificate, so this compares the number of markers. */
+/**
+ * Returns the PEM text, or throws if its BEGIN and END markers differ in number. That happens while the file is being
+ * written.
+ */
 function wholePem(text: string): string {
   const begins = text.match(/-----BEGIN /g)?.length ?? 0
   const ends = text.match(/-----END [A-Z0-9 ]+-----/g)?.length ?? 0

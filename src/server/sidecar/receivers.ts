@@ -21,12 +21,15 @@ interface Surroundings {
   readonly onFatal: (error: FatalError) => void
 }
 
-/** Loaded only if commands are delivered, because the HTTP client slows down the start. */
+/** Loads the delivery code on demand, because importing its HTTP client slows down the start. */
 export function loadDelivery() {
   return import('../delivery/application.ts')
 }
 
-/** At least one of the two is null. */
+/**
+ * Opens the application (APP_URL) or the listener (APP_WEBHOOK_URL) that receives commands. At least one of the two is
+ * null.
+ */
 export async function openReceivers(
   config: Config,
   { storage, logger, onFatal }: Surroundings,
@@ -36,7 +39,8 @@ export async function openReceivers(
   const url = appUrl ?? appWebhookUrl
   if (url === null) return { application: null, listener: null }
   const { connectApplication, connectListener } = await loadDelivery()
-  // Its parser is WebAssembly. To optimise that, V8 takes 40 MiB, which the process may never give back.
+  // Stop V8 from optimising the HTTP client's WebAssembly parser. That takes 40 MiB, which the process may never give
+  // back.
   setFlagsFromString('--no-wasm-dynamic-tiering --no-wasm-tier-up')
   const common = {
     url,

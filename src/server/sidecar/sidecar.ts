@@ -73,7 +73,7 @@ const bounds = { maxMessageBytes: mebibyte, maxUncommittedBytes: 64 * mebibyte, 
  */
 const drainMs = 1000
 
-/** Shorter than the time that a node waits for the answer to its introduction. */
+/** Timeout for adding a joining node. It is shorter than the time that the joining node waits for the answer. */
 const joinTimeoutMs = 10_000
 
 interface Sidecar {
@@ -160,7 +160,8 @@ async function assemble(
     const credentials = await openCredentials(config, logger)
     const { apiTokensFile } = config
     const tokens = apiTokensFile === null ? [] : readTokens(apiTokensFile)
-    // A new node may wait long for its cluster, and an upgrade of the package may replace its files meanwhile.
+    // Load the delivery code now, because a package upgrade may replace its files while a new node waits for its
+    // cluster.
     if ((config.appUrl ?? config.appWebhookUrl) !== null) await loadDelivery()
     const firstStart = isNew ? await findCluster(config, credentials, logger, notifier) : null
     const storage = await open(config, firstStart?.identity ?? knownIdentity(config), logger, onFatal)
@@ -231,7 +232,7 @@ async function assemble(
         ...config,
         ...bounds,
         promisedMs: storage.promisedMs,
-        // A minute by default.
+        // A silent member can be replaced after this time, which is a minute by default.
         replaceAfterMs: 30 * config.electionTimeoutMaxMs,
         // Small batches should not wait for each other. More bytes would delay heartbeats and reads on a slow link.
         maxInFlightMessages: 16 * config.maxInflightAppends,
@@ -310,14 +311,20 @@ function discoveryOf({ nodeId, members, join }: Config, identity: Identity): Dis
   return { founding: { digest, after }, addresses: others ?? join?.map(formatAddress) ?? [], founders }
 }
 
-/** Takes at most 10 s by default, which leaves time for the rest of the stop that systemd allows. */
+/**
+ * Leaves the cluster, for LEAVE_ON_STOP. It takes at most 10 s by default, so that the whole stop fits into systemd's
+ * timeout.
+ */
 async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: Logger): Promise<void> {
   const why = await node.leave(5 * electionTimeoutMaxMs)
   if (why === null) logger.info({ event: 'left' }, 'Left the cluster. The next start joins it again')
   else logger.warn({ event: 'stayed' }, `This node may still be a member despite LEAVE_ON_STOP, because ${why}`)
 }
 
-/** Transfers leadership, and still serves load balancers until they notice it, and workers that stop as well. */
+/**
+ * Transfers leadership before a stop. It then keeps serving until load balancers notice the change and stopping workers
+ * finish their jobs.
+ */
 async function drain(config: Config, { node, brokenParts }: Sidecar, logger: Logger): Promise<void> {
   const { statusListen, electionTimeoutMaxMs, stopGraceMs } = config
   const endMs = performance.now() + stopGraceMs
@@ -355,7 +362,10 @@ async function waitForWorkers(node: RaftNode, timeoutMs: number, logger: Logger)
   logger.warn({ event: 'jobs-left' }, `This node stops before the jobs of its workers end, because ${why}. ${effect}`)
 }
 
-/** Requests in progress get their answers while the node transfers leadership. The lock is released last. */
+/**
+ * Stops all parts, and releases the data directory's lock last. Requests in progress get their answers while the node
+ * transfers leadership.
+ */
 async function stop(config: Config, { node, api, application, knownPeers, unlock }: Sidecar): Promise<void> {
   await Promise.all([api.close(), node.stop(config.electionTimeoutMaxMs)])
   await application?.close()
@@ -388,7 +398,7 @@ async function open(
   })
 }
 
-/** Null when the links between peers are not protected. */
+/** Opens the TLS credentials for the links between peers. Null when those links are not protected. */
 async function openCredentials(config: Config, logger: Logger): Promise<CredentialFiles | null> {
   const { peerCredentials: source, nodeId } = config
   return source && (await CredentialFiles.open(source, nodeId, logger))

@@ -7,10 +7,16 @@ import type { ShownProblem } from './problem.ts'
 
 type Problem = Static<typeof ShownProblem>
 
-/** Each member calls its own address, and an error page often has the time of its request. */
+/**
+ * Matches addresses and timestamps, which are ignored when problems are compared. They differ between members even when
+ * the error is the same.
+ */
 const addressesAndTimes = /https?:\/\/[^\s/]+|\d{4}-\d\d-\d\dT[\d:.]+|\b\d+(\.\d+){3}:\d+/g
 
-/** Keeps the order. The first of equal problems names the members of the rest. */
+/**
+ * Merges equal problems of several members into the first one, whose message then names the other members. Keeps the
+ * order.
+ */
 export function joinEqualProblems(status: { readonly id: string; readonly problems: readonly Problem[] }): Problem[] {
   const groups = new Map<string, { readonly first: Problem; readonly members: Set<string> }>()
   for (const problem of status.problems) {
@@ -27,7 +33,10 @@ export function joinEqualProblems(status: { readonly id: string; readonly proble
   )
 }
 
-/** A node says "The listener" of its own, and "The listener of n2" of another member's. */
+/**
+ * Returns a key that is equal for the same problem on different members. So "The listener" and "The listener of n2"
+ * compare as equal.
+ */
 function keyOf({ name, severity, what, next }: Problem, member: string): string {
   const text = `${what} ${next}`
     .replace(addressesAndTimes, '')

@@ -9,10 +9,13 @@ import type { StatusSchema } from './node.ts'
 type Status = Static<typeof StatusSchema>
 type Member = Status['members'][number]
 
-/** A member whose log is older does not keep up. A list of members comes without the problems that say so. */
+/**
+ * A member whose log lags longer than this does not keep up. It is exported because the member list alone does not
+ * include that problem.
+ */
 export const maxLogLagMs = 10_000
 
-/** A report is up to a second old, so a shorter lag is not shown. */
+/** Whether a lag is long enough to show. A member's report is up to a second old, so shorter lags mean nothing. */
 export function isNoticeable(lagMs: number | null): lagMs is number {
   return lagMs !== null && lagMs >= 1000
 }
@@ -54,7 +57,7 @@ export function listenerPosition({ position, ownPosition = position }: NonNullab
   return ownPosition
 }
 
-/** Without a member, these problems are about the node that reports them, and not about the whole cluster. */
+/** Problems that concern the reporting node itself, and not the whole cluster, when their `member` is null. */
 const ownProblems: readonly ProblemName[] = [
   'disk-full',
   'disk-stalled',

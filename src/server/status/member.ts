@@ -47,7 +47,10 @@ export type FailingCalls = { readonly [Kind in CallKind]?: string }
 
 const text = { minLength: 1, maxLength: 2000 }
 
-/** Members send this to each other. A new field must be optional, because earlier releases do not send it. */
+/**
+ * What a member reports about itself to the other members. A new field must be optional, because earlier releases do
+ * not send it.
+ */
 export const MemberReport = Type.Object({
   version: onWire(text, Type.String({ description: 'Its release' })),
   runtime: Type.Optional(
@@ -189,7 +192,7 @@ export const MemberSchema = Type.Object({
   ),
 })
 
-/** Within the node, the two times are in Unix ms. */
+/** A member's status as used inside the node: `since` and `lostSince` are in Unix ms instead of text. */
 export interface MemberStatus extends Omit<View<typeof MemberSchema>, 'since' | 'lostSince'> {
   readonly sinceMs: number | null
   readonly lostAtMs: number | null

@@ -117,9 +117,9 @@ type AddedByApi = 'cluster' | 'version' | 'acceptsWrites' | 'diagnosis' | 'probl
 export interface NodeStatus extends Omit<View<typeof StatusSchema>, AddedByApi | 'members' | 'configuration'> {
   readonly members: readonly MemberStatus[]
   readonly configuration: Configuration
-  /** This node is not in its list of members, but no operator has removed it. */
+  /** Whether this node can rejoin automatically: it is missing from its member list, but no operator has removed it. */
   readonly mayReturn: boolean
-  /** Absent when there are none. */
+  /** Peers whose log has forked from this node's log. Absent when there are none. */
   readonly forks?: readonly ForkedPeer[]
   /** Running voters that this node has not met since its recent start. Absent when there are none. */
   readonly unmetVoters?: readonly string[]
@@ -130,9 +130,9 @@ export interface NodeStatus extends Omit<View<typeof StatusSchema>, AddedByApi |
 export type OtherCluster = NonNullable<NodeStatus['otherCluster']>
 
 export interface Departures {
-  /** Lost members that do not depart. */
+  /** Names of lost members that are never removed from the member list automatically. */
   readonly kept: readonly string[]
-  /** Lost members with a listener that have departed within the last day. */
+  /** Names of lost members with a listener that were removed from the member list within the last day. */
   readonly listeners: readonly string[]
 }
 

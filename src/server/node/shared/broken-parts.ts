@@ -1,7 +1,7 @@
 // The guard around code that only watches: the status, the metrics and the log's events. All nodes have the same store,
 // so a bug there would otherwise stop them all, although their data is right. The status names each part that throws.
 
-/** The words for each part, by its name in the status and in the reports of the members. */
+/** Readable name of each guarded part, keyed by the id that the status and the members' reports use. */
 export const watchingParts = {
   status: 'the status',
   'status.cluster': 'the status of the cluster',
@@ -22,13 +22,15 @@ export const watchingParts = {
 } as const
 export type WatchingPart = keyof typeof watchingParts
 
-/** A part that fails only now and then stays broken between its failures. The status is sampled more often. */
+/**
+ * Minimum time for which a part counts as broken after an error, so that the status also shows intermittent failures.
+ */
 export const brokenForMs = 5000
 
 export class BrokenParts {
   readonly #monotonicMs: () => number
   readonly #report: (part: WatchingPart, error: unknown) => void
-  /** By part and step. */
+  /** The latest failure of each broken part, keyed by part and step. */
   readonly #failures = new Map<string, { readonly part: WatchingPart; readonly atMs: number }>()
 
   constructor(monotonicMs: () => number, report: (part: WatchingPart, error: unknown) => void) {
@@ -41,8 +43,8 @@ export class BrokenParts {
   }
 
   /**
-   * Returns undefined when `work` throws. The part is then broken until the same step works again. So the metric of one
-   * kind of event does not count as fixed when that of another kind works.
+   * Runs `work` and returns its result, or undefined if it throws. After an error, the part counts as broken until the
+   * same `step` succeeds. A success of another step does not clear the error.
    */
   run<Result>(part: WatchingPart, work: () => Result, step = ''): Result | undefined {
     try {
@@ -62,7 +64,7 @@ export class BrokenParts {
   }
 }
 
-/** Lets every error pass. It is the default, so that the guard hides nothing from the simulator or a test. */
+/** A guard that rethrows every error. It is the default, so that the simulator and the tests see all bugs. */
 export const unguarded = new BrokenParts(
   () => 0,
   (_part, error) => {

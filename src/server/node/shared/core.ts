@@ -47,9 +47,9 @@ interface Ports {
   /** Keeps what is known about the other nodes across restarts. */
   readonly knownPeers: KnownPeerStore
   readonly transport: Transport
-  /** Null: this node has no application. */
+  /** Delivers commands to the application's hooks. Null when this node has no application. */
   readonly delivery: HookReceiver | null
-  /** Only a node without an application can have one. */
+  /** Delivers commands to a listener. Only a node without an application (`delivery` is null) can have a listener. */
   readonly listener?: Listener | null
   /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
   readonly past?: PastStore | null
@@ -58,7 +58,7 @@ interface Ports {
   /** Returns a number in [0, 1). */
   readonly random: () => number
   readonly observer: NodeObserver
-  /** Default: `unguarded`. */
+  /** Catches errors in the status, metrics and logging code. Default: `unguarded`, which rethrows them. */
   readonly brokenParts?: BrokenParts
   /** Called once, when the node has stopped because of a fatal error. */
   readonly onFatal: (error: FatalError) => void
@@ -70,22 +70,24 @@ export interface NodeOptions extends Ports {
   readonly incarnation: string
   /** Index of the configuration that added this node, or 0 for a founding member. */
   readonly joinedIndex: number
-  /** Default: the log of the cluster begins at 0. */
+  /** The index after which this cluster's log begins, for example after a restore. Default: 0. */
   readonly beginning?: Beginning
   /** Where else members may be, and how this cluster differs from others. */
   readonly discovery: Discovery
-  /** This start of the process on the data directory. */
+  /** Identifies this run of the process, among all runs on the same data directory. */
   readonly run: Run
-  /** Distinguishes commands with the same idempotency key. */
+  /** Hash function that tells apart different commands with the same idempotency key. */
   readonly digest: Digest
   readonly encodeEntry: EncodeEntry
   readonly raft: Omit<RaftOptions, 'id' | 'recovered' | 'saved' | 'encodeEntry' | 'random'>
   readonly snapshots: {
     /** Number of applied entries between two snapshots. */
     readonly threshold: number
-    /** Larger entries reach the log's limits in bytes before those in entries. The default is 8 KiB. */
+    /**
+     * Assumed size of an entry, used to turn the log's limits in entries into limits in bytes. The default is 8 KiB.
+     */
     readonly entryBytes?: number
-    /** Limit for each follower. */
+    /** Maximum rate at which a snapshot is sent to one follower. */
     readonly bytesPerSecond: number
     /** Size of the chunks that are sent. The default is 256 KiB, which is also the maximum. */
     readonly chunkBytes?: number
@@ -102,15 +104,15 @@ export interface NodeOptions extends Ports {
   readonly version: number
   /** The release, such as 0.4.0. */
   readonly release: string
-  /** See MemberReport. */
+  /** The version of Node.js, which this node reports to the other members. */
   readonly runtime?: string
   /** Whether PEER_INSECURE lets in peers that this node would otherwise refuse. */
   readonly allowsInsecurePeers?: boolean
-  /** See MemberReport. */
+  /** Returns this node's certificates that are invalid or expire soon. See MemberReport. */
   readonly dueCertificates?: () => readonly DueCertificate[] | undefined
-  /** See MemberReport. */
+  /** The settings that should be equal on all members, by name. See MemberReport. */
   readonly settings: Readonly<Record<string, string>>
-  /** See MemberReport. */
+  /** True when this node has MEMBERS and no LEAVE_ON_STOP. It is reported to the other members (see MemberReport). */
   readonly isPermanent?: boolean
   /** The setting ZONE. Default: none. */
   readonly zone?: string | null
@@ -120,7 +122,7 @@ export interface NodeOptions extends Ports {
 
 /** How this node finds other clusters. */
 export interface Discovery {
-  /** How this cluster began. See Visited. */
+  /** Identifies how this cluster was founded, to tell it from other clusters with the same name. See Visited. */
   readonly founding: { readonly digest: string; readonly after: EntryId }
   /** Where other members may be: MEMBERS or JOIN, without this node. */
   readonly addresses: readonly string[]
@@ -146,22 +148,28 @@ export class Core {
   readonly origin: number
   readonly raft: Raft
   readonly clocks: Clocks
-  /** Guards code that only watches. All other code runs under `guard`. */
+  /**
+   * Catches errors in the status, metrics and logging code. All other code runs under `guard`, which stops the node on
+   * an error.
+   */
   readonly brokenParts: BrokenParts
   readonly beginning: Beginning
   /** The hooks or the listener of this node. */
   readonly receiver: Receiver | null
   readonly gate: Gate = new Gate(this)
   readonly listenerDelays = new ListenerDelays()
-  /** Only applying/store-applier.ts changes or replaces it. */
+  /** The replicated store. Only applying/store-applier.ts changes or replaces it. */
   store: Store
-  /** The commands from before the log, loaded together with the store. `kept` says whether they are still usable. */
+  /**
+   * Commands from before this cluster's log began, loaded with the store. Read them through `kept`, which checks that
+   * they are still usable.
+   */
   loadedKept: KeptCommands | null = null
   readonly #loop: Turns
   #life: NodeLife = { phase: 'new' }
   #inputs: Input[] = []
   #isTurnScheduled = false
-  /** The newest committed configuration that holds this node. The log may not have it yet. */
+  /** Index of the newest committed configuration that includes this node. The local log may not have that entry yet. */
   #ownIndex: number
   /** Caches the voters of a configuration, because each tick asks for them many times. */
   #voters: { readonly of: Configuration; readonly ids: readonly NodeId[] } | null = null
@@ -182,7 +190,10 @@ export class Core {
     this.#ownIndex = options.joinedIndex
   }
 
-  /** See DeliverySource. */
+  /**
+   * The commands from before this cluster's log began. Null when there are none, or the log no longer continues them.
+   * See DeliverySource.
+   */
   get kept(): KeptCommands | null {
     const kept = this.loadedKept
     return kept?.isStored() && this.firstIndex === this.beginning.index + 1 ? kept : null
@@ -251,7 +262,10 @@ export class Core {
     return farewellOf(this.#life).leaving === 'confirmed'
   }
 
-  /** The only way to change the node's life. After `halt`, the loop ends everything that is in progress. */
+  /**
+   * Moves the node to its next lifecycle phase. No other code changes the phase. On `halt`, the loop ends all work in
+   * progress.
+   */
   advanceLife(event: LifeEvent): void {
     this.#life = lifeAfter(this.#life, event)
     if (event === 'halt') this.#loop.abandon()
@@ -287,7 +301,10 @@ export class Core {
     return this.raft.log.base.index + 1
   }
 
-  /** See DeliverySource.read. A damaged log or a failed disk stops the node, also when only a request has met it. */
+  /**
+   * Reads log entries from the cache or the disk (see DeliverySource.read). A read error stops the node, even if only a
+   * client's request caused the read.
+   */
   readLog(from: number, through: number, maxBytes: number): Promise<readonly Entry[]> | readonly Entry[] {
     const cached = this.raft.cachedEntries(from, through, maxBytes)
     if (cached) return cached
@@ -296,7 +313,7 @@ export class Core {
     return reading
   }
 
-  /** See Node.appliedIndex. */
+  /** Returns the last index that the store or the application has applied. See Node.appliedIndex. */
   appliedIndex(reader: Reader): number {
     const { delivery } = this.options
     return reader === 'store' || delivery === null ? this.store.appliedIndex : delivery.appliedIndex
@@ -341,7 +358,7 @@ export class Core {
     return isManaged(this.raft.log.configuration.configuration)
   }
 
-  /** Null while neither node wants a connection. */
+  /** Returns the transport's state for another node. Null while neither node wants a connection to the other. */
   peer(id: NodeId): Peer | null {
     return this.options.transport.peers().find((peer) => peer.id === id) ?? null
   }
@@ -351,7 +368,10 @@ export class Core {
     return this.clocks.unixMs(this.voters)
   }
 
-  /** Only a leader knows the cluster time between two entries. */
+  /**
+   * Returns the current cluster time. Only the leader may call this, because followers learn the time only from
+   * entries.
+   */
   clusterTimeMs(nowMs: number): number {
     const { role } = this.raft
     assert(role.name === 'leader', 'Only a leader can tell the cluster time')
@@ -366,7 +386,7 @@ export class Core {
     return { id: nodeName(id), term, self, appUrl: self ? appUrl : (this.peer(id)?.appUrl ?? null) }
   }
 
-  /** See Node.holdsQuorum. */
+  /** Whether this node leads and a majority has confirmed that recently. See Node.holdsQuorum. */
   holdsQuorum(): boolean {
     return this.state !== 'stopped' && this.raft.holdsQuorum(this.options.clock.monotonicMs())
   }

@@ -19,7 +19,10 @@ export interface SavedTally {
 
 const windowMs = 10_000
 const markEveryMs = 500
-/** Without further calls, nothing shows whether the fault has ended. So the verdict then stays for this long. */
+/**
+ * How long calls still count as failing when no call follows the last failure. Without calls, nothing shows that the
+ * fault has ended.
+ */
 const quietMs = 50_000
 /** Prefix for an error from an earlier process. The restart may have fixed its cause, so it must not look new. */
 const earlier = '(before the node restarted) '
@@ -29,9 +32,9 @@ export class FailureTally {
   #successes = 0
   #last: Mark = { atMs: Number.NEGATIVE_INFINITY, failures: 0, successes: 0 }
   #lastError = ''
-  /** Oldest first. Only the first one may be older than the window. */
+  /** Samples of the failure and success totals, oldest first. Only the first sample may be older than `windowMs`. */
   #marks: Mark[] = []
-  /** The last failure at which most calls had failed. */
+  /** The totals at the last moment when most calls of the past `windowMs` had failed. Null if that has not happened. */
   #verdict: Mark | null = null
 
   readonly succeeded = (): void => {
@@ -74,8 +77,8 @@ export class FailureTally {
   }
 
   /**
-   * Continues with the state that an earlier process saved at `savedMs`. The time since then makes a verdict older, but
-   * does not count as time in which calls have failed.
+   * Restores the state that an earlier process saved at `savedMs`. The downtime counts towards the expiry of a failure
+   * report, but not as time in which calls failed.
    */
   restore({ successes, last, lastError, marks, verdict }: SavedTally, savedMs: number, nowMs: number): void {
     this.#successes = successes

@@ -26,7 +26,7 @@ interface Uses {
   readonly readLog: DeliverySource['read']
 }
 
-/** Ends of the sentences that explain a refusal. */
+/** Reasons that are appended to error messages when the gate withholds a result or a snapshot. */
 export const whyResultIsWithheld = 'the instance that gave it has been set aside since'
 export const whyNoSnapshotIsTaken = 'the application is being repaired. Try again afterwards'
 
@@ -42,7 +42,10 @@ interface Watch {
 
 export class Gate {
   readonly #core: Uses
-  /** Null unless this node leads while it is set aside. */
+  /**
+   * Tracks whether the cluster needs this node's snapshot. Null unless this node leads while its application is set
+   * aside.
+   */
   #watch: Watch | null = null
   #closedTurns = 0
 
@@ -65,17 +68,26 @@ export class Gate {
     return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
   }
 
-  /** Marks this moment. Keep it with application state that leaves the node later, and then ask `hasClosedSince`. */
+  /**
+   * A counter that grows while the gate is closed. Read it together with application state, and pass it to
+   * `hasClosedSince` before you send that state.
+   */
   get ticket(): number {
     return this.#closedTurns
   }
 
-  /** A repair opens the gate again, but what the instance gave before the repair is still wrong. */
+  /**
+   * Whether the gate has been closed at any time since `ticket` was read. State from before a repair stays wrong after
+   * the gate reopens.
+   */
   hasClosedSince(ticket: number): boolean {
     return this.isClosed || ticket !== this.#closedTurns
   }
 
-  /** A node that has restarted without a majority has a finding in its log, but not yet in its store. */
+  /**
+   * Whether the log, including unapplied entries, sets this node's application aside. After a restart without a
+   * majority, the store may not know that yet.
+   */
   async isClosedInLog(): Promise<boolean> {
     const { raft, store, options } = this.#core
     const lastIndex = this.isCompared ? raft.log.durableIndex : 0
@@ -112,13 +124,15 @@ export class Gate {
     return repair?.state === 'running' ? repair : null
   }
 
-  /** The ordered snapshot may arrive only after the old state of the instance is saved. */
+  /**
+   * Whether this node is ready to receive the snapshot for a repair. The application's old state must be saved first.
+   */
   get admitsOrderedSnapshot(): boolean {
     const progress = this.#core.options.delivery?.instance.repair
     return progress?.step === 'waiting' && progress.index === this.orderedSnapshot?.index
   }
 
-  /** Call it after each turn. */
+  /** Records whether the gate is closed, and whether commits are stuck. Call this after each turn of the loop. */
   observe(): void {
     const { raft, store, options } = this.#core
     if (this.isClosed) this.#closedTurns++
@@ -136,9 +150,10 @@ export class Gate {
   }
 
   /**
-   * A closed gate lets a snapshot pass when an operator has ordered it. And no application may stop keys and jobs, so a
-   * leader also sends its snapshot when writes would otherwise stop, in the cluster or on the receiver. The receiver's
-   * instance then inherits the finding (application/copies.ts).
+   * Whether this node refuses to send its snapshot to member `id`, because its own application is set aside. A snapshot
+   * that an operator has ordered is always sent. A leader also sends its snapshot when writes would otherwise stop, in
+   * the cluster or on the receiver. The receiver's application then inherits the finding that it differs
+   * (application/copies.ts).
    */
   withholdsSnapshot(id: NodeId, isOrdered: boolean): boolean {
     const { voters, options } = this.#core
@@ -146,7 +161,8 @@ export class Gate {
     if (this.#watch === null) return true
     const { committedMs, otherSourceMs } = this.#watch
     const neededSinceMs = voters.includes(id) ? Math.min(committedMs, otherSourceMs) : otherSourceMs
-    // A quick restart of another voter must not make a correct instance lose its state.
+    // Wait two election timeouts first. Another voter may only be restarting, and this snapshot would overwrite a
+    // correct application.
     return options.clock.monotonicMs() - neededSinceMs < 2 * options.raft.electionTimeoutMaxMs
   }
 

@@ -4,22 +4,34 @@ import { heapPerCountedByte } from '../../store/size.ts'
 import { reserveShare } from '../../store/tables.ts'
 
 const MiB = 1024 * 1024
-/** Ordinary data stays well below the factor, which leaves the garbage collector room to work. */
+/**
+ * Heap bytes needed per byte of MAX_STORE_BYTES. Ordinary data needs much less, which leaves room for the garbage
+ * collector.
+ */
 const heapPerLimitByte = (1 + reserveShare) * heapPerCountedByte
-/** The program, requests in progress, and the tables that have limits in numbers, such as idempotency keys. */
+/**
+ * Heap needed besides the store: for the program, requests in progress, and tables limited by count, such as
+ * idempotency keys.
+ */
 const besideStoreBytes = 96 * MiB
 const nodeRelease = Number.parseInt(process.versions.node, 10)
-/** The limit of the heap includes up to this much for new objects, which holds nothing for long. */
+/**
+ * Maximum size of V8's young generation. It counts towards the heap limit, but cannot hold the store's long-lived
+ * objects.
+ */
 const youngBytes = (nodeRelease < 23 ? 48 : nodeRelease < 26 ? 192 : 96) * MiB
-/** The runtime, its threads and the buffers. */
+/** Memory that the process needs outside the heap: for the runtime, its threads and the buffers. */
 const besideHeapBytes = 128 * MiB
 export const largestDefaultBytes = 1024 * MiB
-/** Machines of one kind differ a little in their memory, and should still get the same default. */
+/**
+ * The default store limit is rounded down to a multiple of this, so that machines with slightly different memory get
+ * the same default.
+ */
 const defaultStepBytes = 16 * MiB
 
 /**
- * The limit to use for sizing the store. On a small machine, the space for new objects is below `youngBytes`. So the
- * real limit would understate a size that the user has set, and our own advice would never be enough.
+ * Returns the heap size from which the store's limit is derived. On a small machine, the young generation is smaller
+ * than `youngBytes`. Without this correction, the --max-old-space-size that we advise would still look too small.
  */
 export function usableHeapBytes(heapLimitBytes: number, nodeOptions: string): number {
   const givenBytes = givenOldSpaceBytes(nodeOptions)
@@ -37,7 +49,8 @@ function givenOldSpaceBytes(nodeOptions: string): number {
 
 /** The largest MAX_STORE_BYTES that this heap holds, with the reserve. */
 function largestLimitBytes(heapLimitBytes: number): number {
-  // A very small machine also has less room for new objects.
+  // Allow at least an eighth of the heap, because a very small machine has a smaller young generation than
+  // `youngBytes`.
   return Math.max((heapLimitBytes - youngBytes - besideStoreBytes) / heapPerLimitByte, heapLimitBytes / 8)
 }
 
@@ -46,7 +59,10 @@ export function defaultStoreBytes(heapLimitBytes: number): number {
   return roundedDown(Math.min(largestLimitBytes(heapLimitBytes), largestDefaultBytes))
 }
 
-/** The value of --max-old-space-size for this limit. A node that receives a snapshot holds two stores for a moment. */
+/**
+ * Returns the --max-old-space-size that a store of `maxStoreBytes` needs. A node that receives a snapshot briefly holds
+ * two stores.
+ */
 function neededHeapMiB(maxStoreBytes: number): number {
   return Math.ceil((maxStoreBytes * Math.max(heapPerLimitByte, 2) + besideStoreBytes) / MiB)
 }
@@ -62,13 +78,16 @@ export function derivedHeapMiB(given: {
 }): number | null {
   if (given.maxStoreBytes <= Math.min(largestLimitBytes(given.heapLimitBytes), given.heapLimitBytes / 2)) return null
   const availableMiB = Math.floor((given.memoryBytes - youngBytes - besideHeapBytes) / MiB)
-  // The default includes a space for new objects, whose size is unknown on a small machine.
+  // The default heap limit includes the young generation. It is not subtracted, because its size is unknown on a small
+  // machine.
   const defaultMiB = Math.ceil(given.heapLimitBytes / MiB)
   if (availableMiB < defaultMiB) return null
   return Math.min(Math.max(neededHeapMiB(given.maxStoreBytes), defaultMiB), availableMiB)
 }
 
-/** What is wrong, and what to do. Null when the heap holds a store with this limit. */
+/**
+ * Returns a warning and its remedy when the heap is too small for a store of `maxStoreBytes`. Otherwise returns null.
+ */
 export function heapShortage(
   id: string,
   maxStoreBytes: number,
@@ -84,8 +103,9 @@ export function heapShortage(
 }
 
 /**
- * Node.js fits its heap to the limit of a cgroup, but not to a small one, not to that of a parent, and not with
- * --max-old-space-size. Null when the heap fits. Without a limit, `memoryBytes` is undefined, 0 or huge.
+ * Returns a warning when the heap may outgrow the memory limit, otherwise null. Node.js fits its heap to a cgroup's
+ * limit, but not to a small limit, a parent's limit, or with --max-old-space-size. Without a limit, `memoryBytes` is
+ * undefined, 0 or huge.
  */
 export function memoryShortage(id: string, heapLimitBytes: number, memoryBytes: number | undefined): string | null {
   if (!memoryBytes || memoryBytes > heapLimitBytes) return null

@@ -2,7 +2,7 @@
 
 import type { Listener } from '../ports.ts'
 
-/** Half of the default timeout. A client that waits much less is itself the cause of its timeout. */
+/** A timeout is blamed on the receiver only if the receiver was silent this long: half of the default timeout. */
 export const minStarvedMs = 2500
 /** How long the status reports that a request with `wait=delivered` has timed out. */
 const starvingForMs = 30_000
@@ -29,7 +29,10 @@ export class ListenerDelays {
     return nowMs - this.#awaitedMs < awaitedForMs
   }
 
-  /** An open gap in a quiet cluster is a problem only for the users of `wait=delivered`. */
+  /**
+   * Returns why `wait=delivered` cannot succeed, or null. A listener that has acknowledged nothing counts as stuck only
+   * after such a request has timed out.
+   */
   whyStuck({ acknowledgedIndex }: Listener): string | null {
     return this.#hasWaitedInGap && acknowledgedIndex === 0 ? openGap : null
   }
@@ -38,7 +41,7 @@ export class ListenerDelays {
     return nowMs - this.#starvedMs < starvingForMs
   }
 
-  /** A request has waited in vain for this index. Returns the reason as sentences. */
+  /** Records that a `wait=delivered` request for this index has timed out. Returns the explanation for the client. */
   timedOut({ blocked, unanswered, progress }: Listener, index: number, nowMs: number): string {
     const silentMs = nowMs - (unanswered?.sinceMs ?? nowMs)
     const isStarved = silentMs >= minStarvedMs

@@ -23,7 +23,7 @@ export interface Problem {
   readonly member: NodeId | null
   /** More members without a vote that have the same problem. Absent when there are none. */
   readonly others?: readonly NodeId[]
-  /** One or two sentences. */
+  /** What is wrong, in one or two sentences. */
   readonly what: string
   /**
    * What to do, as a sentence. Null when `what` says it already, or when waiting is enough. Following it never destroys
@@ -33,7 +33,7 @@ export interface Problem {
   readonly next: string | null
   /** The steps of `next` as data. Absent when it has none that a program can take. */
   readonly remedies?: readonly Remedy[]
-  /** Only for `part-broken` on this node. */
+  /** The parts that a bug breaks. Set only for the problem `part-broken` on this node. */
   readonly parts?: readonly string[]
   /** Checks that fail because of the problem. */
   readonly fails: readonly ReadyCheck[]
@@ -66,7 +66,7 @@ export function plural(count: number, one: string, many: string): string {
   return `${count} ${count === 1 ? one : many}`
 }
 
-/** Names others that have a problem of this kind. It claims no common cause, because each may have its own. */
+/** Returns a sentence that names other members or queues with the same kind of problem. Their causes may differ. */
 export function alsoFor(others: string): string {
   return `The same kind of problem exists for ${others}.`
 }

@@ -9,10 +9,16 @@ import { FailureTally, type SavedTally } from './failure-tally.ts'
 export type SavedTallies = Readonly<Record<string, SavedTally>>
 type CallError = ProposalError | ReadError
 
-/** A little less than the API's default, because a request may spend some of its time before it gets here. */
+/**
+ * Timeouts shorter than this do not count as failures. It is slightly below the API's default, because a request spends
+ * some time before it arrives here.
+ */
 const usualTimeoutMs = 4500
 
-/** `client`: the API answers with 4xx. `timeout`: a client that shortens its timeout can cause the error itself. */
+/**
+ * The cause of each error code. `client` errors (4xx) never count as failures. `timeout` errors do not count if the
+ * client shortened its timeout.
+ */
 const causes: Readonly<Record<CallError['code'], 'client' | 'timeout' | 'node'>> = {
   'too-many-proposals': 'client',
   'too-many-keys': 'client',
@@ -34,7 +40,10 @@ const causes: Readonly<Record<CallError['code'], 'client' | 'timeout' | 'node'>>
 
 const noRoom = 'The store has no room for a write of this size. Delete data, or raise MAX_STORE_BYTES on every member'
 
-/** The store refuses a large write long before it counts as full. That refusal is a result, and not an error. */
+/**
+ * Whether the store refused this write for lack of room. That arrives as a result, not an error, and can happen before
+ * the store counts as full.
+ */
 function lacksRoom(answer: unknown): boolean {
   const { result } = answer as Partial<AppliedCommand>
   if (typeof result !== 'object' || result === null) return false
@@ -63,7 +72,7 @@ export class Symptoms {
     this.#clock = clock
   }
 
-  /** Returns the same promise, so that the client's answer is not delayed. */
+  /** Counts the call's success or failure. Returns the same promise, so that the client's answer is not delayed. */
   watch<T>(kind: CallKind, timeoutMs: number, call: Promise<T>): Promise<T> {
     call.then(kind === 'writes' ? this.#written : this.#tallies[kind].succeeded, (error) =>
       this.failed(kind, error, timeoutMs),
@@ -108,12 +117,12 @@ export class Symptoms {
     else this.#tallies.deliveries.failed(error, this.#clock.monotonicMs())
   }
 
-  /** The cause of these failures is known to have ended. */
+  /** Clears the recorded failures of these kinds of call. Call this when their cause is known to have ended. */
   forget(kinds: readonly CallKind[]): void {
     for (const kind of kinds) this.#tallies[kind].forget()
   }
 
-  /** Any error may quote an answer of the application. */
+  /** Erases the saved error messages, because they may quote an answer of the application. */
   forgetErrors(): void {
     for (const tally of Object.values(this.#tallies)) tally.forgetError()
   }
@@ -122,14 +131,14 @@ export class Symptoms {
     return this.#tallies[kind].lastingError(nowMs) !== null
   }
 
-  /** Null when no kind of call keeps failing. */
+  /** Returns the last error of each kind of call that keeps failing. Null when there is no such kind. */
   describe(nowMs: number): FailingCalls | null {
     const errors = Object.entries(this.#tallies).map(([kind, tally]) => [kind, tally.lastingError(nowMs)] as const)
     const failing = errors.filter(([, error]) => error !== null)
     return failing.length === 0 ? null : Object.fromEntries(failing)
   }
 
-  /** Null when no failure counts any more. */
+  /** Returns the failure counts to keep across a restart. Null when there are no recent failures. */
   save(nowMs: number): SavedTallies | null {
     const counting = Object.entries(this.#tallies).flatMap(([kind, tally]) => {
       const saved = tally.save(nowMs)

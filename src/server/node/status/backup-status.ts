@@ -18,7 +18,8 @@ export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
   return {
     newest: newest && aged(newest),
     lastFailure: lastFailure && aged(lastFailure),
-    // A machine that has stopped trying may be gone. If all have stopped, the age of the newest backup shows it.
+    // Leave out old failures, because their machine may be gone. If all machines stop trying, the age of the newest
+    // backup shows that.
     failing: failing
       .map(aged)
       .filter(({ ageMs }) => ageMs <= (maxAgeMs ?? 0))
@@ -39,6 +40,6 @@ function earliestRestore({ store, options, members }: Uses, baseIndex: number): 
   const names = new Set(members.map(({ id }) => nodeName(id)))
   // A restore on this machine finds its own backups. Those of a former member may be gone with its machine.
   const backup = usable.find(({ member }) => member === own) ?? usable.find(({ member }) => names.has(member))
-  // The report is later than the last entry of its backup.
+  // `atMs` is when the backup was reported, which is later than the backup's last entry.
   return backup ? { time: new Date(backup.atMs).toISOString(), index: backup.index, member: backup.member } : null
 }

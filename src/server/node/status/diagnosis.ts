@@ -54,7 +54,7 @@ export interface DiagnosisSettings {
   readonly brokenParts?: BrokenParts
 }
 
-/** Remembers since when each problem exists. */
+/** Finds this node's current problems, and remembers when each began. */
 export class Diagnosis {
   readonly #status: () => NodeStatus
   readonly #settings: DiagnosisSettings
@@ -93,7 +93,7 @@ function keyOf({ name, member }: Problem): string {
   return `${name} ${member}`
 }
 
-/** The worst problems come first. */
+/** Returns all problems that the status shows, the worst first. */
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
   const { brokenParts = unguarded, service = null } = settings
   const found = brokenParts.run('status', () => problemsOfParts(status, settings, brokenParts)) ?? []
@@ -137,12 +137,15 @@ function problemsOfParts(
     const what = `${id} keeps its previous tokens, and would not start again. ${sentence(settings.tokenFile.problem)}`
     problems.push(warning('token-file-unusable', what, 'Correct the file. `raft-sidecar tokens FILE` checks it.'))
   }
-  const known = withoutConsequences(withFork(status, problems), id)
+  const known = withoutFollowUpProblems(withFork(status, problems), id)
   return [...known, ...of('status.members', () => failingCalls(status, known))]
 }
 
-/** An instance that is stopped or outdated is also blocked and behind. Those problems would only give wrong advice. */
-function withoutConsequences(problems: readonly FoundProblem[], own: string): FoundProblem[] {
+/**
+ * Drops `application-blocked` and `application-behind` for applications that are stopped or outdated, because their
+ * advice would be wrong.
+ */
+function withoutFollowUpProblems(problems: readonly FoundProblem[], own: string): FoundProblem[] {
   const causes = problems.filter(({ name }) => name === 'replay-differs' || name === 'application-outdated')
   const explained = causes.flatMap(({ member, others = [] }) => [member ?? own, ...others])
   const isConsequence = ({ name, member }: Problem) =>

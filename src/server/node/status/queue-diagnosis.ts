@@ -1,5 +1,5 @@
-// The judgements of the status, for one queue, one group or one job. Their answers name ids and groups, so only routes
-// that need a token may give them.
+// Diagnoses a single queue, group or job. The results contain job ids and group names, so only routes that require a
+// token may return them.
 
 import type { Families } from '../../store/jobs/families.ts'
 import { hasEnded, isPausing, type Job, lastEndOf, type Wait } from '../../store/jobs/job.ts'
@@ -31,7 +31,7 @@ export const jobWaitReasons = [
 type JobWaitReason = (typeof jobWaitReasons)[number]
 
 export interface JobWait {
-  /** Null when the job has ended, or runs and does not wait for room. */
+  /** Why the job waits. Null when the job has ended, or runs and does not wait for room in the store. */
   readonly reason: JobWaitReason | null
   readonly isStuck: boolean
   readonly why: string | null
@@ -102,7 +102,7 @@ export function diagnoseJob({ sessions, queues }: StoreView, queue: Queue, job: 
   return { reason: reason ?? 'turn', isStuck, why: sentences[reason ?? 'turn'] }
 }
 
-/** The earliest wait gives the reason. */
+/** Explains what a suspended job waits for. The `reason` comes from its earliest wait. */
 function diagnoseWaits(families: Pick<Families, 'openAt'>, job: Job, waits: readonly Wait[]): JobWait {
   const named = waits.slice(0, maxWaitsNamed).map((wait) => waitSentence(families, job, wait))
   const more = waits.length - named.length

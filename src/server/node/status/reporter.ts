@@ -1,6 +1,6 @@
-// Sends the reports of this node. Voters report to each other twice per second. The other members report less often, to
-// the leader and to their source of the log. A source passes their reports on to the other followers, and all reports
-// on to them. So every node can describe every member, and the leader sends nothing for it.
+// Sends this node's status reports. Voters report to each other twice per second. Non-voters report less often, to the
+// leader and to their source (the node from which they fetch the log). A source relays their reports to the other
+// followers, and relays all reports to them. So every node can describe every member without extra work for the leader.
 
 import { isVoter } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
@@ -17,7 +17,10 @@ type Uses = CoreWith<
 >
 
 const tellEveryMs = 500
-/** Each member gets the reports of all members, so the pause grows with their number: 7.5 s with 50 members. */
+/**
+ * The interval between relayed reports grows by this much per member, because each message holds all members' reports:
+ * 7.5 s with 50 members.
+ */
 const relayMsPerMember = 150
 
 export class Reporter implements Duty {

@@ -64,13 +64,22 @@ type Uses = CoreWith<
   'clock' | 'delivery' | 'storage' | 'transport'
 >
 
-/** A member reports within a moment after it has connected. */
+/** Time that a newly connected member has to send its first report, before it counts as silent. */
 const firstReportMs = 5_000
-/** A node whose log is older than this shows that as a problem of its own. */
+/**
+ * How long the leader's report still lists a member that it has marked as lost. A node whose log lags longer reports
+ * that lag itself.
+ */
 const reportLostForMs = 60_000
-/** Long enough for a person to run `status` after a timeout. */
+/**
+ * How long the status reports that commands timed out waiting for the application. It is long enough for a person to
+ * run `status`.
+ */
 const starvingForMs = 30_000
-/** A proposal from the time of a replay times out within this time, by default. */
+/**
+ * Timeouts within this time after a replay are blamed on the replay, not on the application. It equals the default
+ * proposal timeout.
+ */
 const afterReplayMs = 5000
 const unknownProgress: MemberProgress = { matchIndex: null, lag: null, lagMs: null, snapshotPercent: null }
 const unknownSchedules = { overdue: null, unreadable: null, skipped: null, ambiguous: null }
@@ -122,7 +131,9 @@ export class Status implements Duty {
     this.#roleSinceMs = core.startedMs
   }
 
-  /** A part that throws is left empty, and the diagnosis names it. */
+  /**
+   * Returns the node's status. A section whose code throws is left empty, and is reported as the problem `part-broken`.
+   */
   describe(nowMs: number): NodeStatus {
     const { readers, lags, snapshotTaker, diskWatch, proposals, rivals } = this.#neighbours
     const { raft, store, members, brokenParts, options } = this.#core
@@ -185,25 +196,37 @@ export class Status implements Duty {
     this.#isLeader = isLeader
   }
 
-  /** Undefined when any part of it is broken. Members decide by reports, so a wrong one does more harm than none. */
+  /**
+   * Returns this node's report for the other members, or undefined if building it throws. Members act on reports, so a
+   * partial report is worse than none.
+   */
   ownReport(nowMs: number): Pick<MemberReportMessage, 'report' | 'progress'> | undefined {
     const build = () => ({ report: this.#ownReport(nowMs), progress: this.#ownProgress(nowMs) })
     return this.#core.brokenParts.run('report', build)
   }
 
-  /** Changes when a member that fetches the log should report without delay. */
+  /**
+   * A fingerprint of the log source, the leader and the committed term. When it changes, a member that fetches the log
+   * reports immediately.
+   */
   get fetchingNews(): string {
     const { raft } = this.#core
     return `${this.#neighbours.fetcher.source} ${raft.leader} ${raft.log.termAt(raft.commitIndex)}`
   }
 
-  /** Changes when any member should report without delay. */
+  /**
+   * A fingerprint of the application's and the snapshot's state. When it changes, this node reports to the other
+   * members immediately.
+   */
   get instanceNews(): string {
     const { instances, snapshotTaker } = this.#neighbours
     return this.#core.brokenParts.run('report', () => `${instances.news} ${snapshotTaker.turn?.isTaking}`, 'news') ?? ''
   }
 
-  /** Once the node has been ready, a lost connection is only a warning. */
+  /**
+   * Returns the voters that this node still waits for after its start. Always empty once the node has been ready, so a
+   * later disconnect does not make it unready.
+   */
   #unmetVoters(nowMs: number): readonly string[] {
     if (this.#hasMetVoters) return []
     const { reports, readers } = this.#neighbours
@@ -279,7 +302,7 @@ export class Status implements Duty {
     const failing = this.#neighbours.symptoms.describe(nowMs)
     const dueCertificates = options.dueCertificates?.()
     const { names: brokenParts } = this.#core.brokenParts
-    // While the store replays the log, it passes sessions that have ended long ago.
+    // Count restarts only after the store has caught up. During a replay, the store holds sessions that ended long ago.
     const restarts = this.#neighbours.readers.isCaughtUp ? restartsInSession(this.#core, nowMs) : null
     return {
       version: options.release,
@@ -322,7 +345,7 @@ export class Status implements Duty {
     const warning = delivery.warning ?? this.#neighbours.snapshotTaker.lack
     const { starvedMs } = this.#neighbours.proposals
     if (lagMs === null && this.#neighbours.lags.hasRewound) this.#replayingMs = nowMs
-    // The large batches of a replay also take long, although no pool is full.
+    // Ignore timeouts during a replay. Its large batches are slow even when the application's worker pool is not full.
     const isStarving = nowMs - starvedMs < starvingForMs && starvedMs > this.#replayingMs + afterReplayMs
     const signs = { ...(stopsAt !== null && { stopsAt }), ...(isStarving && { isStarving }) }
     return { appliedIndex, lagMs, unanswered, blocked, warning, rejected, ...signs }
@@ -334,12 +357,13 @@ export class Status implements Duty {
     const { id, peerAddress, role, lostAtMs = null } = member
     const self = id === raft.id
     const isDirect = peer?.connected === true || this.#isMissed(id, nowMs)
-    // The connection to a frozen process may stay open. That does not disprove the leader, which has found it lost.
+    // A member that is marked as lost needs a recent report to count as reachable, because a frozen process may keep
+    // its connection open.
     const answers = peer?.connected === true && (lostAtMs === null || reports.hasToldRecently(id, nowMs))
     const reachable = self || (isDirect ? answers : this.#reachesLeader(member, nowMs))
     const sinceMs = isDirect ? (contacts.reachability(id)?.sinceUnixMs ?? null) : null
     const isNew = !reachable || sinceMs === null || options.clock.unixMs() - sinceMs < firstReportMs
-    // Voters do not report to the other members.
+    // Voters send no reports to non-voters, so a non-voter must not treat their silence as a fault.
     const isSilent = this.#core.isManaged && !voters.includes(raft.id)
     const progress = this.#progressOf(id, nowMs) ?? reports.progressOf(id) ?? unknownProgress
     const report = self ? (this.#core.brokenParts.run('report', () => this.#ownReport(nowMs)) ?? null) : reports.of(id)
@@ -347,7 +371,7 @@ export class Status implements Duty {
       peerAddress,
       role,
       ...progress,
-      // A new leader does not know how old the log of a member is that has not answered it.
+      // A new leader does not know the lag of a member that has not answered it yet.
       lagMs: !reachable && progress.matchIndex === 0 ? null : progress.lagMs,
       id: nodeName(id),
       self,
@@ -409,7 +433,10 @@ export class Status implements Duty {
     })
   }
 
-  /** The leader connects to every member, and reports those that it does not reach. */
+  /**
+   * Whether the leader reaches this member, as far as this node knows. The leader connects to every member, and reports
+   * those that it misses.
+   */
   #reachesLeader({ id, lostAtMs }: Member, nowMs: number): boolean {
     const { reports, fetcher } = this.#neighbours
     const { raft, options } = this.#core
@@ -420,7 +447,10 @@ export class Status implements Duty {
     return !fetcher.isSearching && nowMs - reports.reportedMs(id) < 5 * options.raft.electionTimeoutMaxMs
   }
 
-  /** What this node knows first-hand: as the leader about its followers, and about itself if it fetches the log. */
+  /**
+   * Returns a member's replication progress if this node knows it directly, otherwise null. A leader knows all members,
+   * and a node that fetches the log knows itself.
+   */
   #progressOf(id: NodeId, nowMs: number): MemberProgress | null {
     const { lags, snapshots, fetcher, installation } = this.#neighbours
     const { raft } = this.#core
@@ -436,7 +466,8 @@ export class Status implements Duty {
     if (matchIndex === null) return null
     return {
       matchIndex,
-      // The leader knows nothing of a member that has not answered it, and the log may begin at a high index.
+      // Count the lag from the beginning of the log, which may be a high index. `matchIndex` is 0 until the member
+      // answers.
       lag: raft.log.lastIndex - Math.max(matchIndex, this.#core.beginning.index),
       lagMs: lags.ofMember(matchIndex, nowMs),
       snapshotPercent: snapshots.percentOf(id),

@@ -23,10 +23,10 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.routing,
     parts.diskWatch,
     new PastWatch(core),
-    // The algorithm may end the role of a leader, so it comes before the duties of that role.
+    // The Raft tick may make the leader step down, so it runs before the leader's duties.
     {
       runsOn: 'every node',
-      // It learns of a full disk only in its tick.
+      // Raft learns of a full disk only through a tick, so a tick is due immediately while the disk is full.
       dueMs: (nowMs) => (options.storage.isFull ? nowMs : raft.tickDueMs),
       tick: (nowMs) => tickRaft(core, parts, nowMs),
     },

@@ -82,7 +82,10 @@ export class Loop implements Turns {
     if (this.core.state !== 'stopped') this.ticks.plan(nowMs)
   }
 
-  /** Tells the algorithm what has happened since the last turn: finished saves, a change of patience, and the inbox. */
+  /**
+   * Passes to Raft what has happened since the last turn: finished saves, queued inputs, and whether this follower
+   * needs prompt commit notices.
+   */
   #passArrivedInputs(nowMs: number): void {
     const { raft } = this.core
     const savedId = this.parts.saves.takeSaved()
@@ -163,8 +166,8 @@ export class Loop implements Turns {
     const committed = readers.takeCommitted(work.commitIndex, nowMs)
     if (committed !== null) {
       storeApplier.postpone(work.commitIndex, committed)
-      // The next commit waits for the messages and saves of this turn, and they begin only after it. So the store
-      // waits for a later turn. If no client waits here, the end of the save or a tick brings that turn.
+      // Apply the entries in a later turn, so that this turn's saves and messages start first: the next commit depends
+      // on them. If no client waits here, the end of the save or a tick triggers that turn.
       if (work.saves.length === 0) storeApplier.applyPostponed()
       else if (this.#latency.isStoreUsed(nowMs)) this.core.schedule()
     }
@@ -209,7 +212,8 @@ export class Loop implements Turns {
     const timeIndex = timeRecorder.record(clock.monotonicMs()) ?? 0
     let to = usefulLeader.successor()
     while (clock.monotonicMs() < deadlineMs && this.core.state === 'stopping') {
-      // Repeat this, because the node that should take over may die. Null keeps a transfer in progress.
+      // Request the transfer again in each round, because the successor may die. `to: null` lets a transfer in progress
+      // continue.
       this.core.enqueue({ type: 'transferLeadership', to })
       to = null
       // Wait until another node leads. Otherwise this node's application is never told that it lost leadership.

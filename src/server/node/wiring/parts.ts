@@ -51,7 +51,7 @@ import { Skipping } from '../writes/skipping.ts'
 
 export type Parts = Readonly<ReturnType<typeof createParts>>
 
-/** Each part gets the parts that it calls, so it is created after them. */
+/** Creates the parts of a node in dependency order: each part comes after the parts that it calls. */
 export function createParts(core: Core) {
   const { id, clock } = core.options
   const lags = new Lags()

@@ -131,7 +131,10 @@ export class PeerEvents implements TransportEvents {
     this.#neighbours.rivals.called(peerAddress)
   }
 
-  /** Reports at least what this node has acknowledged. Otherwise a restarted peer would accuse it of lost data. */
+  /**
+   * Returns this node's term and last index for a handshake. They are never below what it has acknowledged, or a
+   * restarted peer would accuse it of losing data.
+   */
   standing(): Standing {
     const { raft, options } = this.#core
     const { incarnation, run } = options
@@ -176,9 +179,9 @@ export class PeerEvents implements TransportEvents {
   }
 
   /**
-   * Stops this node, because a newer committed configuration does not hold it. While this node has a leader, it was not
-   * removed: a member with an old image of its disk may have gone its own way. After a fork, this node may hold the
-   * last copy of some writes, so it stays.
+   * Stops this node when a peer reports that it was removed from the cluster. The report is ignored while this node has
+   * a leader, because the peer may run on an old disk image. It is also ignored after a fork, because this node may
+   * hold the last copy of some writes.
    */
   removed(by: NodeId): void {
     const { raft, options } = this.#core

@@ -10,7 +10,7 @@ import type { Fetcher } from '../standby/fetcher.ts'
 const ranks: Readonly<Record<Duty['runsOn'], number>> = { 'every node': 0, leader: 1, 'ready leader': 2 }
 
 export class Ticks {
-  /** The shortest time between two ticks. Deadlines within it share one. */
+  /** The shortest time between two ticks. Deadlines that are closer together share one tick. */
   readonly intervalMs: number
   readonly duties: readonly Duty[]
   /** When the next tick is planned. */
@@ -22,7 +22,10 @@ export class Ticks {
   readonly #timed: readonly Duty[]
   #lastMs = 0
   #isHurried = false
-  /** The leader's last round. A notice of a commit repeats it, and a heartbeat begins another. */
+  /**
+   * The last heartbeat round seen from the leader. A heartbeat has a new number, while a commit notice repeats the last
+   * number.
+   */
   #round = 0
   #cancelTimer: () => void = () => {}
 
@@ -52,7 +55,10 @@ export class Ticks {
     this.#isHurried = true
   }
 
-  /** A follower has its regular tick when a heartbeat wakes it anyway. */
+  /**
+   * Brings the next tick forward when an input calls for it. A follower ticks when a heartbeat arrives, which saves a
+   * separate wake-up.
+   */
   see(input: Input, nowMs: number): void {
     if (input.type === 'peerUp' || input.type === 'peerDown' || input.type === 'snapshotTaken') this.hurry()
     if (input.type !== 'receive') return
@@ -74,7 +80,7 @@ export class Ticks {
     }
   }
 
-  /** Call it at the end of each turn. It moves the timer only to an earlier time. */
+  /** Sets the timer for the next tick, and never moves it later. Call this at the end of each turn. */
   plan(nowMs: number): void {
     if (this.isNear(nowMs)) return
     const soonestMs = nowMs + this.intervalMs - ((nowMs - this.#lastMs) % this.intervalMs)
@@ -95,7 +101,8 @@ export class Ticks {
     const { raft, options } = this.#core
     const { heartbeatIntervalMs, electionTimeoutMinMs } = options.raft
     let dueMs = this.nextMs
-    // The regular tick must come without its message too. A member that fetches the log gets fewer messages.
+    // Plan a fallback tick in case the leader's heartbeat does not arrive. A member that fetches the log gets fewer
+    // messages, so it waits longer.
     if (dueMs === never) dueMs = nowMs + 1.5 * (this.#fetcher.source ? electionTimeoutMinMs : heartbeatIntervalMs)
     const leads = raft.role.name === 'leader'
     for (const duty of this.#timed) {

@@ -27,7 +27,10 @@ type Uses = CoreWith<'gate' | 'listenerDelays' | 'origin' | 'store' | 'wakeBy', 
 const snapshotSentence = 'the command may be among the entries that a snapshot has replaced'
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
 
-/** With more proposals, a tick costs less than the search for their first deadline after each turn. */
+/**
+ * With more pending proposals than this, tick at every interval. That is cheaper than searching for the earliest
+ * deadline after each turn.
+ */
 const maxSearched = 32
 
 export class Proposals implements Duty {
@@ -65,14 +68,15 @@ export class Proposals implements Duty {
     return this.#outcomes.counters()
   }
 
-  // Arrival
+  // New proposals
 
   /** Returns null when there is room for this many more proposals. Otherwise returns the reason as a sentence. */
   fullness(count: number, newBytes: number): string | null {
     const { maxPendingProposals, maxPendingBytes } = this.#core.options.limits
     const { size, bytes } = this.#pending
     if (size + count <= maxPendingProposals && bytes + newBytes <= maxPendingBytes) return null
-    // The leader's own changes grow with the members. One that is larger than the limit would never find room.
+    // Always admit a single proposal when none is pending. The leader's own commands grow with the number of members,
+    // and may exceed the byte limit.
     if (size === 0 && count === 1) return null
     const taken = `${size} proposals with ${bytes} bytes already wait for their answer. Try again later`
     return `Cannot take ${count === 1 ? 'another proposal' : `${count} proposals`}: ${taken}`
@@ -89,7 +93,7 @@ export class Proposals implements Duty {
     return this.#outcomes.refusal(code, message)
   }
 
-  /** Calls `answer` exactly once, perhaps before it returns. */
+  /** Queues a proposal, or refuses it. Calls `answer` exactly once, possibly before this method returns. */
   add(
     command: NewCommand,
     wait: ProposalWait,
@@ -108,7 +112,10 @@ export class Proposals implements Duty {
     if (first !== null) this.#commitAsRepeat(pending, first)
   }
 
-  /** `first` is the committed command with the same key. */
+  /**
+   * Returns the error with which to refuse the command, or null to accept it. `first` is the committed command with the
+   * same idempotency key.
+   */
   #refusalOf(command: NewCommand, first: KeyedCommand | null): ProposalError | null {
     const { payload, key = null } = command
     const full = this.fullness(1, payload.length)
@@ -123,7 +130,7 @@ export class Proposals implements Duty {
     return null
   }
 
-  // The leader
+  // Sending to the leader
 
   /** Takes the queued proposals that may be sent, oldest first. This node appends them as the leader of this term. */
   takeQueued(term: number): readonly Proposal[] {
@@ -175,9 +182,9 @@ export class Proposals implements Duty {
   }
 
   /**
-   * The leader of this term already has an entry with the same key. `first` is that entry, which this node must
-   * still compare. It is null when the leader refuses the key. `isCurrent`: no later term is known, so the leader's log
-   * contains everything that is committed here.
+   * Handles the leader's answer that a proposal's idempotency key is already in use. `first` is the entry with that
+   * key, which this node must still compare, or null when the leader refuses the key. `isCurrent` means that no later
+   * term is known, so the leader's log contains everything that is committed here.
    */
   repeated(sequence: number, term: number, first: EntryId | null, isCurrent: boolean, nowMs: number): void {
     const pending = this.#sentIn(sequence, term)
@@ -220,8 +227,8 @@ export class Proposals implements Duty {
         this.#queueOlderThan(term, nowMs)
       }
       const pending = this.#pending.find(entry.origin, entry.sequence)
-      // A proposal in doubt was proposed again. If its key had expired by then, the log contains it twice, and the
-      // first entry gives the answer.
+      // The log may hold a proposal twice, if it was resent after its idempotency key expired. The first entry gives
+      // the answer.
       if (pending === undefined || pending.stage.state === 'committed') continue
       count += 1
       oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
@@ -230,7 +237,10 @@ export class Proposals implements Duty {
     return { count, oldestArrivalMs }
   }
 
-  /** A reader has applied these entries. An undefined result means that the other reader will give it. */
+  /**
+   * Answers proposals with the results of entries that the store or the application has applied. An undefined result
+   * means that the other of the two will supply it.
+   */
   giveResults(entries: readonly Entry[], results: readonly (CommandResult | undefined)[], nowMs: number): void {
     if (this.#pending.size === 0) return
     for (let i = 0; i < entries.length; i++) {
@@ -246,7 +256,10 @@ export class Proposals implements Duty {
     this.lookUp(nowMs)
   }
 
-  /** The reader has applied everything through this index, but its results for the entries up to there are unknown. */
+  /**
+   * Handles proposals whose entries `reader` has applied, through `appliedIndex`, without known results. A proposal
+   * with an idempotency key looks its result up, and the others fail.
+   */
   answersLost(reader: Reader, appliedIndex: number, why: string, nowMs: number): void {
     for (const pending of this.#pending) {
       const { kind, key, stage } = pending
@@ -299,7 +312,10 @@ export class Proposals implements Duty {
     for (const pending of this.#pending.lookups) this.#lookUp(pending, nowMs)
   }
 
-  /** Another member has sent these results. While the gate is closed, this node answers only with such results. */
+  /**
+   * Answers proposals with results that another member has sent. While this node's application is set aside, only such
+   * results are used.
+   */
   learned(results: readonly KeptResult[], nowMs: number): void {
     if (this.#core.options.delivery?.learn(results)) this.lookUp(nowMs)
     if (!this.#core.gate.isClosed) return
@@ -345,14 +361,15 @@ export class Proposals implements Duty {
     const isUndelivered = pending.wait === 'delivered' && command.index > (options.listener?.acknowledgedIndex ?? 0)
     if (isUndelivered && store.skips.skipOf(command.index) === null) return
     const known = knownResult(pending, command, store, options.delivery)
-    // A kept result may come from the wrong state, before that was found. See `learned`.
+    // While the application is set aside, its saved results may be wrong. Wait for another member's result instead (see
+    // `learned`).
     if (known.type === 'known' && pending.kind !== 'store' && this.#core.gate.isClosed) return
     if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
     else if (known.type === 'skipped') this.#outcomes.skipped(pending, command.index, known.reason)
     else if (known.type === 'lost') this.#outcomes.resultUnknown(pending, known.why)
   }
 
-  // The end of the client's time, or of the node
+  // Timeouts and shutdown
 
   dueMs(nowMs: number): number {
     const { size, queuedCount } = this.#pending
@@ -364,7 +381,10 @@ export class Proposals implements Duty {
     return dueMs
   }
 
-  /** Answers proposals whose time is over with what is known about them, and lines that follow a failed line. */
+  /**
+   * Answers the proposals that have timed out. Also refuses the queued commands of a batch in which an earlier command
+   * has failed.
+   */
   tick(nowMs: number): void {
     const { delivery, listener, raft } = this.#core.options
     const appliedIndex = delivery?.appliedIndex ?? 0

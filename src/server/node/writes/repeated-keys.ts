@@ -24,7 +24,9 @@ export interface Separated {
 
 export interface Repetition {
   readonly proposal: Proposal
-  /** Null: the key belongs to another command, or is retired. */
+  /**
+   * The first entry with the proposal's idempotency key. Null when the key belongs to another command, or is retired.
+   */
   readonly first: EntryId | null
 }
 
@@ -65,7 +67,7 @@ export class RepeatedKeys {
     return { fresh, again, repeats }
   }
 
-  /** The proposals were appended in order, beginning at `first`. */
+  /** Remembers the idempotency keys of proposals that the leader has appended in order, beginning at `first`. */
   appended(proposals: readonly Proposal[], first: EntryId): void {
     this.#lastIndex = first.index + proposals.length - 1
     for (const [i, proposal] of proposals.entries()) {
@@ -84,7 +86,7 @@ export class RepeatedKeys {
     for (const { key, origin } of entries) if (key !== null && origin !== 0) this.#uncommitted.delete(key)
   }
 
-  /** See PendingProposals.renewCollections. */
+  /** Replaces the map with a copy, so that V8 can free its outgrown tables. See PendingProposals.renewCollections. */
   renewCollection(): void {
     this.#uncommitted = new Map(this.#uncommitted)
   }
@@ -103,7 +105,8 @@ export class RepeatedKeys {
     // A refusal must wait for the commit, because a newer leader may have committed this very proposal.
     if (store.version >= since.comparedRepeats) return uncommitted.id
     const { kind, payload } = uncommitted.proposal
-    // Like the store at this version, this does not compare numbered commands, whose repeat may have another form.
+    // At this cluster version, commands with a numbered key are not compared, here or in the store. Their retry may be
+    // encoded differently.
     const commandOf = (bytes: Uint8Array) => (kind === 'store' ? unsigned(bytes) : bytes)
     const isSame = store.isNumbered(key) || Buffer.compare(commandOf(payload), commandOf(proposal.payload)) === 0
     return kind === proposal.kind && isSame ? uncommitted.id : null

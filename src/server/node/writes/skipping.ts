@@ -65,7 +65,8 @@ export class Skipping {
     const ofListeners = mode === 'strict' ? problemOf(index, states, 'listener') : null
     const problem = mode === 'forced' ? null : (problemOf(index, ofHooks, 'application') ?? ofListeners)
     if (problem !== null) {
-      // The operator needs the reason, and not the error of this entry. If it is lost, the leader ends the hold later.
+      // Ignore a failed release, so that the operator sees why the skip was refused. The leader ends a leftover hold
+      // later.
       await this.#propose({ op: 'release', index }, leftMs()).catch((error: unknown) => {
         if (!(error instanceof ProposalError)) throw error
       })
@@ -94,12 +95,16 @@ export class Skipping {
   }
 
   answered({ from, heldAt, state }: CommandStateResponse): void {
-    // Release 0.7 gives this answer for a listener, whatever that listener has taken.
+    // Release 0.7 answers `no-application` for a listener, even if the listener got the command. Treat that answer as
+    // unknown.
     const isSilent = state === 'no-application' && this.#core.store.listeners.members.includes(from)
     this.#questions.answered(heldAt, { from, state: isSilent ? 'unknown' : state })
   }
 
-  /** The reason stays in the store. So it quotes no failed answer, which may hold data that is erased later. */
+  /**
+   * Returns the reason to store with the skip. It quotes no failed delivery's response, which may hold data that must
+   * be erased later.
+   */
   #reasonToSkip(index: number): string {
     const { members, receiver, options } = this.#core
     const { rejected } = options.delivery ?? { rejected: null }
@@ -127,7 +132,10 @@ export class Skipping {
       throw notSkippable(index, 'the entry at this index is not a command of the application')
   }
 
-  /** An index that is mistyped by one would otherwise drop a good command that waits after the failing one. */
+  /**
+   * Throws if delivery is stuck at an earlier command. Otherwise a mistyped index would skip a good command that waits
+   * after the failing one.
+   */
   #mustBeNext(index: number): void {
     const { receiver, store } = this.#core
     const stopsAt = receiver?.stopsAt ?? index

@@ -1,5 +1,5 @@
-// Finds the command at which listeners stand when the next one is skipped. The store remembers it, because a backup
-// has no log in which to look it up.
+// Finds the last unskipped command before a command that is being skipped, which is the position where listeners stay.
+// The store records that position, because a backup has no log in which to look it up.
 
 import { since } from '../../../common/cluster-version.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
@@ -10,7 +10,10 @@ type Uses = CoreWith<'beginning' | 'firstIndex' | 'kept' | 'readLog' | 'store'>
 const entriesPerStep = 1000
 const maxReadBytes = 1024 * 1024
 
-/** The field `after` of the skip. Empty when no listener needs it, or when the log does not show it. */
+/**
+ * Returns the index of the last unskipped command before `index`, as `after`. Empty when no listener needs it, or when
+ * the log no longer shows it.
+ */
 export async function unskippedBefore(core: Uses, index: number): Promise<{ readonly after?: number }> {
   const { store, kept, beginning } = core
   if (store.version < since.skippedEnds || store.listeners.members.length === 0) return {}

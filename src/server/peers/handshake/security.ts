@@ -38,7 +38,7 @@ export type Credentials =
   | { readonly kind: 'both'; readonly secret: Secrets; readonly certificate: Certificate }
 
 export interface SecurityOptions {
-  /** Null when the links are not protected. */
+  /** The shared secret or certificate for TLS between nodes. Null when the links are not protected. */
   readonly credentials: Credentials | null
   /** Whether nodes without TLS may connect. They are also dialled without TLS after they did not answer in TLS. */
   readonly allowsPlain: boolean
@@ -58,14 +58,14 @@ const secretSuite = 'ECDHE-PSK-CHACHA20-POLY1305'
 
 type OnSecure = (result: TLSSocket | Error) => void
 
-/** A way to dial a node. Null: without TLS. */
+/** TLS options for one way of dialling a node. Null means a connection without TLS. */
 type Way = ConnectionOptions | null
 
 export class Security {
   readonly #cluster: string
   readonly #allowsPlain: boolean
   #server: Server | null = null
-  /** In the order in which they are tried. */
+  /** The TLS options with which to dial a peer, in the order in which they are tried. */
   #ways: readonly Way[] = [null]
   /** Callers whose handshake is in progress, by address and port. */
   readonly #handshakes = new Map<string, OnSecure>()
@@ -76,7 +76,10 @@ export class Security {
     if (credentials !== null) this.use(credentials)
   }
 
-  /** Throws when a certificate cannot be used, and keeps the current credentials. */
+  /**
+   * Uses these credentials for new connections. If a certificate is unusable, it throws and keeps the current
+   * credentials.
+   */
   use(credentials: Credentials): void {
     const { server, clients } = optionsFor(credentials, this.#cluster)
     const next = createServer(server)
@@ -86,7 +89,7 @@ export class Security {
     this.#server = next
   }
 
-  /** When false, every process that connects may send frames. */
+  /** Whether this node has TLS credentials. When false, any process that connects may send frames. */
   get isOn(): boolean {
     return this.#server !== null
   }
@@ -109,8 +112,8 @@ export class Security {
   }
 
   /**
-   * Opens the connections of one dialler. With null, the node at the other end is not known yet, and the caller must
-   * check its name.
+   * Returns an Opener for the connections to one peer. If `peer` is null (not known yet), the caller must check the
+   * peer's name itself.
    */
   opener(peer: NodeId | null): Opener {
     return new Opener(peer, () => this.#ways)
@@ -120,7 +123,7 @@ export class Security {
 export class Opener {
   readonly #peer: NodeId | null
   readonly #ways: () => readonly Way[]
-  /** Index of the way for the next attempt. It advances when the other end fails a handshake. */
+  /** Index in `#ways` of the TLS options for the next attempt. It advances when a handshake fails. */
   #next = 0
   #hasAnotherWay = false
 
@@ -129,7 +132,7 @@ export class Opener {
     this.#ways = ways
   }
 
-  /** Whether the last handshake has failed, and the next attempt takes a way that was not tried yet. */
+  /** Whether the last handshake failed, and the next attempt will use TLS options that were not tried yet. */
   get hasAnotherWay(): boolean {
     return this.#hasAnotherWay
   }
@@ -160,7 +163,8 @@ export class Opener {
     socket.once('close', () => {
       this.#hasAnotherWay = isConnected && !isSecure && at + 1 < ways.length
       if (this.#hasAnotherWay) this.#next = at + 1
-      // A dialler may alternate between two addresses. One that is unreachable must not use up the turn of this way.
+      // No connection was made, so try the same TLS options again. The dialler's next attempt may go to another,
+      // reachable address.
       else if (!isConnected && at > 0) this.#next = at
     })
     return socket
@@ -187,8 +191,8 @@ export function isProven(socket: Socket): boolean {
 }
 
 /**
- * Whether a connection failed because the two ends have different credentials. These errors name OpenSSL or a
- * certificate, and others the system.
+ * Whether a connection failed because the two ends have different credentials. Such error codes mention TLS or a
+ * certificate, unlike system errors.
  */
 export function isCredentialError(code: string | null): boolean {
   return code !== null && /SSL|TLS|CERT|SIGNATURE/.test(code)
@@ -229,7 +233,7 @@ export async function flawOf(credentials: Credentials): Promise<string | null> {
         const advice = code === 'INVALID_PURPOSE' ? ': it must be valid for both servers and clients' : ''
         resolve(`TLS_CA does not accept the certificate in TLS_CERT for a ${role} (${code})${advice}`)
       }
-      // A server that rejects the caller itself does not say why.
+      // Accept the client and check it afterwards, because a TLS server that rejects a client does not say why.
       createServer({ ...server, rejectUnauthorized: false })
         .on('secureConnection', (caller) => {
           caller.on('error', () => {})
@@ -246,7 +250,7 @@ export async function flawOf(credentials: Credentials): Promise<string | null> {
   }
 }
 
-/** Null when the caller has proved the secret, or has a valid certificate. */
+/** Returns an error unless the connecting peer has proved the shared secret or has a valid certificate. */
 function doubtAbout(caller: TLSSocket): Error | null {
   if (caller.getCipher().name === secretSuite) return null
   if (caller.authorized && caller.getPeerCertificate().raw !== undefined) return null

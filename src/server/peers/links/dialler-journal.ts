@@ -10,7 +10,7 @@ export class DiallerJournal {
   readonly #id: NodeId
   readonly #channel: LinkChannel
   readonly #settings: PeerSettings
-  /** Begins the names of the bulk connection. */
+  /** Prefix for log messages: "bulk " for the bulk connection, otherwise empty. */
   readonly #bulk: string
   readonly #subject: string
 
@@ -56,7 +56,7 @@ export class DiallerJournal {
   refused(address: string, end: LinkEnd): string {
     const sentence = refusalSentence(`${this.#id} at ${address}`, end)
     const state = `${end.cause} ${end.code}`
-    // This node leaves or returns, which is nothing to warn about.
+    // This refusal only means that this node is leaving or rejoining the cluster, so it is not logged as a warning.
     if (end.code === departedCode) this.#settings.journal.info(this.#subject, state, this.#fields(address), sentence)
     else this.#warn(address, state, sentence)
     return sentence

@@ -36,13 +36,16 @@ import { SocketWriter } from './socket-writer.ts'
 export interface DiallerEvents {
   /** The greeting that this node sends now over this socket. */
   hello(socket: Socket): Hello
-  /** Resolves with whether another process has the name of the one that answers at this address. */
+  /** Resolves to true when the process that answers at this address has the same node name as another process. */
   isNamesake(run: Run, address: string): Promise<boolean>
   findFork(hello: Hello): Fork | null
   refusedForFork(fork: Fork): void
   /** Resolves to a sentence when the peer has lost data, otherwise to null. */
   judge(hello: Hello): Promise<string | null>
-  /** Asked before each retry. When false, only `dial` starts another attempt. */
+  /**
+   * Whether this node still wants the connection, asked before each retry. When false, only `dial` starts another
+   * attempt.
+   */
   isWanted(): boolean
   /** Whether this node dials only because the peer wants it. */
   isCallingBack(): boolean
@@ -71,11 +74,14 @@ const maxAttempts = 4
  * be dialled without pause.
  */
 const provenMs = 1000
-/** A peer answers at its next tick when anything has arrived, so two ticks and a round trip are enough. */
+/**
+ * A connection counts as stalled after this many ticks without an answer. A healthy peer answers within two ticks and a
+ * round trip.
+ */
 const stalledTicks = 3
 
 const ping = frame(packHeader([controlTypes.ping]))
-/** Earlier releases ignore the field. */
+/** The ping for a connection that only the peer wants. Earlier releases ignore its extra field. */
 const pingOfCallBack = frame(packHeader([controlTypes.ping, false]))
 
 export class Dialler {
@@ -95,7 +101,7 @@ export class Dialler {
   #linkAddress = ''
   #linkRunId = ''
   #wasClosed = false
-  /** Calls of `answers` that wait for the established connection. */
+  /** Resolvers of the `answers()` calls that wait for a pong on the established connection. */
   readonly #asking: ((hasAnswered: boolean) => void)[] = []
   #writer: SocketWriter | null = null
   #upSinceMs = 0
@@ -135,7 +141,7 @@ export class Dialler {
     return this.#link !== null && this.#unansweredTicks < stalledTicks
   }
 
-  /** The run of the peer at the other end of the established connection. */
+  /** Id of the peer's process run at the other end of the established connection. Null without a connection. */
   get runId(): string | null {
     return this.#link === null ? null : this.#linkRunId
   }
@@ -145,7 +151,9 @@ export class Dialler {
     return this.#wasClosed
   }
 
-  /** Pings the established connection. Resolves with false when that ends or is replaced before a pong. */
+  /**
+   * Pings the peer. Resolves to true on a pong, or to false if the connection is missing, ends or is replaced first.
+   */
   answers(): Promise<boolean> {
     if (this.#link === null) return Promise.resolve(false)
     this.ping()
@@ -352,7 +360,7 @@ export class Dialler {
     if (!this.isWorking && this.#next === null && this.#events.isWanted()) this.#attempt()
   }
 
-  /** Also tells the peer whether this node wants it. */
+  /** Sends a ping, which also tells the peer whether this node wants the connection for itself. */
   ping(): void {
     this.#writer?.pushUrgent(this.#events.isCallingBack() ? pingOfCallBack : ping)
     this.#awaitsAnswer = true
@@ -382,7 +390,10 @@ export class Dialler {
     if (end.committedIndex !== undefined) this.#events.notAMember(end.committedIndex, end.code === departedCode)
   }
 
-  /** The peer is about to found or join the cluster. It logs what it waits for, so this node only tries again soon. */
+  /**
+   * Handles a refusal by a peer that is still founding or joining the cluster: retries soon. The peer itself logs what
+   * it waits for.
+   */
   #founds({ sentence }: LinkEnd): void {
     this.#events.refused(sentence, true)
     if (!this.#closed) this.#attemptAfter(redialMs(this.#failures, this.#settings.random))

@@ -18,16 +18,16 @@ export interface LinkEnd {
   /** Code of the system error or of the refusal. */
   readonly code: string | null
   readonly sentence: string
-  /** See PeerRefusal. */
+  /** Details that some refusals carry. See PeerRefusal. */
   readonly standing?: Standing
   readonly committedIndex?: number
   readonly fork?: Fork
 }
 
 export interface LinkHandlers {
-  /** Called once. Answer with `establish`, `refuse` or `end`, now or later. */
+  /** Called once, when the peer's greeting arrives. Answer with `establish`, `refuse` or `end`, now or later. */
   greeted(greeting: Greeting): void
-  /** Called only after `establish`. The fields and the body are not validated yet. */
+  /** Called for each frame that arrives after `establish`. The fields and the body are not validated yet. */
   frame(fields: Fields, body: Uint8Array): void
   /**
    * Called several times a second while established. `silentMs` is 0 when something has arrived since the last tick.
@@ -60,7 +60,7 @@ export class Link {
   /** Whether anything has arrived since the last tick. */
   #hasHeard = false
   /**
-   * The ticks add up the silence. Otherwise a process that was paused would take its own pause for the
+   * How long the peer has been silent, summed over ticks. With a clock, a pause of this process would look like the
    * peer's silence.
    */
   #silentMs = 0
@@ -103,7 +103,8 @@ export class Link {
   expectWithin(timeoutMs: number, what: string): void {
     if (this.#deadline !== null) clearTimeout(this.#deadline)
     const sentence = `${what} within ${timeoutMs} ms`
-    // After a busy or paused event loop, timers run before sockets are read. The step may have come long ago.
+    // Read the sockets once more before timing out. After a busy event loop, timers run first, although the answer may
+    // have arrived.
     const deadline = setTimeout(() => {
       setImmediate(() => {
         if (this.#deadline === deadline) this.end({ cause: 'late', code: null, sentence })
@@ -113,8 +114,8 @@ export class Link {
   }
 
   /**
-   * Waits for the check of the peer, and resolves to the data that it has lost, or to null. Ends the link when the
-   * check fails or takes too long.
+   * Waits for the check whether the peer has lost data. Resolves to a sentence about the loss, or to null. Ends the
+   * link when the check fails or takes too long.
    */
   async awaitCheck(verdict: Promise<string | null>): Promise<string | null> {
     this.expectWithin(this.#settings.rpcTimeoutMs, 'this node could not check what it remembers of the peer')

@@ -32,8 +32,8 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
       const { name, jobs, settings } = queue
       const children = sample.filter(({ details }) => details.parent?.isPinned)
       const needed = children.filter((child) => failureUseOf(queues, child) !== 'parent-ended')
-      // `releasedFailures` misses the children of a shelved parent, which keeps its children. So add those from the
-      // sample.
+      // A shelved parent (cancelled until its own parent is retried) keeps its failed children, so `releasedFailures`
+      // does not count them. Add them from the sample.
       const ignoredFailures = jobs.releasedFailures + children.length - needed.length
       const parents = needed[0]?.details.parent?.queue
       const isAbove = aboveFailureJobs.has(name) || (parents !== undefined && aboveFailureJobs.has(parents))
@@ -53,7 +53,7 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
   )
 }
 
-/** The oldest and the newest failed jobs. Ignored failures stay for long, so the oldest alone would hide all others. */
+/** Describes the failed jobs of each queue that has any. Attempts up to `beginningIndex` ran before a restore. */
 function sampleOf({ jobs }: Queue): readonly Job[] {
   const { failed } = jobs.byState
   const oldest = firstJobs(failed)

@@ -23,7 +23,8 @@ export class Jobs implements Service {
     const watcher = workflowObserver(this.history, (queue, event, timestampMs) =>
       observer.event({ type: 'workflow', queue, event, timestampMs }),
     )
-    // The store calls these in the middle of an entry, but they only watch.
+    // The store calls this observer while it applies an entry. The observer only records history, so its errors must
+    // not stop the node.
     const { brokenParts } = core
     this.#observer = {
       attempted: (queue, old, next, atMs) =>

@@ -10,7 +10,7 @@ export function describeLargestMeta(queues: readonly Pick<Queue, 'name' | 'jobs'
   for (const { name: queue, jobs } of queues) {
     for (const id of jobs.withLargeMeta) {
       const job = jobs.get(id)
-      // The deletion of its queue has not reached the job yet.
+      // The job is missing because its queue is being deleted, and the deletion is not finished yet.
       if (job === undefined) continue
       const load = loadOf(job.details)
       if (load.entries > entries.used) entries = { queue, id, used: load.entries }

@@ -12,7 +12,7 @@ import { describeFailed, type FailedStatus } from './failed-status.ts'
 import { failedAttempts, firstJobs, waitIn } from './job-waits.ts'
 import { type MetaReads, mostTries } from './step-tries.ts'
 
-/** Fewer failed attempts are the ordinary work of retries. */
+/** A job counts as failing after this many failed attempts. Fewer failures are normal for retries. */
 export const failingAfterAttempts = 3
 
 export interface QueueCircumstances {
@@ -22,8 +22,8 @@ export interface QueueCircumstances {
 }
 
 /**
- * The queues that need attention come first, and then those that have work. Equal ones keep their order. `all` are the
- * queues of the store, in which the parents and children of failed jobs may be.
+ * Returns the status of each queue: first the queues that need attention, then those that have work. Ties keep their
+ * order. `all` is every queue of the store, used to find the parents and children of failed jobs.
  */
 export function describeQueues(
   queues: readonly Queue[],
@@ -126,7 +126,10 @@ function pauseBlocksGroup({ jobs, settings }: Queue): boolean {
   return firstJobs(jobs.pausing).some(({ group }) => group !== null && jobs.groups.firstWaitingOf(group) !== undefined)
 }
 
-/** A job that does not fit is refused, so the bytes stay below `maxBytes`. The test is a job of the average size. */
+/**
+ * Names the limit that the queue has reached, or returns null. `maxBytes` counts as reached when a job of average size
+ * no longer fits.
+ */
 function reachedLimit(queue: Queue): QueueStatus['fullAt'] {
   if (!queue.hasRoomFor(1, 0)) return 'maxWaiting'
   if (queue.settings.maxBytes === null) return null

@@ -1,5 +1,5 @@
-// The failed tries of steps that have attempts of their own. Any client can write their records, so nothing here relies
-// on their form.
+// Reads how often a job's steps have failed, for steps with their own retry limit. Any client can write these records,
+// so this code tolerates malformed ones.
 
 import { largestOf } from '../../../../common/lists.ts'
 import { prefixes, type Records, type StepError } from '../../../../common/workflow.ts'
@@ -22,7 +22,10 @@ export interface MetaReads {
 /** Cache for `mostTries`. It is never stale, because a job that changes becomes a new object. */
 const knownTries = new WeakMap<Job, number>()
 
-/** The most failed tries of any step that the job still retries. 0 if the budget in `reads` is used up. */
+/**
+ * Returns the highest failure count among the steps that the job still retries, or 0 if the byte budget in `reads` is
+ * used up.
+ */
 export function mostTries(job: Job | undefined, reads: MetaReads): number {
   const meta = job?.details.meta
   if (job === undefined || !meta) return 0
@@ -37,7 +40,10 @@ export function mostTries(job: Job | undefined, reads: MetaReads): number {
   return most
 }
 
-/** A job may have thousands of steps, so its meta is searched only while its waits cannot name the step. */
+/**
+ * Returns the names of the steps that the job retries. Only a running job needs a search of its meta, which may hold
+ * thousands of steps.
+ */
 function retriedSteps({ state, details: { waits, meta } }: Job): readonly string[] {
   if (state !== 'running') return waits?.open.filter(({ kind }) => kind === 'backoff').map(({ name }) => name) ?? []
   const names = [...namesOf(meta?.entries)].filter((name) => name.startsWith(prefixes.tries))

@@ -12,7 +12,10 @@ const dayMs = 86_400_000
 /** From this year on, every zone follows one rule. Two years with the same weekdays then have the same due times. */
 const firstRegularYear = 2100
 
-/** Null when no time follows. Throws when the expression or the zone is not valid. */
+/**
+ * Returns the next time after `afterMs` that matches the cron expression, or null. Throws for an invalid expression or
+ * time zone.
+ */
 export function nextOfCron(cron: string, timezone: string, afterMs: number): number | null {
   const pattern = new CronPattern(cron, timezone, syntax)
   const fromMs = Math.floor(afterMs / 1000) * 1000 + 1000
@@ -23,7 +26,10 @@ export function nextOfCron(cron: string, timezone: string, afterMs: number): num
   return null
 }
 
-/** Yields local midnights, from the day of `localMs` on. It leaves out years that repeat one without a due time. */
+/**
+ * Yields the local midnight of each day that matches the pattern, from the day of `localMs` on. From `firstRegularYear`
+ * on, it skips a year whose calendar equals that of a year already searched.
+ */
 function* matchingDays(pattern: CronPattern, localMs: number): Generator<number, void, undefined> {
   const daysByMonthKind = new Map<number, readonly number[]>()
   const passedYearKinds = new Set<number>()
@@ -45,7 +51,10 @@ function* matchingDays(pattern: CronPattern, localMs: number): Generator<number,
   }
 }
 
-/** Months of one kind have the same length and weekdays. The kind of February also tells the kind of its year. */
+/**
+ * Returns a key that is equal for months with the same length and weekdays. February's key also identifies the calendar
+ * of the whole year.
+ */
 function kindOfMonth(year: number, month: number): number {
   const last = new Date(Date.UTC(year, month + 1, 0))
   return last.getUTCDate() * 7 + last.getUTCDay()
@@ -73,7 +82,7 @@ function dueOnDay(pattern: CronPattern, timezone: string, midnightMs: number, fr
   const [oldMs, newMs] = [offsetAt(beginMs, timezone), offsetAt(endMs, timezone)]
   const unchangedMs = firstWith(oldMs, fromMs)
   if (oldMs === newMs) return unchangedMs
-  const changeMs = changeBetween(beginMs, endMs, timezone)
+  const changeMs = clockChangeBetween(beginMs, endMs, timezone)
   if (unchangedMs !== null && unchangedMs < changeMs) return unchangedMs
   if (!pattern.isFixedTime) return firstWith(newMs, Math.max(fromMs, changeMs))
   const isSkipped = unchangedMs !== null && unchangedMs < changeMs + newMs - oldMs
@@ -92,8 +101,8 @@ function timeFrom({ hour, minute, second }: CronPattern, earliestMs: number): nu
   return null
 }
 
-/** The first second with another offset than `beginMs`. */
-function changeBetween(beginMs: number, endMs: number, timezone: string): number {
+/** Finds when the clocks change: the first second whose UTC offset differs from the offset at `beginMs`. */
+function clockChangeBetween(beginMs: number, endMs: number, timezone: string): number {
   const oldMs = offsetAt(beginMs, timezone)
   let [beforeMs, afterMs] = [beginMs, endMs]
   while (afterMs - beforeMs > 1000) {

@@ -11,7 +11,7 @@ export interface Looks {
   left: number
 }
 
-/** No due time lies between the two. */
+/** A cached search result: `dueMs` is the first due time after `afterMs`. */
 interface Gap {
   readonly afterMs: number
   readonly dueMs: number
@@ -26,10 +26,16 @@ export function looksFor(timing: Timing): number {
 }
 
 const maxExpressions = 1000
-/** Schedules that have run, that wait, and that have missed due times ask about different gaps. */
+/**
+ * Number of search results cached per cron expression. Schedules that share an expression may ask about different
+ * times, for example after missed runs.
+ */
 const gapsPerExpression = 4
 
-/** The methods return Infinity when no due time follows, and undefined when they need a look and none is left. */
+/**
+ * Cache of due times. Its methods return Infinity when no due time follows, and undefined when the search budget
+ * (`looks`) is used up.
+ */
 export class DueTimes {
   /**
    * The next due time of each schedule. It is never stale, because a schedule that runs or changes becomes a new
@@ -38,7 +44,7 @@ export class DueTimes {
   readonly #nextMs = new WeakMap<Schedule, number>()
   readonly #gaps = new Map<string, readonly Gap[]>()
 
-  /** The first due time that the log has not dealt with. */
+  /** Returns the schedule's first due time that has been neither run nor skipped. */
   next(schedule: Schedule, looks: Looks): number | undefined {
     const known = this.#nextMs.get(schedule)
     if (known !== undefined) return known
@@ -64,8 +70,8 @@ export class DueTimes {
 }
 
 /**
- * The next due time of each schedule. Each pass begins where the looks of the last one ran out. Otherwise schedules
- * that run often would use them all, and those after them would never run.
+ * Visits every schedule with its next due time. Each pass starts where the previous pass ran out of its search budget.
+ * Otherwise frequent schedules would use the whole budget, and later schedules would never run.
  */
 export class Rounds {
   readonly #dueTimes: DueTimes

@@ -22,7 +22,10 @@ const skippedReportMs = 3_600_000
 
 export class ScheduleWatch {
   readonly #rounds: Rounds
-  /** The reason for each timing, or null. The timing stays the same object while its schedule runs. */
+  /**
+   * Caches why this machine cannot read a schedule's timing, or null if it can. A timing stays the same object between
+   * runs.
+   */
   readonly #unreadable = new WeakMap<Timing, string | null>()
   readonly #ambiguous = new WeakMap<Timing, string | null>()
   /** When each schedule last skipped due times. */
@@ -34,13 +37,13 @@ export class ScheduleWatch {
     this.#rounds = new Rounds(dueTimes)
   }
 
-  /** The store has applied these entries. */
+  /** Records which schedules skipped due times in these entries, which the store has just applied. */
   applied(entries: readonly Entry[], schedules: StoredSchedules): void {
     if (schedules.size === 0) return
     for (const entry of entries) {
       const due = dueIn(entry)
       if (due === null || due.dueMs === due.throughMs) continue
-      // The operator has chosen to miss the due times of a pause.
+      // Due times that were missed during a pause are not reported, because the operator chose the pause.
       if (due.throughMs > (schedules.get(due.name)?.resumedMs ?? 0)) this.#skippedMs.set(due.name, entry.timestampMs)
     }
   }
@@ -97,7 +100,10 @@ export class ScheduleWatch {
   }
 }
 
-/** Only the leader's own entries have the origin 0, so those of clients are not parsed. */
+/**
+ * Returns the due time that the entry records, or null. Only entries that the leader created itself (origin 0) can
+ * record a due time.
+ */
 function dueIn(entry: Entry): Due | null {
   if (entry.origin !== 0) return null
   if (entry.kind !== 'store') return dueOf(entry)

@@ -12,7 +12,7 @@ import { type DueTimes, type Looks, Rounds } from './due-times.ts'
 
 type Uses = Pick<Core, 'raft' | 'store' | 'unixMs'>
 
-/** Due times that are later than this are missed. */
+/** A due time counts as missed when it lies more than this far in the past. */
 export const maxLateMs = 60_000
 /** Limits for one tick, so that heartbeats are not delayed. */
 const maxLooks = 30
@@ -31,7 +31,7 @@ export class Scheduler implements Duty {
   readonly #routing: Routing
   readonly #dueTimes: DueTimes
   readonly #rounds: Rounds
-  /** While the schedules stay as they are, nothing is due before `untilMs`. */
+  /** Caches that no schedule is due before `untilMs`. The cache is valid until any schedule changes. */
   #idle: { readonly schedules: Schedules; readonly changeCount: number; readonly untilMs: number } | null = null
   #appended = { term: 0, index: 0 }
 
@@ -113,7 +113,10 @@ export class Scheduler implements Duty {
     return proposals
   }
 
-  /** A first due time that is not missed needs no look, so the limit on looks does not hold it back. */
+  /**
+   * Yields the schedule's due times from `firstMs` until now, and merges or skips missed ones. A punctual first run
+   * needs no calendar search, so an empty search budget does not delay it.
+   */
   *#timesFrom(schedule: Schedule, firstMs: number, unixMs: number, looks: Looks): Generator<Due, void, undefined> {
     const { name, missed } = schedule
     const missedThroughMs = unixMs - maxLateMs - 1
@@ -121,7 +124,8 @@ export class Scheduler implements Duty {
       let time: Due = { name, dueMs, throughMs: dueMs }
       if (dueMs <= missedThroughMs && missed === 'skip') time = { name, dueMs: null, throughMs: missedThroughMs }
       else if (dueMs <= missedThroughMs) {
-        // The status reports a run that stands for several due times. A single late one has lost nothing.
+        // Merge missed due times only if there are at least two, because the status reports a merged run as skipped
+        // times.
         const secondMs = this.#dueTimes.after(schedule, dueMs, looks)
         if (secondMs === undefined) return
         if (secondMs <= missedThroughMs) time = { name, dueMs, throughMs: missedThroughMs }
@@ -132,8 +136,8 @@ export class Scheduler implements Duty {
   }
 
   /**
-   * Schedules that entries in progress change. They wait, or a command could follow the deletion or the pause of its
-   * schedule. Null when this is unknown.
+   * Returns the names of the schedules that unapplied entries change, or null if those entries are not cached. These
+   * schedules must wait, or they could run after their deletion or pause.
    */
   #changingNames(): ReadonlySet<string | null> | null {
     const { store, raft } = this.#core

@@ -16,7 +16,10 @@ import type { Routing } from '../../writes/routing.ts'
 
 type Uses = CoreWith<'beginning' | 'store', 'clock'>
 
-/** These are not settings, because members with different values would break the proof in sessions.ts. */
+/**
+ * A client's locks stay valid for `validMs` after a confirmation, and are freed after `freeAfterMs`. These times are
+ * not settings, because members with different values would break the proof in sessions.ts.
+ */
 export const validMs = 7500
 export const freeAfterMs = 10_000
 /** A session gets no further jobs when its client or its node has not been heard for this long. */
@@ -31,7 +34,7 @@ interface Stream {
   unansweredPing: number | null
   /** `new`: the client does not know yet what the session holds. `doubted`: no lock is valid now. */
   state: 'new' | 'doubted' | 'valid'
-  /** What the client was told. */
+  /** The locks that the client was told it holds. */
   readonly locks: Map<string, GrantedLock>
   /** The token of each job, by queue and id. */
   readonly jobs: Map<string, Map<string, number>>
@@ -45,7 +48,7 @@ export class LocalSession {
   #confirmedMs = Number.NEGATIVE_INFINITY
   /** The session ends at this time, unless a stream or a ping arrives before it. */
   #endMs: number
-  /** Its process has closed the stream, which only its end does. */
+  /** True when the client closed a stream that needs no pings, which means that the client's process has ended. */
   #isDead: true | undefined
   /** Locks that are lost, each with the time at which this node frees it. */
   readonly #lost = new Map<string, GrantedLock & { readonly reason: LostReason; readonly freeMs: number }>()
@@ -68,7 +71,7 @@ export class LocalSession {
     return session?.state === 'open' && session.member === this.#core.options.id
   }
 
-  // The stream
+  // The client's event stream
 
   attach(listener: SessionListener, mustPing: boolean): void {
     if (this.#nowMs >= this.#endMs) {
@@ -104,9 +107,12 @@ export class LocalSession {
     return true
   }
 
-  // Time
+  // Confirmations and timeouts
 
-  /** A quorum has answered a question from this time, and the store has applied the index in the answer. */
+  /**
+   * Extends the session's validity from `askedMs`, when this node asked a quorum for a read index. The store must have
+   * applied that index.
+   */
   confirm(askedMs: number): void {
     const stream = this.#stream
     if (stream === null) return
@@ -115,13 +121,13 @@ export class LocalSession {
     this.#extend(stream)
   }
 
-  /** Call this only when nothing was confirmed for `freeAfterMs`. */
+  /** Ends the session now. Call this only when no quorum has confirmed the session for `freeAfterMs`. */
   end(nowMs: number): void {
     this.#endMs = Math.min(this.#endMs, nowMs)
     this.tick(nowMs)
   }
 
-  /** See Duty. */
+  /** Returns the time at which this session next needs a tick. See Duty. */
   dueMs(nowMs: number): number {
     const stream = this.#stream
     if (stream?.state !== 'valid' || this.#lost.size > 0 || this.#core.store.sessions.isSilent(this.#id)) return nowMs
@@ -142,12 +148,16 @@ export class LocalSession {
     this.#reportSilence(nowMs)
   }
 
-  /** A late copy of either entry does no harm, because the next tick corrects it. */
+  /**
+   * Proposes to mark the session as silent (it gets no new jobs) or as active again. The next tick corrects a proposal
+   * that commits late.
+   */
   #reportSilence(nowMs: number): void {
     const { store } = this.#core
     if (store.version < since.silentSessions || !this.isOpenHere) return
     const isSilent = nowMs - (this.#endMs - freeAfterMs) >= silentAfterMs
-    // The leader would silence the session again if it had not heard this node.
+    // Clear the silent mark only after a recent confirmation. Otherwise the leader would mark the session as silent
+    // again.
     const isHeard = this.#stream?.state === 'valid' && nowMs - this.#confirmedMs < silentAfterMs
     if (isSilent !== store.sessions.isSilent(this.#id) && (isSilent || isHeard))
       this.#propose({ op: 'silence', sessions: [this.#id], isSilent })
@@ -174,7 +184,10 @@ export class LocalSession {
     this.compareAll()
   }
 
-  /** Doubt ends locks, but not jobs: the token of a job counts until the log passes the job on. */
+  /**
+   * Tells the client that its locks are lost if the session was not confirmed in time. Its jobs stay valid until the
+   * log reassigns them.
+   */
   #doubtIfLate(stream: Stream): void {
     if (stream.state !== 'valid' || this.#nowMs < this.#validUntilMs(stream)) return
     stream.state = 'doubted'
@@ -190,7 +203,8 @@ export class LocalSession {
       return false
     }
     if (session.run < options.run.number) {
-      // An earlier process may have proposed the end of the session. After this entry, that has no effect.
+      // An earlier process of this node may have proposed to end the session. `resume-session` makes that proposal
+      // ineffective.
       this.#propose({ op: 'resume-session', session: this.#id, run: options.run.number })
       return false
     }
@@ -210,7 +224,7 @@ export class LocalSession {
     stream.listener.event({ type: 'ended' })
   }
 
-  // The store
+  // Changes in the store
 
   notice(notice: Notice): void {
     const stream = this.#stream
@@ -254,8 +268,8 @@ export class LocalSession {
   }
 
   /**
-   * The client releases the lock when its work has stopped. If it does not, the lock is freed after all that it was
-   * guaranteed.
+   * Tells the client that it has lost the lock. The client releases the lock once its work has stopped. Otherwise this
+   * node frees the lock `freeAfterMs` after the last confirmation.
    */
   #lose(stream: Stream, held: GrantedLock, reason: LostReason): void {
     const name = pair(held.lock, held.claim)
@@ -320,7 +334,10 @@ export class LocalSession {
     })
   }
 
-  /** After a failure, the caller proposes it again for as long as it is due. */
+  /**
+   * Proposes the command unless an equal proposal is in progress. Errors are ignored, because callers propose again
+   * while the command is needed.
+   */
   #propose(command: TableCommand): void {
     const text = JSON.stringify(command)
     if (this.#proposing.has(text)) return
@@ -336,7 +353,10 @@ export class LocalSession {
   }
 }
 
-/** Most jobs have the default, and their events and workers are spared the deadline. */
+/**
+ * Returns how long the attempt may still run. Undefined for the default `maxRunMs`, so that most job events need no
+ * deadline.
+ */
 function runLeftMsOf({ details, runs }: Job, settings: QueueSettings, now: Now): number | undefined {
   const ownMs = details.settings?.maxRunMs
   if (ownMs === undefined && settings.maxRunMs === defaultSettings.maxRunMs) return undefined

@@ -7,7 +7,10 @@ import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } fro
 
 const droppedReportMs = 24 * 60 * 60 * 1000
 
-/** Only for a store that is current. One that still replays its log holds old reports. */
+/**
+ * Returns warnings about overdue and failed backups. Call this only when the store has caught up, because a replaying
+ * store holds old backup reports.
+ */
 export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[] {
   const { newest, lastFailure, failing, maxAgeMs } = backups
   if (maxAgeMs === null) return []
@@ -37,7 +40,10 @@ export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[
   return problems
 }
 
-/** A plain resume could run jobs twice, and time out waits whose messages were lost. */
+/**
+ * Advice for queues that a restore has paused. Simply resuming them could run jobs twice, and time out waits whose
+ * messages were lost.
+ */
 export const beforeResuming = `Before you resume a restored queue, follow ${manualEntry('paused-by-restore')}.`
 
 export const beforeRetrying =

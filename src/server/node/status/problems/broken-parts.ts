@@ -6,8 +6,8 @@ import { type FoundProblem, list, type ReadyCheck, warning } from '../../shared/
 import { oneOfEachKind } from './members.ts'
 
 /**
- * The checks of /readyz that cannot be made without a part. No other part fails one, because the same bug is on every
- * node, and load balancers would turn away from all of them.
+ * The /readyz checks that fail when a part is broken, because they need that part. Other broken parts fail no check:
+ * every node has the same bug, so all nodes would become unready.
  */
 const checksOf: { readonly [Part in WatchingPart]?: readonly ReadyCheck[] } = {
   status: ['storage', 'caught-up', 'application'],
@@ -24,7 +24,7 @@ export function ownBrokenParts(status: NodeStatus, parts: readonly WatchingPart[
   const { id, leader, holdsQuorum } = status
   const isLeaderless = leader === null || (leader.self && !holdsQuorum)
   const fails = parts.flatMap((part) => checksOf[part] ?? [])
-  // A failed check of the leader also means that writes fail, so it is never a guess.
+  // Fail the `leader` check only when there really is no working leader, because that check also says that writes fail.
   if (isLeaderless && (parts.includes('status') || parts.includes('status.cluster'))) fails.push('leader')
   return [{ ...warning('part-broken', describe(id, parts), next, fails), parts }]
 }
@@ -39,7 +39,10 @@ export function brokenPartsOfOthers({ members }: NodeStatus): readonly FoundProb
   )
 }
 
-/** A later release may report a part that this one does not know. */
+/**
+ * Returns a sentence that names the member's broken parts. Unknown parts, which a later release may report, appear by
+ * their id.
+ */
 function describe(id: string, parts: readonly string[]): string {
   const words = parts.map((part) => (Object.hasOwn(watchingParts, part) ? watchingParts[part as WatchingPart] : part))
   const doubt = parts.some((part) => part.startsWith('status')) ? ' So its status may miss problems.' : ''

@@ -27,7 +27,7 @@ export function certificateProblems({ members, leader }: NodeStatus): readonly F
 }
 
 export interface CredentialState {
-  /** Why the present files are not used. */
+  /** Why the node does not use the credential files that are on disk now. Null when it uses them. */
   readonly problem: string | null
   /** Why the certificate in use fails a handshake with itself. */
   readonly flaw: string | null

@@ -7,7 +7,10 @@ import { critical, type FoundProblem, list, plural, sentence, some, warning } fr
 const effect = 'Writes fail. Reads with `consistency=local` still work.'
 const withoutLeader = ['leader', 'caught-up'] as const
 
-/** The leader adds a node that returns within a second, or after an election. */
+/**
+ * How long after its start a returning node's `not-a-member` is only a warning. The leader usually adds the node within
+ * a second.
+ */
 const returnWithinMs = 10_000
 
 export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeStatus): FoundProblem {

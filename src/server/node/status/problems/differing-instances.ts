@@ -1,5 +1,5 @@
-// Instances of the application that differ from each other or from their past, and their repairs. The sentences hold
-// only indexes and names, because STATUS_LISTEN shows them without a token.
+// Finds application instances that differ from each other or from their own earlier results, and reports their repairs.
+// The messages hold only indexes and names, because STATUS_LISTEN shows them without a token.
 
 import { describeFinding } from '../../application/finding-text.ts'
 import type { NodeStatus } from '../../contract.ts'
@@ -88,7 +88,10 @@ function failedComparison({ members }: NodeStatus): readonly FoundProblem[] {
 
 type PastOfMember = PastDifference & { readonly member: string }
 
-/** An application that does not guarantee equal results may rightly put a time or a host name into them. */
+/**
+ * Returns a mere warning for differing results of an application that is not declared deterministic. Its results may
+ * rightly contain a time or a host name.
+ */
 function mayDiffer(findings: readonly FindingStatus[], pasts: readonly PastOfMember[]): readonly FoundProblem[] {
   const next = `${showAnswers} If the results may differ, set COMPARE_APPLICATIONS=false. Otherwise fix the application, and run \`raft-sidecar repair NODE\`.`
   const all = [
@@ -98,7 +101,10 @@ function mayDiffer(findings: readonly FindingStatus[], pasts: readonly PastOfMem
   return together(all, ({ what }) => warning('results-differ', what, next))
 }
 
-/** Like `together`. A copy has not given the answers of its source, so one sentence names the copies. */
+/**
+ * Merges the findings into one problem. Members that only inherited a finding through a snapshot are named in a
+ * separate sentence.
+ */
 function bySource(
   findings: readonly FindingStatus[],
   problemOf: (first: FindingStatus) => FoundProblem,

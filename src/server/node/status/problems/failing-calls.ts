@@ -5,7 +5,7 @@ import type { CallKind, MemberStatus, NodeStatus } from '../../contract.ts'
 import { type FoundProblem, list, type ProblemName, sentence, warning } from '../../shared/problem.ts'
 import { oneOfEachKind } from './members.ts'
 
-/** While one of these is critical, the calls of every member may fail. */
+/** Cluster-wide problems. While one of them is critical, it explains the failing calls of every member. */
 const ofCluster: readonly ProblemName[] = ['history-forked', 'other-cluster', 'no-leader', 'no-quorum', 'disk-full']
 const ofNode: readonly ProblemName[] = [
   'disk-stalled',
@@ -16,7 +16,10 @@ const ofNode: readonly ProblemName[] = [
 ]
 const ofWaiting: readonly ProblemName[] = [...ofNode, ...ofApplication, 'application-behind']
 
-/** Deliveries come first. They are the likely cause of failed commands, and their error says more. */
+/**
+ * For each kind of call: its name in messages, and the problems that explain its failures. Deliveries come first,
+ * because their error usually explains failed commands too.
+ */
 const kinds: Readonly<Record<CallKind, { readonly words: string; readonly causes: readonly ProblemName[] }>> = {
   deliveries: { words: 'webhook deliveries', causes: [...ofApplication, 'listener-failing'] },
   commands: { words: 'commands', causes: ofWaiting },
@@ -25,19 +28,25 @@ const kinds: Readonly<Record<CallKind, { readonly words: string; readonly causes
   reads: { words: 'reads of the store', causes: ofNode },
 }
 
-/** `known` are all other problems. The other members share one warning, because there may be 200. */
+/**
+ * Returns warnings for failing calls that no problem in `known` explains. The other members share one warning, because
+ * there may be 200.
+ */
 export function failingCalls({ members }: NodeStatus, known: readonly FoundProblem[]): readonly FoundProblem[] {
   if (known.some(({ name, severity }) => severity === 'critical' && ofCluster.includes(name))) return []
-  const found = members.flatMap((member) => unexplainedAt(member, known) ?? [])
+  const found = members.flatMap((member) => unexplainedFailuresOf(member, known) ?? [])
   return [
     ...found.filter(({ member }) => member === null),
     ...oneOfEachKind(found.filter(({ member }) => member !== null)),
   ]
 }
 
-function unexplainedAt({ id, self, report }: MemberStatus, known: readonly FoundProblem[]): FoundProblem | null {
+function unexplainedFailuresOf(
+  { id, self, report }: MemberStatus,
+  known: readonly FoundProblem[],
+): FoundProblem | null {
   if (report?.failing === undefined) return null
-  // Every member has the same store.
+  // Select the problems of this member. `store-full` applies to every member, because all have the same store.
   const own = known.filter(({ name, member, others }) =>
     member === null ? self || name === 'store-full' : member === id || others?.includes(id),
   )

@@ -25,7 +25,7 @@ interface Limit {
   readonly read: (status: NodeStatus, api?: ApiUsage) => (Usage & { readonly holder?: string }) | undefined
 }
 
-/** systemd/alerts.yml has the same share. */
+/** A limit counts as near at this fraction of its maximum. systemd/alerts.yml uses the same value. */
 const nearShare = 0.9
 
 const drainOutbox =
@@ -159,7 +159,10 @@ function ofMachine(kind: keyof MachineUsage): Limit['read'] {
   }
 }
 
-/** These fail no check of /readyz, because the remedies need a node that serves. */
+/**
+ * Returns warnings for limits that are near or reached. They fail no check of /readyz, because fixing them needs a node
+ * that serves requests.
+ */
 export function limitProblems(status: NodeStatus, api?: ApiUsage): readonly FoundProblem[] {
   const tight = watchedLimits.flatMap((limit) => {
     const usage = limit.read(status, api)

@@ -5,13 +5,16 @@ import type { ListenerStatus, NodeStatus } from '../../contract.ts'
 import { fullListenerPool } from '../../shared/listener-delays.ts'
 import { type FoundProblem, sentence, some, warning } from '../../shared/problem.ts'
 
-/** A healthy listener is never this slow, however busy it is. */
+/**
+ * A listener that lags or stays silent this long gets a warning. A healthy listener is never this slow, even under
+ * load.
+ */
 const maxLagMs = 10_000
 const slowAnswerMs = 500
 
 const kept = 'The log keeps its commands until the disk is nearly full.'
 
-/** `whose` begins the sentences. */
+/** Returns the problems of one listener. `whose` is the subject of their messages, such as "The listener of n2". */
 export function listenerProblems(whose: string, listener: ListenerStatus, status: NodeStatus): readonly FoundProblem[] {
   const { missedAgoMs } = listener
   const problem = deliveryProblem(whose, listener, status)
@@ -47,10 +50,13 @@ function takenBy({ takenIndex, position }: ListenerStatus): number {
   return takenIndex ?? position
 }
 
-/** A skipped command is lost, so `skip` is offered only while no listener is known to have the command. */
+/**
+ * Adds the command at which delivery stops, and advice. It suggests `skip` only while no member is known to have
+ * delivered that command, because skipping loses it.
+ */
 function withCause(problem: FoundProblem, listener: ListenerStatus, status: NodeStatus): FoundProblem {
   const { stopsAt, blocked, unansweredMs } = listener
-  // A listener that now fails quickly has another fault.
+  // If the listener now fails quickly, a full worker pool is not the cause, so do not give that advice.
   const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
   const advice = (more: string | null) =>
     [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
@@ -85,7 +91,8 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   }
   if (unansweredMs !== null && unansweredMs >= maxLagMs)
     return { ...warning('listener-failing', `${whose} does not answer. ${kept}`, null), ageMs: unansweredMs }
-  // In a full pool, each timeout frees a worker for a moment. So no single request waits long enough to hang.
+  // When the application's worker pool is full, each timeout frees a worker briefly. So the check above for an
+  // unanswered request misses this case.
   if (listener.isStarving)
     return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
   const keepsUp = (lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null

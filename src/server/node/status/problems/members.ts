@@ -48,8 +48,8 @@ export interface NamedMachines {
 }
 
 /**
- * After a restore or a recovery, the first node runs alone until the others join. A node without a leader may not know
- * the present members.
+ * Warns when MEMBERS names nodes that have not joined a cluster of fewer than three, as after a restore. Without a
+ * leader there is no warning, because the member list may be outdated.
  */
 export function missingMembers({ members, leader }: NodeStatus, machines?: NamedMachines): readonly FoundProblem[] {
   if (machines === undefined || members.length >= 3 || leader === null) return []
@@ -102,7 +102,10 @@ function departedListeners(ids: readonly string[]): readonly FoundProblem[] {
   return ids.length === 0 ? [] : [warning('listener-departed', what, next)]
 }
 
-/** A second machine may call only some of the members, so every node repeats what the others report. */
+/**
+ * Warns when two machines use the same node name. It uses all members' reports, because the second machine may connect
+ * to only some members.
+ */
 function sharedNames(members: readonly MemberStatus[]): readonly FoundProblem[] {
   const reported = members.flatMap(({ report }) => report?.sharedNames ?? [])
   return [...new Map(reported.map(({ id, address }) => [id, address]))].map(([id, address]) => {
@@ -112,7 +115,10 @@ function sharedNames(members: readonly MemberStatus[]): readonly FoundProblem[] 
   })
 }
 
-/** One such member exposes the whole cluster, so every node reports it. */
+/**
+ * Warns about members that accept peers without TLS. Every node reports them, because one such member exposes the whole
+ * cluster.
+ */
 function unprotected(members: readonly MemberStatus[]): readonly FoundProblem[] {
   const ids = members.flatMap(({ id, report }) => (report?.allowsInsecurePeers ? [id] : []))
   if (ids.length === 0) return []
@@ -140,7 +146,7 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
     const next = `Check whether a firewall keeps ${id} from dialling ${own}.`
     problems.push(warning('member-unreachable', what, next))
   }
-  // A joining member is still catching up, which is not a problem. This node has its own problem for that.
+  // Lag is normal for a joining member. This node's own lag is reported separately, as `catching-up`.
   if (reachable && !self && role !== 'joining' && lag !== null && lagMs !== null && lagMs > maxLogLagMs) {
     const what = `${id} does not keep up: its log lacks ${plural(lag, 'entry', 'entries')}.`
     const next = 'Check its disk and its network. On its machine, run `raft-sidecar why`.'
@@ -177,7 +183,7 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
 function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: MemberStatus): FoundProblem {
   const { id } = member
   const check = `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
-  // Such a node has no connection to most voters, and repeats what the leader says.
+  // In a managed cluster, a non-voter has no connection to most voters, so it only repeats what the leader reports.
   if (role === 'learner' && maxVoters !== null)
     return warning('member-unreachable', `The voter ${id} does not answer. ${toleranceOf(members)}`, check)
   const witness = members.find(
@@ -217,7 +223,8 @@ function reported(
 function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonly FoundProblem[] {
   const reachable = members.filter((member) => !member.self && member.reachable)
   const missed = reachable.flatMap(({ id, report }) => report?.unreached?.flatMap((other) => [id, other.id]) ?? [])
-  // Only these are compared in pairs, because most of 200 members have nothing to report.
+  // Compare only members that are involved in a missing connection, because checking all pairs of 200 members is
+  // wasteful.
   const involved = reachable.filter(({ id }) => missed.includes(id))
   return involved.flatMap((from, at) =>
     involved.slice(at + 1).flatMap((to) => {
@@ -237,7 +244,8 @@ function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonl
         `${link}, ${isDirect ? `but ${own} reaches both` : 'although both run'}.${effect}`,
         next,
       )
-      // A voter that misses a member without a vote still does its work.
+      // When a voter cannot reach a non-voter, assign the problem to the non-voter, because the voter still does its
+      // work.
       return [{ ...problem, member: caller.role === 'voter' && called.role !== 'voter' ? called.id : caller.id }]
     }),
   )
@@ -300,7 +308,7 @@ function byValue(values: ReadonlyMap<string, readonly string[]>): string {
   return [...values].map(([value, ids]) => `${value} on ${some(ids)}`).join(', ')
 }
 
-/** Says what one more failure would do. */
+/** Returns a sentence that says how many more voters may fail before writes stop. */
 function toleranceOf(members: readonly MemberStatus[]): string {
   const { reachable, needed } = countVoters(members)
   if (reachable < needed) return 'No majority of the voters is reachable.'

@@ -1,4 +1,4 @@
-// The disk, the log and the store of a node.
+// Finds problems with a node's disk, log and store.
 
 import type { DiskStatus, NodeStatus } from '../../contract.ts'
 import { isNearlyFull } from '../../disk/disk-watch.ts'
@@ -13,7 +13,10 @@ const maxSyncMs = 100
 const maxStoreLagMs = 3_000
 const whereToFree = 'If backups are on that disk, move the older ones to another. `df -h` shows the disks.'
 
-/** The disk of this node, or of another member. `isNeeded`: no other node can lead, or this one does. */
+/**
+ * Returns the disk problems of this node or another member. With `isNeeded` (that node leads, or no leader is known), a
+ * full or stalled disk is critical.
+ */
 export function diskProblems(
   { id, disk, isNeeded }: { readonly id: string; readonly disk: DiskStatus; readonly isNeeded: boolean },
   status: NodeStatus,
@@ -60,7 +63,7 @@ function othersWrite({ members, leader, disk: own }: NodeStatus): boolean {
   return writing.length > voters.length / 2 && writing.some(({ id }) => id === leader?.id)
 }
 
-/** Whether the log and the store of this node have what the others have. */
+/** Returns warnings when this node's log or store is still catching up, or when its log cannot be compacted. */
 export function logProblems(status: NodeStatus): readonly FoundProblem[] {
   const { id, leader, members, storeIndex, commitIndex, storeLagMs, compactionBlocked } = status
   const problems: FoundProblem[] = []

@@ -25,7 +25,10 @@ type Describe = (queue: QueueStatus) => FoundProblem
 
 const maxOtherNames = 2
 
-/** A blocked group is a problem at once, whichever job is the oldest. The other waits are never one. */
+/**
+ * The wait reasons that become a problem once a queue is stuck. `group-failing` is reported separately, and the other
+ * excluded reasons are never problems.
+ */
 type StuckReason = Exclude<WaitReason, 'group-failing' | 'group-rate' | 'fair-turns' | 'being-deleted'>
 
 const whenStuck: Readonly<Record<StuckReason, Describe>> = {
@@ -127,7 +130,7 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
     ),
 }
 
-/** `isAfterRestore`: a restore has paused one of the queues. */
+/** Returns the problems of the queues. `isAfterRestore` is true when a restore has paused one of the queues. */
 export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: boolean): readonly FoundProblem[] {
   const withParents = (describe: Describe) => (queue: QueueStatus) => {
     const problem = describe(queue)

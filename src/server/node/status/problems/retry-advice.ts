@@ -3,8 +3,8 @@
 import type { QueueStatus } from '../../contract.ts'
 
 /**
- * It never names a retry by id, which would also run a child whose failure its parent has used. The retry of a child
- * does not continue a parent that has failed.
+ * Returns advice on how to retry a queue's failed jobs. It never suggests a retry by id, which could rerun a child
+ * whose failure the parent has already handled. Retrying a child does not resume its failed parent.
  */
 export function retryAdvice({ name, failedChildrenOf: parents, failureJobs }: QueueStatus): string {
   if (failureJobs === 'of-children')

@@ -9,7 +9,10 @@ import { beforeRetrying } from './backups.ts'
 import { retryAdvice } from './retry-advice.ts'
 
 const nearlyFull = 0.9
-/** A write that does not fit is refused, so a full store has some room left: 1 % of its limit, within these bounds. */
+/**
+ * The store counts as full when less than 1 % of its limit is free, clamped to these bounds. It never fills completely,
+ * because it refuses writes that do not fit.
+ */
 const leftoverBytes = { least: 512, most: 1024 * 1024 }
 const maxParts = 3
 const keptParts: Partial<Record<keyof QueueBytes, string>> = {
@@ -37,7 +40,10 @@ export function waitsForRoom({ waitReason, refusedAttempts }: QueueStatus): bool
   return waitReason === 'no-room' || refusedAttempts !== undefined
 }
 
-/** None fails a check of /readyz: the remedies need a node that serves, or a restart of one node after the other. */
+/**
+ * Returns a problem when the store is full or nearly full. The node stays ready, because the remedies need a serving
+ * node or a rolling restart.
+ */
 export function roomProblems({ store, clusterVersion }: NodeStatus): readonly FoundProblem[] {
   const { sizeBytes, maxBytes, isBeyondReserve } = store
   if (maxBytes === null || (sizeBytes < nearlyFull * maxBytes && !isFull(store))) return []
@@ -65,7 +71,10 @@ export function roomProblems({ store, clusterVersion }: NodeStatus): readonly Fo
   return [warning('store-nearly-full', what + room, next)]
 }
 
-/** Which jobs wait for room, and for which job. Each sentence follows a space. Empty when no job waits for room. */
+/**
+ * Returns sentences about the jobs that wait for room in the store, each with a leading space. Empty when no job waits
+ * for room.
+ */
 function waitSentences({ queues, lead }: StoreStatus): string {
   const waiting = queues.filter(({ waitReason }) => waitReason === 'no-room').map(({ name }) => name)
   const refusing = queues.filter(({ refusedAttempts }) => refusedAttempts !== undefined)
@@ -117,7 +126,10 @@ function largestParts({ sizeBytes, bytes, queues, pausedByRestore }: StoreStatus
     .slice(0, maxParts)
 }
 
-/** `parents` are the queues with blocked jobs. The status does not know in which queues their children are. */
+/**
+ * Returns advice on how to free the bytes of this kind in a queue. `parents` are all queues with blocked jobs, whose
+ * children may be in this queue.
+ */
 function remedyFor(kind: keyof QueueBytes, status: QueueStatus, parents: readonly string[]): string {
   const queue = status.name
   const deleteAll = (state: string) => `\`raft-sidecar cancel ${queue} --state ${state}\``
