@@ -1,4 +1,4 @@
-// Which failed jobs are a problem. The node, the command line and the dashboard all ask this.
+// Counts the failed jobs that are a problem. The node, the command line and the dashboard share this rule.
 
 import type { QueueStatus } from './store.ts'
 

@@ -5,9 +5,9 @@ import type { ProblemName } from '../../common/problem-names.ts'
 import type { StatusSchema } from './node.ts'
 
 /**
- * Writes succeed although one of these is critical. A full store still takes deletes and commands, a side of a fork
- * works if it has a leader, and commands commit without a listener. These problems may need restarts, which wait for
- * `acceptsWrites`.
+ * Problems that do not stop writes, even when they are critical. A full store still takes deletes and commands, a side
+ * of a fork works if it has a leader, and commands commit without a listener. These problems may need restarts, which
+ * wait for `acceptsWrites`.
  */
 export const allowWrites: readonly ProblemName[] = [
   'history-forked',
@@ -18,7 +18,7 @@ export const allowWrites: readonly ProblemName[] = [
   'listener-behind',
 ]
 
-/** Commands get no result because of these, but jobs, keys and locks need no application. */
+/** Problems that leave the application's commands without a result. Jobs, keys and locks still work. */
 export const ofApplication: readonly ProblemName[] = [
   'instance-set-aside',
   'replay-differs',
@@ -28,7 +28,9 @@ export const ofApplication: readonly ProblemName[] = [
   'application-hung',
 ]
 
-/** `delivered`: only the calls with `wait=delivered` fail. */
+/**
+ * Returns which calls through the node fail, or null if none do. `delivered` means only calls with `wait=delivered`.
+ */
 export function outageOf(status: Static<typeof StatusSchema>): 'writes' | 'commands' | 'delivered' | null {
   const { acceptsWrites, leader, listener, problems } = status
   if (acceptsWrites) return listener?.isStuck ? 'delivered' : null

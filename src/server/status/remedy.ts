@@ -1,4 +1,4 @@
-// A step against a problem that a page can offer as a button. None destroys data.
+// A fix for a problem that the dashboard can offer as a button. No such fix destroys data.
 
 import { Type } from 'typebox'
 import { jobStates } from '../store/commands/job-changes.ts'

@@ -1,4 +1,4 @@
-// The store and its queues.
+// The part of a node's status that describes the store and its queues.
 
 import { Type } from 'typebox'
 import { jobStates } from '../store/commands/job-changes.ts'

@@ -26,12 +26,12 @@ export class DamageError extends FatalError {
   }
 }
 
-/** For durable bytes that are not what was written. */
+/** Creates the error for a file whose bytes differ from what was written. */
 export function damaged(path: string, offset: number, problem: string, remedy = usualRemedy): DamageError {
   return new DamageError(path, offset, problem, remedy)
 }
 
-/** For a file that is intact but does not belong here. */
+/** Creates the error for a file that is intact but does not belong in this directory. */
 export function misplaced(path: string, problem: string, remedy = usualRemedy): DamageError {
   return new DamageError(path, null, problem, remedy)
 }

@@ -54,8 +54,8 @@ export interface StorageOptions extends DirectoryOptions {
 const idleMs = 50
 
 /**
- * On a slow disk, the pause must last this many times as long as the last write. Elections cause pauses of up to three
- * writes.
+ * The disk counts as idle after a pause this many times as long as the last write. Elections cause pauses of up to
+ * three writes.
  */
 const idleWrites = 4
 
@@ -115,7 +115,10 @@ export async function openStorage(options: StorageOptions): Promise<DurableStora
   }
 }
 
-/** On a copy-on-write file system, even a start needs space. */
+/**
+ * Deletes the past segments and opens the directory again, if `error` is a full disk. On a copy-on-write file system,
+ * even a start needs space.
+ */
 async function openWithoutPast(options: StorageOptions, error: unknown): Promise<OpenedDirectory> {
   const { disk, directory } = options
   const past = isDiskFull(error) ? (await disk.list(directory).catch(() => [])).filter(isPastName) : []
@@ -170,7 +173,10 @@ export class DurableStorage implements Storage {
   #lastWritten: EntryId | null
   #writes = 0
   #writesSinceVote = 0
-  /** How often the timer found the newest write in progress, and how often it has found an idle disk since then. */
+  /**
+   * How often the idle timer found the newest write in progress. `#idleLooks` counts how often it found the disk idle
+   * since.
+   */
   #busyLooks = 0
   #idleLooks = 0
   #cancelIdle: (() => void) | null = null
@@ -450,7 +456,8 @@ export class DurableStorage implements Storage {
       this.#writesSinceVote = 0
     }
     if (group.snapshot) {
-      // This comes first, because after a crash the start would begin the new log in the old segment.
+      // Begin a new segment before the install. Otherwise a start after a crash would begin the new log in the old
+      // segment.
       if (this.#snapshots.isErasureClaimed) await this.#log.beginSegment()
       await this.#snapshots.install(group.snapshot.lastIncluded)
       await this.#log.beginAfter(group.snapshot.lastIncluded)
@@ -475,7 +482,8 @@ export class DurableStorage implements Storage {
   }
 
   /**
-   * One timer serves many writes. It checks whether there were new writes, so that a write does not have to restart it.
+   * Starts the timer that detects an idle disk. The timer compares the count of writes, so that no write has to restart
+   * it.
    */
   #watchForIdleness(): void {
     if (this.#cancelIdle || !this.#hasChores || this.#closing || this.#failure) return
@@ -490,7 +498,7 @@ export class DurableStorage implements Storage {
     })
   }
 
-  /** Never rejects. Saves that arrive meanwhile follow immediately. */
+  /** Does the writes that wait for an idle disk, then the saves that arrived meanwhile. Never rejects. */
   async #doChores(): Promise<void> {
     this.#busy = true
     this.#hasChores = false
@@ -499,10 +507,10 @@ export class DurableStorage implements Storage {
     await this.#commitPending()
   }
 
-  /** Never rejects. */
+  /** Records an orderly stop in the log and in the metafile. Never rejects. */
   async #endRun(): Promise<void> {
     const state = this.#commits.stop()
-    // An earlier release, to which this node may return, reads only the mark.
+    // Write the log's end mark too, because an earlier release reads only that mark after a downgrade.
     if (this.#lastIndex > 0) await this.#log.mark().catch((error: unknown) => this.#endAt(error))
     if (this.#failure) return
     await this.#metafile.endRun(state, this.#lastWritten).catch((error: unknown) => {

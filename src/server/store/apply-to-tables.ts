@@ -37,7 +37,7 @@ export function applyToTables(tables: Tables, command: TableCommand): TableResul
   const result = execute(tables, command, budget)
   advanceFamilies(tables.queues, budget)
   tables.queues.advance(budget)
-  // Keys come last, because no reader sees a due key.
+  // Expired keys get the budget last, because readers already treat them as absent.
   if (command.op === 'sweep') tables.expireKeys(budget)
   return typeof result === 'string' ? { ok: false, code: result } : result
 }
@@ -227,7 +227,10 @@ function remove(queue: Queue, job: Job): void {
   else queue.life.cancel(job)
 }
 
-/** A job for which `change` returns false is not counted. */
+/**
+ * Applies `change` to up to `count` of the queue's oldest jobs. The result counts those for which `change` did not
+ * return false.
+ */
 function changeOldest(
   { queues }: Tables,
   { queue: name, count: most }: { readonly queue: string; readonly count: number },

@@ -9,7 +9,7 @@ import { limits } from './commands/limits.ts'
 import type { Now } from './entry-context.ts'
 import { flag, integer, listOf, object, optional, orNull, type ValueOf } from './shape.ts'
 
-/** A cluster has at most 200 members, but the names of an autoscaler's machines never repeat. */
+/** Most members whose backups are tracked. A cluster has at most 200, but an autoscaler keeps bringing new names. */
 const maxMembers = 200
 /** Enough for two days of hourly backups on twenty machines. */
 const maxKept = 1000
@@ -48,7 +48,7 @@ export function withCopy(before: Backups, member: string, { timestampMs: atMs }:
   return { ...before, copies: [...others, { atMs, member }].slice(-maxMembers) }
 }
 
-/** In doubt, a backup counts as deleted. */
+/** Returns the backups that still exist after this report. In doubt, a backup counts as deleted. */
 function keptAfter(before: readonly Kept[], report: BackupReport, { timestampMs: atMs }: Now): readonly Kept[] {
   const { member, outcome, maxAgeMs } = report
   if (maxAgeMs === null) return []

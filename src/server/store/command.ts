@@ -48,7 +48,10 @@ export type StoreCommand =
   /** Delivery stops before the command at `index` until the command is skipped or released. */
   | { readonly op: 'hold'; readonly index: number }
   | { readonly op: 'release'; readonly index: number }
-  /** Takes effect only while the hold that entry `heldAt` began is in force. For `after`, see `noteSkip`. */
+  /**
+   * Skips the held command at `index`, if the hold that entry `heldAt` began is still in force. For `after`, see
+   * `noteSkip`.
+   */
   | {
       readonly op: 'skip'
       readonly index: number
@@ -115,7 +118,7 @@ function commandOfLines(payload: Buffer, readJson?: ReadJson): StoreCommand | nu
   return TableCommand(command) ? command : null
 }
 
-/** Stands for a text that was checked as bytes. */
+/** Placeholder for a JSON text that was already checked as bytes, and so need not be decoded. */
 const checkedJson = '0'
 
 /**
@@ -126,7 +129,7 @@ const checkedJson = '0'
 export function storeCommandProblem(payload: Uint8Array, maxVersion: number): string | null {
   const bytes = asBuffer(payload)
   const values: Uint8Array[] = []
-  // The short form is checked where it lies, so that the leader decodes each value only once: to apply it.
+  // Check a transaction's short form as raw bytes, so that the leader decodes each value only once: to apply it.
   function takeValue(_: Buffer, start: number, end: number): string {
     const value = bytes.subarray(start, end)
     values.push(value)

@@ -38,9 +38,9 @@ import type { Tables } from './tables.ts'
 
 interface Drafted {
   readonly queue: string
-  /** The details before the transaction. */
+  /** The job's details before the transaction. */
   readonly before: Details
-  /** Undefined when it is deleted. */
+  /** The job after the changes so far. Undefined when the transaction has deleted it. */
   job: Job | undefined
   /** Position in the transaction of the last change that made the job grow. */
   at: number
@@ -72,7 +72,7 @@ export class TransactionDraft {
   at = 0
   readonly #tables: Tables
   readonly #jobs: Drafted[] = []
-  /** By `queue/id`. */
+  /** The jobs that the transaction has touched, by `queue/id`. */
   readonly #byId = new Map<string, Drafted>()
   readonly #queueNames: (string | undefined)[] = []
   /**
@@ -206,7 +206,9 @@ export class TransactionDraft {
     )
   }
 
-  /** `otherBytes` is the growth apart from the data and the meta. */
+  /**
+   * Changes a drafted job, and returns the bytes that this adds. `otherBytes` is the growth apart from data and meta.
+   */
   #change(drafted: Drafted, changes: Partial<Job>, otherBytes = 0): number {
     const job = drafted.job as Job
     const next = jobWith(job, changes)
@@ -217,7 +219,7 @@ export class TransactionDraft {
     return drafted.isClosed ? Math.max(ofData + ofDetails, 0) : ofData + ofDetails
   }
 
-  /** See `#close` in jobs/life.ts. */
+  /** Drafts the end of a job as done or cancelled. It mirrors `#close` in jobs/life.ts. */
   #close(drafted: Drafted, state: 'done' | 'cancelled', json: string): void {
     const { queues, now } = this.#tables
     const job = drafted.job as Job

@@ -64,7 +64,10 @@ export class IdempotencyTable {
     this.#weight += weightOf(command)
   }
 
-  /** When the table is at a limit: the cluster time of the command that must give way next. */
+  /**
+   * Returns the cluster time of the command whose key or long result must be dropped next. Undefined while the table is
+   * below its limits.
+   */
   blockingSinceMs(maxKeys: number, version: number): number | undefined {
     if (version < since.forgottenResults) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
     if (this.#weight - this.size >= maxKeys) return this.#firstLong()?.clusterTimeMs

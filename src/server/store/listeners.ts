@@ -7,7 +7,9 @@ import { listOf, object, oneOf, optional, orNull, text, type ValueOf } from './s
 const fields = {
   /** The members that have a listener. Every node keeps the log for them. */
   members: listOf(text(1, 200), 200),
-  /** The newest command of the application, or 0. After a snapshot, it is `after` in the next request. */
+  /**
+   * Index of the application's newest command, or 0. After a snapshot, the listener's next request has it as `after`.
+   */
   lastCommand: isIndex,
   /** For each of `members`, an index through which it needs no entry again. Absent before `since.lulls`. */
   safeIndexes: optional(listOf(isIndex, 200)),
@@ -24,8 +26,8 @@ export type ListenerRecord = ValueOf<typeof ListenerRecord>
 export type ListenerTable = { -readonly [Name in keyof ListenerRecord]: ListenerRecord[Name] }
 
 /**
- * The store counts commands only from `since.listeners` on, because earlier snapshots lack that index. So the leader
- * adds the newest command that a listener has got.
+ * Sets the members that have a listener. The leader includes the newest command that a listener has got, because the
+ * store tracks that index only from `since.listeners` on.
  */
 export const ListenersCommand = object({ op: oneOf('listeners'), ...fields })
 export type ListenersCommand = ValueOf<typeof ListenersCommand>

@@ -10,7 +10,7 @@
 import { type KeyedCommand, keyLifetimeMs, minKeyLifetimeMs, weightOf } from './idempotency-table.ts'
 
 interface RequestKey {
-  /** The key without the line. */
+  /** The idempotency key without the `/line` suffix of a batch. */
   readonly text: string
   readonly client: string
   readonly number: number
@@ -29,7 +29,10 @@ interface ClientRecord {
   floor: number
   clusterTimeMs: number
   readonly requests: Map<string, Request>
-  /** The number of copies when it was made. A later copy may still read it, so it is replaced instead of changed. */
+  /**
+   * How many copies of the table existed when this record was made. If a later copy may still read the record, it is
+   * replaced instead of changed.
+   */
   readonly copies: number
 }
 
@@ -52,7 +55,7 @@ export class NumberedKeys {
   #parsed: RequestKey | null = null
   #line = 0
 
-  /** In the unit of MAX_IDEMPOTENCY_KEYS. */
+  /** How much this table counts against MAX_IDEMPOTENCY_KEYS. */
   get weight(): number {
     return this.#weight
   }
@@ -158,7 +161,7 @@ export class NumberedKeys {
     }
   }
 
-  /** Also sets `#line`. */
+  /** Parses a numbered key, and sets `#line` to its line in the batch. Returns null for any other key. */
   #parse(key: string): RequestKey | null {
     if (key.charCodeAt(0) !== tilde) return null
     // This is several times faster than `startsWith`.
@@ -176,7 +179,7 @@ export class NumberedKeys {
   }
 }
 
-/** 0 without a line. -1 when something else follows the key of the request. */
+/** Returns the key's line in its batch, or 0 without a `/line` suffix. Returns -1 for any other suffix. */
 function batchLineNumber(key: string, { text: { length } }: RequestKey): number {
   if (key.length === length) return 0
   if (key.charCodeAt(length) !== slash) return -1

@@ -9,13 +9,16 @@ import type { QueuedJob, ReserveWrite } from './jobs/room.ts'
 import { memoryOf } from './size.ts'
 
 interface Growths {
-  /** Of the whole transaction. */
+  /** The bytes that the whole transaction adds to the store. */
   readonly growthBytes: number
   /** See `lastingBytesOfSuccess`. */
   lastingBytesOf(job: Job, finish: FinishJob): number
 }
 
-/** A job that is done is deleted soon on a full store. So all its room counts as free, apart from its result. */
+/**
+ * Returns the bytes that a successful finish adds. A full store soon deletes a done job, so only the job's result
+ * counts as kept.
+ */
 export function growthOfSuccess(job: Job, { json = '', deletes }: FinishJob, growthOfMeta: number): number {
   const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growthOfMeta + memoryOf(json)
   return addedBytes - memoryOf(job.json) - jobOverheadBytes
@@ -26,7 +29,10 @@ export function lastingBytesOfSuccess(job: Job, growth: number): number {
   return job.details.parent?.isPinned ? jobOverheadBytes : -growth - bytesOf(job)
 }
 
-/** For a transaction that nothing else refuses. */
+/**
+ * Describes a transaction for jobs/room.ts, which decides whether it may use the reserve. Call it after all other
+ * checks have passed.
+ */
 export function writeOf(
   queues: Queues,
   { conditions = [], changes }: Transaction,

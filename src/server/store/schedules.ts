@@ -80,7 +80,8 @@ export class Schedules {
   }
 
   /**
-   * With the same timing, the due times stay. So every instance of an application can set its schedules at each start.
+   * Creates or replaces a schedule. An unchanged timing keeps its due times, so every instance of an application can
+   * set its schedules at each start.
    */
   define(
     { name, timing, missed, job, json }: Omit<Schedule, 'startMs' | 'throughMs' | 'lastMs'>,
@@ -117,7 +118,10 @@ export class Schedules {
     return true
   }
 
-  /** Returns the schedule. Undefined when it does not exist, or when the due time is dealt with already. */
+  /**
+   * Records that the due times through `throughMs` are handled, and returns the schedule as it was. Undefined when it
+   * does not exist, or the due time was already handled.
+   */
   advance({ name, dueMs, throughMs }: Due): Schedule | undefined {
     const schedule = this.get(name)
     if (schedule === undefined || (dueMs ?? throughMs) <= schedule.throughMs) return undefined

@@ -22,7 +22,10 @@ export type StructureOf = <Value>(shape: Shape<Value>) => Shape<Value>
 
 const structures = new WeakMap<Shape<unknown>, (structureOf: StructureOf) => Shape<unknown>>()
 
-/** As milliseconds, this is 9,000 years. A few such numbers and a Unix time still add up to an exact, valid date. */
+/**
+ * Limit for numbers that may be added to a time: 9,000 years in milliseconds. A few of them plus a Unix time still give
+ * an exact, valid date.
+ */
 const maxSummand = 2 ** 48
 
 function withStructure<Value>(shape: Shape<Value>, build: (structureOf: StructureOf) => Shape<unknown>): Shape<Value> {

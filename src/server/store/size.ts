@@ -25,7 +25,7 @@ export class Size {
     return this.#count(memoryOf(json, utf8Bytes), utf8Bytes, sign)
   }
 
-  /** For keys, ids, groups and errors. Earlier versions counted their characters. */
+  /** Counts the memory of a key, id, group or error. Earlier cluster versions counted its characters instead. */
   countName(name: string, sign: number): number {
     return this.#count(memoryOf(name), name.length, sign)
   }
@@ -34,12 +34,15 @@ export class Size {
     return this.#count(bytes, bytes, sign)
   }
 
-  /** For memory that counts from `since.wideCharacters` on. */
+  /** Counts bytes that are part of the total only from `since.wideCharacters` on. */
   countNew(bytes: number, sign: number): number {
     return this.#count(bytes, 0, sign)
   }
 
-  /** For what may stay when its job is gone, such as a group's starts. It counts from `since.countedRemains` on. */
+  /**
+   * Counts bytes that may outlast their job, such as a group's start times. They are part of the total from
+   * `since.countedRemains` on.
+   */
   countRemains(bytes: number, sign: number): number {
     this.remainsBytes += sign * bytes
     return this.countFixed(bytes, sign)

@@ -130,7 +130,10 @@ export function* encodeRows(copy: RowsCopy, version: number): Generator<string, 
   if (copy.erasureIndex > 0) yield `z ${copy.erasureIndex}\n`
 }
 
-/** Neighbours usually share their time and their runs, which take most of the time to print. */
+/**
+ * Yields the snapshot lines of jobs. Neighbouring jobs usually share their time and runs, so that slow part of the text
+ * is reused.
+ */
 function* jobLines(jobs: Iterable<Job>, mayShorten: boolean): Generator<string, void, undefined> {
   let last: Job | undefined
   let end = ''
@@ -209,7 +212,7 @@ export class RowReader {
   #lastSession = 0
   #lastClaim: Claim | null = null
   #lastJob: ValueOf<typeof rowShapes.job> | null = null
-  /** These two belong to the next job. */
+  /** The details that were read for the next job row. `#meta` holds that job's meta. */
   #details: ValueOf<typeof rowShapes.details> | null = null
   readonly #meta: [string, string][] = []
   readonly #sequences = new Set<number>()
@@ -377,13 +380,18 @@ export class RowReader {
     }
   }
 
-  /** Many jobs have the same worker's label or parent's id, and do not count it. So they must share one string. */
+  /**
+   * Interns a string. Many jobs repeat a worker's label or a parent's id, and the store's size assumes that they share
+   * one string.
+   */
   #shared(text: string): string {
     if (!this.#texts.has(text)) this.#texts.set(text, text)
     return this.#texts.get(text) as string
   }
 
-  /** Whether its state and its details agree with the jobs and attempts so far. */
+  /**
+   * Whether the job's state and details agree with each other, and with the jobs and attempts that were read so far.
+   */
   #fits(job: Job, { jobs }: Queue): boolean {
     const { unique, isAway, family, awaiting, parent } = job.details
     const shelved = parent?.shelved

@@ -47,7 +47,10 @@ export function copyOf(tables: Tables) {
   }
 }
 
-/** Missing until finishes could be refused for the first time. */
+/**
+ * Returns the snapshot head's fields about refused finishes. They are left out until the store could first refuse a
+ * finish.
+ */
 function refusalsOf({ isDiskFull, resumedMs }: Tables): { readonly isDiskFull?: boolean; readonly resumedMs?: number } {
   return isDiskFull || resumedMs > 0 ? { isDiskFull, resumedMs } : {}
 }

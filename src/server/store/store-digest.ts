@@ -30,7 +30,10 @@ export async function digestOfStore(copy: StoreCopy, nextTurn: NextTurn): Promis
   return sum >>> 0
 }
 
-/** Only the parts that hold other tables are named here. So a new table of the copy counts automatically. */
+/**
+ * Yields each table of the store copy. Only parts that contain other tables are named here, so a new table is included
+ * automatically.
+ */
 function* tablesOf({ head, rows: { queues, ...rows }, numberedKeys, ...others }: StoreCopy): Generator<Table> {
   yield ['head', [head]]
   for (const [name, part] of Object.entries({ ...others, ...rows })) yield [name, rowsOf(part)]
@@ -50,7 +53,10 @@ function rowsOf(part: unknown): Iterable<unknown> {
   return typeof part === 'object' && part !== null && Symbol.iterator in part ? (part as Iterable<unknown>) : [part]
 }
 
-/** Neighbouring rows share many values, such as their state and their runs. So each field remembers its last one. */
+/**
+ * Caches a field's last value and its hash, because neighbouring rows share many values, such as their state and their
+ * runs.
+ */
 interface Field {
   readonly salt: number
   value: unknown

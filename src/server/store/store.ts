@@ -253,7 +253,10 @@ export class Store implements StoreView {
     return this.now.clusterTimeMs - oldestMs < minKeyLifetimeMs ? oldestMs + minKeyLifetimeMs : null
   }
 
-  /** Cluster time of the key that gives way next, in a table that is at `maxKeys`. Null when both have room. */
+  /**
+   * Cluster time of the next idempotency key to be dropped from a table that is at `maxKeys`. Null when both key tables
+   * have room.
+   */
   get crowdedKeysSinceMs(): number | null {
     const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
     const count = this.version >= since.forgottenResults ? idempotencyKeys.size : idempotencyKeys.weight
@@ -415,7 +418,10 @@ export class Store implements StoreView {
     }
   }
 
-  /** A client with numbered keys gathers the calls of several traces in one request, and writes the meta itself. */
+  /**
+   * Adds the request's trace context to the command. Clients with numbered keys write it themselves, because their
+   * requests mix several traces.
+   */
   #traced(command: TableCommand, { key, traceparent }: Entry): TableCommand {
     if (traceparent === null || this.version < since.jobTraces || (key !== null && this.isNumbered(key))) return command
     return withTrace(command, traceparent)

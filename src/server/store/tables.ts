@@ -44,7 +44,7 @@ export class Tables {
   readonly now: { -readonly [Name in keyof Now]: Now[Name] }
   /** The cluster version: what every member supports. 0 until the first leader has written it. */
   version = 0
-  /** Both limits apply until an entry in the log sets others. */
+  /** Most idempotency keys that are kept. This default and that of `maxBytes` apply until a log entry sets others. */
   maxKeys = 250_000
   maxBytes = Number.MAX_SAFE_INTEGER
   /** The leader's disk is full. */
@@ -56,7 +56,7 @@ export class Tables {
   /** See listeners.ts. */
   readonly listeners: ListenerTable = { members: [], lastCommand: 0 }
   roster = noRoster
-  /** The newest erasure, or 0. After a restore, it may be an entry of the earlier cluster. */
+  /** Log index of the newest erasure, or 0. After a restore, it may be an entry of the earlier cluster. */
   erasureIndex = 0
 
   /** Empty tables after the entry at this index. */
@@ -79,22 +79,28 @@ export class Tables {
     return this.sizeBytes > this.maxBytes
   }
 
-  /** Queues hold their new jobs back. See jobs/room.ts for this and the next. */
+  /** Whether the store is so far over its limit that queues hold back new jobs. See jobs/room.ts. */
   get isShort(): boolean {
     return this.sizeBytes > this.maxBytes * roomLevels.short && this.version >= since.roomRules
   }
 
-  /** Only the lead may grow. */
+  /** Whether the store is so full that only one family of jobs, the lead, may still grow. See jobs/room.ts. */
   get isTight(): boolean {
     return this.sizeBytes > this.queues.room.bytesAt('tight') && this.version >= since.roomRules
   }
 
-  /** Finishes that need room are refused now. The last one that was accepted may have passed the reserve. */
+  /**
+   * Whether the store has used up its reserve, so that finishes that need room are refused. The last accepted finish
+   * may have exceeded the reserve.
+   */
   get isBeyondReserve(): boolean {
     return this.sizeBytes > this.queues.room.bytesAt('reserve')
   }
 
-  /** No attempt counts as started before this cluster time. Its worker may be waiting for room for the outcome. */
+  /**
+   * The cluster time from which `maxRun` counts. Infinity while finishes may be refused, because a worker may be
+   * waiting to save its result.
+   */
   get runsCountFromMs(): number {
     return this.#mayRefuseFinishes ? Number.POSITIVE_INFINITY : this.resumedMs
   }
@@ -111,7 +117,10 @@ export class Tables {
     if (getsRules) this.queues.room.inherit()
   }
 
-  /** Call it before each entry, because the entry may make room. */
+  /**
+   * Postpones `maxRun` timeouts while finishes may be refused. Call it before each entry, because the entry may make
+   * room.
+   */
   noteRefusals(): void {
     if (this.#mayRefuseFinishes) this.resumedMs = this.now.clusterTimeMs + resendWithinMs
   }
@@ -206,7 +215,10 @@ export class Tables {
     }
   }
 
-  /** When room is short, the data of done jobs gives way, and then results. They never keep new jobs and keys out. */
+  /**
+   * Frees room in a nearly full store: deletes the kept data of done jobs, and then their results. So neither keeps new
+   * jobs and keys out.
+   */
   dropResults(budget: Budget): void {
     for (const queue of this.queues.all()) {
       for (; budget.left > 0 && this.#hasSpareData(queue); budget.left--) queue.jobs.keptData.deleteOldest()

@@ -91,7 +91,7 @@ function failedCondition(tables: Tables, conditions: readonly Condition[]): Tran
 
 function refusedChange(tables: Tables, transaction: Transaction): TransactionRefusal | null {
   const { queues, version } = tables
-  // What an attempt does must not stop halfway, so the limits of queues do not hold for it, and it has a reserve.
+  // A running attempt must not stop halfway, so its writes ignore the queues' limits and may use the store's reserve.
   const isOfAttempt = version >= since.reserve && isInAttempt(transaction)
   const draft = draftFor(tables, transaction.changes)
   let growthBytes = 0
@@ -117,7 +117,7 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   }
   const outgrownAt = draft?.outgrownAt
   if (outgrownAt !== undefined) return { code: 'meta-too-large', at: outgrownAt }
-  // A message lets a begun job go on, so it has the reserve too.
+  // A message lets a job that has begun continue, so messages may use the store's reserve too.
   const isOfBegunJob = isOfAttempt || transaction.changes.every(({ op }) => op === 'send')
   const hasRoom = isOfBegunJob ? fitsReserve(tables, transaction, growthBytes, draft) : tables.hasRoom(growthBytes)
   return hasRoom ? null : { code: 'store-full', at: 0 }
@@ -131,7 +131,8 @@ function fitsReserve(
 ): boolean {
   const { queues, version } = tables
   if (version < since.roomRules) return growthBytes <= 0 || !tables.isBeyondReserve
-  // Each change may finish a child, which stays although its growth counts it as deleted.
+  // Add one job's overhead per change: a finished child stays in the store, although `growthBytes` counts it as
+  // deleted.
   if (queues.room.hasPlentyFor(growthBytes + jobOverheadBytes * transaction.changes.length)) return true
   const lastingBytesOf = (job: Job, finish: FinishJob) =>
     draft?.lastingBytesOf(finish) ?? lastingBytesOfSuccess(job, growthOfFinish(job, finish, tables.now) as number)

@@ -46,7 +46,7 @@ export function describeAction({ action, subject, detail }: Told): string {
   return [what, subject, detail === null ? null : `(${detail})`].filter((part) => part !== null).join(' ')
 }
 
-/** `index` is null for a line that is not in the log, so that only this node prints it. */
+/** Logs one audit line. `index` is null for a line that is not in the Raft log, which only this node prints. */
 export function printLine(logger: Logger, line: Told, index: number | null): void {
   const { action, subject, detail, count, by, node, state, atMs } = line
   const counted = count === null ? '' : `: ${count} changed`
@@ -60,13 +60,16 @@ export function printLine(logger: Logger, line: Told, index: number | null): voi
 const positionName = 'audit-position'
 const digits = 16
 
-/** `lastIndex` ends the log at this start. Without the file, as after a restore, earlier lines count as printed. */
+/**
+ * Opens the printer of audit lines. Without its position file, as after a restore, the lines through `lastIndex` count
+ * as printed.
+ */
 export function openAuditJournal(logger: Logger, directory: string, lastIndex: number) {
   const path = join(directory, positionName)
 
   function save(index: number): void {
     try {
-      // It overwrites in place, so a crash or a full disk leaves the earlier number, and never an empty file.
+      // Overwrite the file in place, so that a crash or a full disk leaves the earlier number, and never an empty file.
       const flag = constants.O_WRONLY | constants.O_CREAT
       writeFileSync(path, `${String(index).padStart(digits, '0')}\n`, { flag: flag as never, mode: 0o640 })
     } catch (error) {

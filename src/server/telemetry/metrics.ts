@@ -357,7 +357,7 @@ function totals(counters: ProposalCounters | null): readonly (readonly [outcome:
   return [
     ['applied', counters.applied],
     ['committed', counters.committed],
-    // The API refuses these before the node counts them. The series stays for queries that name it.
+    // The API refuses oversized commands before the node counts them. This series stays at 0 for queries that name it.
     ['command-too-large', 0],
     ...Object.entries(counters.failed),
   ]

@@ -23,7 +23,7 @@ import { judgeDirectory, type Reading, refuseShortLog } from './judge-directory.
 
 export interface Inspection {
   readonly metafile: InspectedMetafile | null
-  /** In ascending order. */
+  /** The directory's snapshots, in ascending order. */
   readonly snapshots: readonly InspectedSnapshot[]
   readonly segments: readonly InspectedSegment[]
   /** The last position up to which the log is known to have been durable. Null when no batch names one. */

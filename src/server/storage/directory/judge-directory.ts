@@ -18,7 +18,7 @@ import { snapshotId } from '../snapshots/snapshot-file.ts'
 
 /** Name of the file that marks an incomplete directory of a restore. A restore creates it first and removes it last. */
 export const restoringName = 'restoring'
-/** The marker of replace-files.ts, and the name that it gets when the old files are back. */
+/** Name of the marker file of replace-files.ts. It is renamed to `undoneName` when the old files are back. */
 export const replacingName = 'replacing'
 export const undoneName = 'undone'
 /** Names of the subdirectories with replaced files. See recovery/old-directories.ts. */
@@ -38,13 +38,13 @@ export interface JudgedDirectory {
   readonly missing: { readonly from: number; readonly through: number } | null
 }
 
-/** What was read of a directory, even if it was refused then. */
+/** What was read from a directory so far. The caller keeps this even if the directory is then refused. */
 export interface Reading {
   metafile: MetafileContent | null
   log: ScannedLog | null
 }
 
-/** For a process that only reads. Null when the directory has no node yet. */
+/** Checks a data directory without changing it. Returns null when the directory has no node yet. */
 export async function judgeDirectory(
   disk: ReadOnlyDisk,
   directory: string,
@@ -60,7 +60,7 @@ export async function judgeDirectory(
   return judgeContents(disk, directory, reading.metafile, reading)
 }
 
-/** Judges everything except the metafile, which the rest must match. */
+/** Checks the log and the snapshots, which must match the given metafile. */
 export async function judgeContents(
   disk: ReadOnlyDisk,
   directory: string,
@@ -106,7 +106,7 @@ export function refuseShortLog(directory: string, { missing, scanned }: JudgedDi
   )
 }
 
-/** An interrupted restore may have left any files. */
+/** Throws if a `restore` or `recover` is in progress or was interrupted, because the files may then be incomplete. */
 export function refuseHalfRestored(directory: string, names: readonly string[]): void {
   refuseHalfReplaced(directory, names)
   if (!names.includes(restoringName)) return

@@ -40,7 +40,7 @@ import {
 /** Identity that this node should have. An existing directory keeps its own, and a contradiction is refused. */
 export interface WantedIdentity {
   readonly cluster: string
-  /** The id in a new directory. The id in an existing directory only has to have the same name. */
+  /** The node id for a new directory. An existing directory keeps its id, which only has to have the same node name. */
   readonly nodeId: NodeId
   /** 64 random bits in hexadecimal, used in a new directory. */
   readonly newIncarnation: string
@@ -66,7 +66,7 @@ export interface DirectoryOptions {
   readonly segmentBytes: number
 }
 
-/** With `isLogSuperseded`, `recovered` begins after the newest snapshot already. */
+/** An open data directory. If `isLogSuperseded` is set, `recovered` already begins after the newest snapshot. */
 export interface OpenedDirectory extends JudgedDirectory {
   readonly metafile: Metafile
   readonly recovered: Recovered
@@ -95,7 +95,7 @@ export async function openDirectory(options: DirectoryOptions): Promise<OpenedDi
   refuseShortLog(directory, judged)
   const recovered = recoveredOf(content, judged)
   const { promisedMs } = content
-  // The metafile comes first. After the cut, nothing else would show that the log was torn.
+  // Record a torn log in the metafile first. Once the torn tail is cut off, nothing else would show the tear.
   const start = { bootId: options.bootId ?? null, isTorn: judged.scanned.torn !== null }
   const run = await metafile.beginRun(options.newRunId, options.leaseMs ?? 0, start)
   await settleLog(disk, directory, judged.scanned)
@@ -105,7 +105,7 @@ export async function openDirectory(options: DirectoryOptions): Promise<OpenedDi
 /** Whether the directory belongs to a node. Such a node knows the cluster's members. */
 export async function isFounded(disk: Disk, directory: string): Promise<boolean> {
   const names = await disk.list(directory)
-  // Otherwise the node would tell the others that it is empty.
+  // Refuse an unfinished restore. Otherwise this node would tell the other nodes that it is empty.
   refuseHalfRestored(directory, names)
   return names.includes(metafileName)
 }
@@ -121,7 +121,7 @@ async function found(options: DirectoryOptions): Promise<Metafile> {
     ...(origin ?? alone),
   }
   await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes)
-  // An interrupted start may have left the snapshot of another founding. An old mark would skip an erasure.
+  // An interrupted start may have left the snapshot of another founding. An old erasure mark would skip an erasure.
   for (const name of await disk.list(directory))
     if (snapshotId(name) !== null || isErasureMark(name)) await disk.remove(`${directory}/${name}`)
   const beginning = beginningOf(identity)
@@ -160,7 +160,7 @@ export async function createSnapshot(
   return encoder.file
 }
 
-/** Takes most of the time of a founding. A node that waits for its cluster does it in advance. */
+/** Creates the first log segment, the slowest part of a founding. A node does this while it waits for its cluster. */
 export async function prepareLog(
   disk: Disk,
   directory: string,
@@ -198,7 +198,7 @@ function beginsWith(disk: Disk, path: string, header: Buffer, sizeBytes: number)
   })
 }
 
-/** The new directory holds no node yet, so a later start begins again. */
+/** Throws a FatalError if `cause` is a full disk, and otherwise `cause`. A later start begins the founding again. */
 function refuseOnFullDisk(
   { directory, segmentBytes }: Pick<DirectoryOptions, 'directory' | 'segmentBytes'>,
   cause: unknown,

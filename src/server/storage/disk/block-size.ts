@@ -4,7 +4,7 @@
 /** A `bsize` up to this is taken as the unit, so that ordinary disks start no process. */
 const usualUnitBytes = 4096
 
-/** By directory. Each is asked for only once. */
+/** Caches the block size of each directory, so that `stat` runs only once per directory. */
 const units = new Map<string, Promise<number | null>>()
 
 export async function blockBytes(directory: string, stats: { bsize: number; frsize?: number }): Promise<number> {
@@ -17,7 +17,7 @@ function unitOf(directory: string): Promise<number | null> {
   return unit
 }
 
-/** Null when this machine has no `stat` that knows these options. */
+/** Asks the `stat` program for the block size. Returns null when this machine's `stat` lacks these options. */
 async function askStat(directory: string): Promise<number | null> {
   const { execFile } = await import('node:child_process')
   return await new Promise((resolve) => {

@@ -28,8 +28,8 @@ const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', cre
 const zeros = Buffer.alloc(256 * 1024)
 
 /**
- * Other parts of the process may use up its descriptors for a while. Idle connections are closed before this time has
- * passed.
+ * How long opening a file is retried while the process has no free file descriptors. Idle connections are closed before
+ * this time has passed.
  */
 const descriptorPatienceMs = 120_000
 const descriptorRetryMs = 50
@@ -93,7 +93,7 @@ async function makeWithParents(path: string): Promise<boolean> {
   return isMade
 }
 
-/** False when the directory existed, null when its parent is missing. */
+/** Creates one directory. Returns false when it existed, and null when its parent is missing. */
 async function makeOne(path: string): Promise<boolean | null> {
   try {
     await makeDirectory(path, { mode: 0o750 })
@@ -118,7 +118,7 @@ function unlessForbidden(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EACCES' && error.code !== 'EPERM') throw error
 }
 
-/** A lack of descriptors is not a disk failure, so it does not end the process immediately. */
+/** Opens a file. A lack of file descriptors is not a disk failure, so it does not end the process immediately. */
 async function openFile(path: string, flags: string, mode?: number): Promise<number> {
   for (let waitedMs = 0; ; waitedMs += descriptorRetryMs) {
     try {

@@ -15,15 +15,15 @@ import { createDurably, fileSize, isDiskFull, temporaryEnding, unlessMissing } f
 
 export const reserveName = 'reserve'
 
-// Between two chunks of the reserve, and during the pause, the appends have the disk to themselves.
+// The reserve file is written in chunks with pauses between them, so that appends to the log get the disk meanwhile.
 const chunkBytes = 256 * 1024
 const pauseMs = 10
 const cancellation = new Error('The space of the reserve is needed')
 
 const retryMs = 500
 /**
- * After a snapshot has used the space of the reserve, the log is compacted. That frees enough space within this many
- * attempts, or the disk is full.
+ * Attempts to create the reserve file again after a snapshot has used its space. Compaction must free enough space
+ * within these attempts, or the disk counts as full.
  */
 const attemptsAfterLoan = 20
 /**
@@ -36,7 +36,7 @@ const maxRetryMs = 30_000
 export type DropReason = 'no room' | 'unwanted'
 
 export interface SpaceOptions {
-  /** A disk for slow work. */
+  /** The disk handle for slow background work. */
   readonly disk: Disk
   readonly directory: string
   /** 0 when no reserve is kept. */
@@ -74,11 +74,13 @@ export class Space {
   #restoreMs = retryMs
   #cancelTimer: (() => void) | null = null
   #closed = false
-  /** Past segments went for a write that may still report its failure. That write gets another attempt. */
+  /**
+   * Whether past segments were deleted for a write that may still report a full disk. That write gets another attempt.
+   */
   #hasGivenWay = false
   #isDropping = false
   #removals: Promise<void> = Promise.resolve()
-  /** Pause between two chunks of the reserve. */
+  /** Times the pause between two chunks while the reserve file is written. */
   readonly #sleeper: Sleeper
 
   private constructor(options: SpaceOptions, missingBytes: number) {
@@ -89,8 +91,8 @@ export class Space {
   }
 
   /**
-   * Checks the disk, but does not create the reserve yet. Keeps that of an earlier process if it is complete and has
-   * this size.
+   * Checks the free space, but does not create the reserve file yet. Keeps an existing reserve file that is complete
+   * and has the configured size.
    */
   static async open(options: SpaceOptions): Promise<Space> {
     const { disk, directory, reserveBytes, besideBytes } = options
@@ -141,7 +143,9 @@ export class Space {
     }
   }
 
-  /** Reports that a write found no space, which may be one that the node can do without. */
+  /**
+   * Deletes the past segments, because some write found no space. That write may be one that the node can do without.
+   */
   giveWay(): void {
     if (!this.#hasPast || this.#isDropping) return
     this.#hasGivenWay = true
@@ -200,7 +204,7 @@ export class Space {
         }
         if (this.#closed)
           throw new StorageFullError('Cannot write: the disk is full, and the storage was closed', { cause: error })
-        // If only past segments went, the reserve goes next.
+        // If only past segments were deleted so far, retry at once. The next failure deletes the reserve file.
         if (this.#isFull) await this.#moment()
       }
     } finally {
@@ -253,7 +257,10 @@ export class Space {
     await this.#restoring
   }
 
-  /** Whether there is nothing left to check. */
+  /**
+   * Whether checks of the free space can stop: the storage is closed, or the reserve file is complete and the disk is
+   * not full.
+   */
   get #isSettled(): boolean {
     return this.#closed || (this.#missingBytes === 0 && !this.#isFull)
   }
@@ -262,7 +269,10 @@ export class Space {
     return this.#options.past?.isEmpty === false && !this.#closed
   }
 
-  /** Never rejects. False when it failed: a copy-on-write file system may need the reserve even for a removal. */
+  /**
+   * Deletes the past segments, and never rejects. Returns false on failure: a copy-on-write file system may need space
+   * even for a removal.
+   */
   async #dropPast(): Promise<boolean> {
     this.#isDropping = true
     try {
@@ -276,7 +286,7 @@ export class Space {
     }
   }
 
-  /** The free space. If it is less than `bytes`, the past segments go first. */
+  /** Returns the disk's free bytes. If fewer than `bytes` are free, deletes the past segments first. */
   async #freeFor(bytes: number): Promise<number> {
     const { disk, directory } = this.#options
     while (true) {

@@ -14,7 +14,7 @@ interface Chunk {
 /** Entries that follow each other in one segment. */
 interface Run {
   readonly from: number
-  /** Add it to a record's offset to get the number of bytes that the log has before that record. */
+  /** A record's offset in its segment plus `shiftBytes` is the number of bytes that the log has before that record. */
   readonly shiftBytes: number
 }
 

@@ -102,12 +102,12 @@ export class Log {
     return this.#index.lastBeyond(index, bytes)
   }
 
-  /** Call it before an append that replaces the entries from `index` on. They can no longer be read. */
+  /** Makes the entries from `index` on unreadable. Call it before an append that replaces them. */
   forget(index: number): void {
     this.#index.truncate(index)
   }
 
-  /** Call it before the log begins again after this index. Its current entries can no longer be read. */
+  /** Makes all current entries unreadable. Call it before the log begins again after `baseIndex`. */
   forgetAll(baseIndex: number): void {
     this.#index.reset(baseIndex)
   }
@@ -276,7 +276,8 @@ export class Log {
   }
 
   async #rollOver(): Promise<void> {
-    // The wait for the next segment can be long. Until then, damage to the last batch would look like a torn write.
+    // Mark the last batch as durable before a long wait for a segment. Otherwise damage to it would look like a torn
+    // write.
     if (this.#hasRoomHere && !this.#allocator.isReady) await this.mark()
     const { number, file } = await this.#allocator.take()
     await this.#file.close()
@@ -285,7 +286,7 @@ export class Log {
   }
 }
 
-/** End of the next batch, which has at least one entry. */
+/** Returns the position in `entries` at which the next batch ends. A batch has at least one entry. */
 function batchEnd(entries: readonly Entry[], from: number): number {
   let bytes = (entries[from] as Entry).record.length
   let through = from + 1

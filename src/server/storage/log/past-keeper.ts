@@ -17,7 +17,7 @@ const minFreeShare = { beforeBackup: 0.2, afterBackup: 0.05 }
 const headBytes = 4096
 
 export interface PastOptions {
-  /** A disk for slow work. */
+  /** The disk handle for slow background work. */
   readonly disk: Disk
   readonly directory: string
   readonly identity: LogIdentity
@@ -33,7 +33,7 @@ export interface LogRestart {
 /** How a segment begins. A field is null when the segment does not say it. */
 interface Head {
   readonly sizeBytes: number
-  /** A log that begins with this segment has all entries after this one. */
+  /** A log that begins with this segment holds all entries after this index. */
   readonly baseIndex: number | null
   readonly timestampMs: number | null
 }
@@ -44,7 +44,7 @@ export class PastKeeper {
   #isEmpty: boolean
   #isWanted: boolean
   #oldestMs = 0
-  /** Until the node knows the newest backup, every segment may be after it. */
+  /** Log index of the newest backup. It is 0 until the node knows that backup, so every segment counts as newer. */
   #backupIndex = 0
   #neededBytes = 0
   #lackedRoom: boolean
@@ -58,7 +58,7 @@ export class PastKeeper {
     this.#options = options
     this.#isEmpty = !names.some(isPastName)
     this.#lackedRoom = names.includes(noRoomName)
-    // The decision of the last run holds until the node knows better.
+    // Keep existing past segments until `follow` says whether they are wanted.
     this.#isWanted = !this.#isEmpty
     this.#restart = restart ?? { segment: 0, index: 0 }
   }
@@ -67,7 +67,7 @@ export class PastKeeper {
     return this.#isEmpty
   }
 
-  /** The segments, past or not, hold all entries after this one. Null when that is unknown. */
+  /** The index after which the past and current segments hold every entry. Null when that is unknown. */
   get baseIndex(): number | null {
     return this.#baseIndex === null ? null : Math.max(this.#baseIndex, this.#restart.index)
   }
@@ -86,7 +86,7 @@ export class PastKeeper {
     this.#restart = restart
   }
 
-  /** Removes what the rule, the limit or the free space no longer allows. */
+  /** Deletes the past segments that the given retention rule, the size limit or the free space no longer allows. */
   async follow({ isWanted, oldestMs, backupIndex = Number.POSITIVE_INFINITY }: PastRule): Promise<void> {
     this.#isWanted = isWanted ?? this.#isWanted
     this.#oldestMs = oldestMs
@@ -136,7 +136,10 @@ export class PastKeeper {
     return done
   }
 
-  /** A segment with a restart in its middle does not count, because its head would hide the gap from the next run. */
+  /**
+   * Whether no gap lies between this segment and the current log. A segment in whose middle the log restarted does not
+   * count, because its head would hide the gap from the next run.
+   */
   async #leadsToLog(number: number): Promise<boolean> {
     const { segment, index } = this.#restart
     if (number !== segment) return number > segment
@@ -154,7 +157,10 @@ export class PastKeeper {
     await this.#note(reason)
   }
 
-  /** Call it after a removal. The file lets `restore --until` and the next run name the reason. */
+  /**
+   * Records in a marker file whether past segments were deleted for lack of space. `restore --until` and the next run
+   * report that reason.
+   */
   async #note(reason: DropReason): Promise<void> {
     const { disk, directory } = this.#options
     if (this.#lackedRoom === (reason === 'no room')) return
@@ -220,7 +226,7 @@ export class PastKeeper {
 
 function readHead({ disk, directory, identity }: PastOptions, segment: number, name: string): Promise<Head> {
   return withFile(disk.open(`${directory}/${name}`, 'read'), async (file) => {
-    // The second half is for the record of a batch that begins at the end of the first half.
+    // Read twice `headBytes`, because a batch may begin at the end of the first half and have its record in the second.
     const bytes = Buffer.alloc(2 * headBytes)
     await file.read(bytes, 0)
     const sizeBytes = await file.size()

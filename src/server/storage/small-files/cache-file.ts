@@ -9,7 +9,7 @@ import { createDurably, type Disk, readWhole } from '../disk/disk.ts'
 import { SteadyWriter } from '../disk/steady-writer.ts'
 
 export interface CacheFileOptions {
-  /** A disk for slow work. */
+  /** The disk handle for slow background work. */
   readonly disk: Disk
   readonly directory: string
   /** Incarnation of the data directory. A file with another incarnation is ignored. */

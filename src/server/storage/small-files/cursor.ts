@@ -45,8 +45,8 @@ export class Cursor {
   }
 
   /**
-   * The term in which the application was told that this node leads. 0 when it was not, or was told since that this
-   * node lost leadership.
+   * The term in which the application was told that this node leads. 0 if the application was never told so, or has
+   * since been told that leadership was lost.
    */
   readonly leadership = {
     load: (): number => this.#file.load().acquiredTerm,

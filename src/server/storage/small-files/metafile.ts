@@ -62,7 +62,7 @@ export interface Identity {
 export class Metafile {
   readonly #slots: SlotFile
   #content: MetafileContent
-  /** Each write begins with the content that the one before has left. */
+  /** The latest write of the metafile. The next write waits for it, and builds on its content. */
   #lastWrite: Promise<unknown> = Promise.resolve()
   #isVoteDoubled = true
 
@@ -105,7 +105,7 @@ export class Metafile {
     await this.#write({ hardState })
   }
 
-  /** May be called during another save. */
+  /** Saves the commit index and its term. May be called during another save. */
   saveCommit({ commitIndex, commitTerm, isUnconfirmed }: CommitState): Promise<void> {
     return this.#write({ commitIndex, commitTerm, isUnconfirmed })
   }
@@ -139,7 +139,7 @@ export class Metafile {
       const content = { ...this.#content, ...changed }
       await this.#slots.write(encode(content))
       this.#content = content
-      // The slots alternate, so any write is the second copy of the vote before it.
+      // Writes alternate between two slots, so a write that leaves the vote unchanged stores the vote's second copy.
       this.#isVoteDoubled = changed.hardState === undefined
     })
     this.#lastWrite = written.catch(() => {})
@@ -164,7 +164,7 @@ interface Start {
 }
 
 export interface MetafileContent extends CommitState {
-  /** The boot of the newest run that knew its boot. */
+  /** The machine's boot id, from the newest run of the process that had one. */
   readonly bootId: string | null
   /** The last entry of the log, if the newest run has stopped in an orderly way. */
   readonly lastAtStop: EntryId | null
@@ -189,12 +189,15 @@ export async function readMetafile(disk: ReadOnlyDisk, directory: string): Promi
 /** Releases before 0.7 write no CommitState, `bootId` or `stop`, but they keep those that they find. */
 interface Content extends Omit<Identity, 'after'>, HardState, Partial<CommitState> {
   readonly bootId?: string | null
-  /** It names its run, because a run of an earlier release may have shortened the log since then. */
+  /**
+   * The log's last entry at an orderly stop. It names its run, because a later run of an older release may have
+   * shortened the log.
+   */
   readonly stop?: (EntryId & { readonly run: number }) | null
   /** Missing when 0.4 wrote the file. */
   readonly after?: EntryId
   readonly run: Run | null
-  /** 0.4 needs it, and wrote no `promisedMs`. */
+  /** Whether LEASE_READS was ever on. Release 0.4 needs this field, and wrote no `promisedMs`. */
   readonly usedLeases: boolean
   readonly promisedMs?: number | null
 }
@@ -232,7 +235,10 @@ function decode(path: string, bytes: Buffer): MetafileContent {
   }
 }
 
-/** The checksum protects the values. This check is for a file that something else wrote. */
+/**
+ * Whether the value has the metafile's structure. The checksum detects damage, and this check detects a file from
+ * another writer.
+ */
 function isContent(value: unknown): value is Content {
   const content = fieldsOf<Content>(value)
   return (

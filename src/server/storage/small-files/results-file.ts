@@ -35,7 +35,7 @@ export class ResultsFile {
     return this.#found.splice(0)
   }
 
-  /** Never rejects. */
+  /** Writes the results for the next start. Never rejects: a failure only causes a warning. */
   async save(results: readonly KeptResult[]): Promise<void> {
     await this.#file.write({}, encode(results)).catch((error: unknown) => this.#file.warn('save', error))
   }

@@ -27,9 +27,9 @@ export interface ApplicationPart {
   /** Set when kept commands follow the state, so that `state` alone is older than the snapshot. */
   readonly later?: Later
   readonly kept?: KeptHead & {
-    /** Where the records begin within the part. */
+    /** Byte offset of the kept commands within the application's part of the snapshot. */
     readonly offset: number
-    /** Reading them skips what is unread of the state. */
+    /** The commands that follow the state. Reading them skips any unread bytes of the state. */
     readonly commands: AsyncIterable<Entry>
   }
 }
@@ -42,7 +42,10 @@ interface Later {
 }
 
 export interface KeptHead extends KeptRange {
-  /** The kept commands that were skipped after the point of the restore, so that the store does not know of it. */
+  /**
+   * Indexes of the kept commands that were skipped after the restore point. The restored store does not know of these
+   * skips.
+   */
   readonly skipped: readonly number[]
 }
 
@@ -85,7 +88,10 @@ export function encodePart({
   }
 }
 
-/** The part of a first snapshot. `state.bytes` is the part of an earlier snapshot, whose state is copied. */
+/**
+ * Encodes the application's part of the first snapshot of a restored or recovered cluster. The state is copied from
+ * `state.bytes`, the part of an earlier snapshot.
+ */
 export async function* encodeFirstPart(given: {
   readonly state: { readonly bytes: () => AsyncIterable<Uint8Array>; readonly version: number } | null
   readonly results: readonly KeptResult[]

@@ -68,7 +68,10 @@ export class SnapshotStore {
     this.#newest = recovered.newest
   }
 
-  /** See Storage.holdSnapshot. The first call also removes what a crash has left, of which any file may be held. */
+  /**
+   * See Storage.holdSnapshot. The first call also removes snapshots that a crash has left, because only then is the
+   * held snapshot known.
+   */
   hold(within: { readonly from: number; readonly through: number } | null): number | null {
     const id = within && this.#stored.findLast(({ index }) => within.from <= index && index <= within.through)
     if (id !== this.#held?.id) this.#held = id ? { id, verified: null } : null
@@ -136,7 +139,10 @@ export class SnapshotStore {
     return { isStored, open }
   }
 
-  /** A start verifies only the newest snapshot, because a held one is rarely needed. */
+  /**
+   * Verifies the held snapshot on first use. A start verifies only the newest snapshot, because the held one is rarely
+   * needed.
+   */
   async #verify(held: Held): Promise<VerifiedSnapshot> {
     const { reading, directory, cluster } = this.#options
     held.verified ??= await verifyNamed(reading, directory, cluster, held.id).catch((error: unknown) => {
@@ -249,7 +255,9 @@ export class SnapshotStore {
     }
   }
 
-  /** Ends the snapshot before it takes the space that the log needs next. */
+  /**
+   * Passes on the pieces of a snapshot, and throws before the snapshot takes the disk space that the log needs next.
+   */
   async *#whileItFits(part: AsyncIterable<Uint8Array>, written: (bytes: number) => void): AsyncGenerator<Uint8Array> {
     let uncheckedBytes = 0
     for await (const piece of part) {

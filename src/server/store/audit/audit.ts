@@ -10,9 +10,12 @@ import { object, oneOf, orNull, type ValueOf } from '../shape.ts'
 import { actionFields, type Signature } from './signature.ts'
 
 export const maxAuditLines = 1000
-/** Longer than a request waits for one step. */
+/**
+ * Time without progress after which a running action counts as interrupted. It is longer than a request waits for one
+ * step.
+ */
 export const maxSilenceMs = 90_000
-/** Timers and applications repeat these actions. Beyond `maxRoutineLines`, their lines give way first. */
+/** Actions that timers and applications repeat. Beyond `maxRoutineLines`, their audit lines are dropped first. */
 const routineActions: readonly string[] = ['download-backup', 'set-schedule']
 const maxRoutineLines = 100
 /** The detail of these actions is the filter of the request, such as `state=failed search=ada@example.com`. */
@@ -38,7 +41,7 @@ export type AuditLine = ValueOf<typeof AuditLine>
 export type Effect = { readonly count: number | null; readonly detail?: string } | null
 
 export class Audit {
-  /** In the order of `index`. */
+  /** The audit lines, in the order of `index`. */
   #lines: readonly AuditLine[] = []
   #running: readonly AuditLine[] = []
 
@@ -104,7 +107,7 @@ export class Audit {
   }
 }
 
-/** Whether the line has a text by which a request has chosen jobs. That may be the very data that was deleted. */
+/** Whether the audit line quotes a user's text from a job filter. That text may be the very data that was deleted. */
 export function quotesText({ action, detail }: AuditLine): boolean {
   return (
     detail !== null && filteredActions.includes(action) && detail !== erasedFilter && !filterWithoutText.test(detail)

@@ -44,13 +44,16 @@ function fieldsAt(version: number) {
 }
 
 const first = fieldsAt(since.jobs)
-/** Oldest first. */
+/** The fields of an add in each cluster version after `since.jobs`, oldest version first. */
 const later = clusterVersions.filter((version) => version > since.jobs).map(fieldsAt)
 
 /** From this cluster version on, a cluster knows every field of an add. */
 const allFieldsSince = largestOf([...Object.values(fieldsSince), ...Object.values(settingsSince)])
 
-/** Earlier releases ignore the fields that they do not know. So every node must, until their cluster version. */
+/**
+ * Returns the add without the fields that this cluster version does not know. Earlier releases ignore those fields, so
+ * every node must.
+ */
 export function asKnown(added: Added, version: number): Added {
   if (version >= allFieldsSince) return added
   const { copyKnown, copyKnownSettings } = later.findLast((fields) => fields.version <= version) ?? first
@@ -58,7 +61,7 @@ export function asKnown(added: Added, version: number): Added {
   return known.settings === undefined ? known : { ...known, settings: copyKnownSettings(known.settings) }
 }
 
-/** The first cluster version that ignores none of its fields. */
+/** Returns the first cluster version that knows every field of this add. */
 export function versionOfAdd(added: Added | JobTarget): number {
   const { settings = {} } = added
   return (later.findLast(({ hasNew, hasNewSetting }) => hasNew(added) || hasNewSetting(settings)) ?? first).version

@@ -8,7 +8,10 @@ import { limits } from './limits.ts'
 const BackupReport = object({
   op: oneOf('backup'),
   member: name,
-  /** Only a regular backup has it. Null: no further backups are expected. */
+  /**
+   * The age at which the newest backup is overdue. Only regular backups report it. Null: no further backups are
+   * expected.
+   */
   maxAgeMs: optional(orNull(integer(1, limits.durationMs))),
   /** Which regular backups of this member still exist, and whether this run has deleted any. */
   kept: optional(object({ oldestIndex: isIndex, hasDeleted: flag })),

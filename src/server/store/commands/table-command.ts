@@ -21,13 +21,19 @@ export const TableCommand = either(
   /** Tells the store the time, and lets it do what is due. */
   object({ op: oneOf('sweep') }),
   object({ op: oneOf('limit-bytes'), maxBytes: isIndex }),
-  /** While the leader's disk is full, it may refuse finishes. So `maxRun` does not count. */
+  /**
+   * Reports whether the leader's disk is full. Workers may then be unable to save results, so `maxRun` times out no
+   * job.
+   */
   object({ op: oneOf('disk-full'), isFull: flag }),
   SessionCommand,
   QueueCommand,
   ScheduleCommand,
   BackupCommand,
-  /** Only carries a signature. `isAction`: it stands for an action outside the store, such as a change of members. */
+  /**
+   * Carries only a signature for the audit record. `isAction` marks an action outside the store, such as a change of
+   * members.
+   */
   object({ op: oneOf('note'), isAction: flag }),
 )
 export type TableCommand = ValueOf<typeof TableCommand>
@@ -52,8 +58,8 @@ export function versionOf({ op }: Pick<TableCommand, 'op'>): number {
 }
 
 /**
- * Whether the command holds more than earlier releases can ignore. They take it as invalid, so every node must, until
- * `since.jobTransactions`.
+ * Whether the command needs cluster version `since.jobTransactions`. Earlier releases take such a command as invalid,
+ * so every node must until then.
  */
 export function needsJobTransactions(command: TableCommand): boolean {
   if (command.op === 'remove-jobs') return command.state === 'blocked'
@@ -67,7 +73,7 @@ export function needsJobTransactions(command: TableCommand): boolean {
   )
 }
 
-/** The same for `since.messages`. */
+/** Whether the command sends a message to a job, which needs cluster version `since.messages`. */
 export function needsMessages(command: TableCommand): boolean {
   return command.op === 'transactions' && command.list.some(({ changes }) => changes.some(({ op }) => op === 'send'))
 }

@@ -36,13 +36,16 @@ export interface Growth {
   readonly bytes: number
 }
 
-/** `replaced`: the job that gets the data of the add. */
+/** The existing job that an add matches. `replaced` is set if that job gets the data of the add. */
 interface Match {
   readonly id: string
   readonly replaced?: Job
 }
 
-/** What the add alone would put into its queue, or why it is impossible. ../draft.ts does this for several changes. */
+/**
+ * Returns the jobs and bytes that one add puts into its queue, or why it is refused. ../draft.ts measures several
+ * changes together.
+ */
 export function growthOfAdd(queues: Queues, given: Added, version: number): Growth | RefusalCode {
   const added = asKnown(given, version)
   const { json, parent } = added
@@ -71,7 +74,10 @@ export function namesBytes({ id, group, numbered, delayMs, atMs }: Added): numbe
   return bytes + detailsOverheadBytes * (Number(group !== undefined) + Number(mayNeedTime))
 }
 
-/** `isNamed` is false for the id of a schedule's job, which need not stay in use. */
+/**
+ * Adds a job, or returns the job that it matches. `isNamed` is false for a schedule's job, whose id need not stay in
+ * use.
+ */
 export function addJob(
   queues: Queues,
   given: Added,
@@ -90,7 +96,7 @@ export function addJob(
   deleteRemains(queue, added)
   const { group = null, priority = 0, json, unique } = added
   const sequence = ++queues.sequence
-  // The time keeps ids apart after a backup was restored.
+  // A generated id includes the time, because sequence numbers repeat after a backup was restored.
   let id = added.id ?? [now.timestampMs, sequence].join('-')
   while (queue.jobs.getStored(id) !== undefined || queue.keptIds.stateOf(id) !== undefined)
     id = [now.timestampMs, ++queues.sequence].join('-')
@@ -122,7 +128,9 @@ export function addJob(
   return { id, existed: false }
 }
 
-/** Null when the add makes a new job. */
+/**
+ * Finds the existing job that the add matches by id, parent or unique key. Returns null when the add makes a new job.
+ */
 function matchOf(queues: Queues, { queue: name, id, parent, unique, replace }: Added): Match | null {
   const queue = queues.get(name)
   if (id !== undefined && queue?.usesId(id)) return { id }
@@ -182,7 +190,7 @@ export function replacedDetails({ group, details }: Job, added: Added, version: 
   }
 }
 
-/** Jobs that count as gone may still have the id or the unique key. */
+/** Deletes jobs that already count as gone, but still have the new job's id or unique key. */
 function deleteRemains({ jobs, life, isBeingDeleted }: Queue, { id, unique }: Added): void {
   const old = id === undefined ? undefined : jobs.getStored(id)
   if (old !== undefined) life.delete(old)

@@ -85,7 +85,10 @@ export class Attempts {
     this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts), job.details)
   }
 
-  /** The attempt gives way to the lead. See room.ts. */
+  /**
+   * Takes a running job from its worker, to free the slot for the one family that may still grow in a full store. See
+   * room.ts.
+   */
   evict(job: Job): void {
     const lockMs = this.#queue.workers.lockMsOf(job.runs.session as string)
     const runs = this.#withinRoom(job, this.#stopUnspent(job, 'released'))
@@ -93,7 +96,7 @@ export class Attempts {
     this.#queue.life.evict(job, runs)
   }
 
-  /** The session has ended. Takes its jobs back, as far as the budget allows. */
+  /** Takes back the running jobs of a session that has ended, as many as the entry's work budget allows. */
   dismiss(session: string, isOrderly: boolean, budget: Budget): void {
     const { workers, jobs } = this.#queue
     const mayRun = this.#store.sessions.isOutOfReach(session)
@@ -108,7 +111,7 @@ export class Attempts {
     }
   }
 
-  /** A crash is rarely the fault of the job, so the first one causes no pause. */
+  /** Fails the attempt of a lost worker. A crash is rarely the job's fault, so the first loss causes no backoff. */
   #lose(job: Job, details: Details): void {
     const wasLost = job.runs.history.some(({ outcome }) => outcome === 'lost')
     this.#fail(job, this.stop(job, 'lost'), wasLost ? this.#backoffMs(job, job.runs.attempts - 1) : 0, details)
@@ -152,7 +155,10 @@ export class Attempts {
     return stopped
   }
 
-  /** The handler of the running job may go on for a while. */
+  /**
+   * Records the attempt as stopping. It keeps the job's id, group and unique key busy, because its handler may still
+   * run.
+   */
   #keepPlace({ id, group, runs, details: { unique } }: Job, lockMs: number, isEvicted?: true): void {
     const { sessions, now } = this.#store
     const session = runs.session as string
@@ -163,7 +169,7 @@ export class Attempts {
       session,
       group,
       unique,
-      // A session is lost only after its process has had the time to notice.
+      // A lost session needs no extra time to stop, because its process has already had time to notice the loss.
       untilMs: isOpen ? now.clusterTimeMs + stopWithinMs + lockMs : now.clusterTimeMs + lockMs,
       isEvicted,
       isLocked: lockMs > 0 || undefined,
@@ -177,7 +183,7 @@ export class Attempts {
 
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
-    // A crowded store deletes a whole job a second later, so its data does not hold room for long.
+    // A nearly full store deletes a whole job a second later, so keeping that job's data takes no room for long.
     const keepsData =
       this.#store.version >= since.keptData && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
     totals.done++
@@ -193,7 +199,7 @@ export class Attempts {
   #reportFailure(job: Job, finish: FinishJob, details: Details): void {
     const { error = '', stack, retryInMs, failedStep, step } = finish
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
-    // A handler that puts its job away has judged the job. That says nothing against the worker.
+    // A handler that asks for no retry or a long pause blames the job, so the failure does not pause its worker.
     const isVerdict =
       this.#store.version >= since.fairBlame &&
       retryInMs !== undefined &&
@@ -228,7 +234,10 @@ export class Attempts {
     this.#tryAgain(job, this.#stopUnspent(job, 'snoozed'), durationMs, kept)
   }
 
-  /** The job keeps its open waits, and its place in its group. */
+  /**
+   * Postpones a workflow that cannot continue, without spending an attempt. It keeps its open waits and its place in
+   * its group.
+   */
   #hold(job: Job, asked: AskedHold, { durationMs, details }: { durationMs: number; details: Details }): void {
     const { workers, life } = this.#queue
     const session = job.runs.session as string
@@ -238,7 +247,7 @@ export class Attempts {
     life.tryAgain(job, durationMs, { runs, details })
   }
 
-  /** The job leaves its group. Signals that were set while it ran block it now. */
+  /** Puts the job to sleep, outside its group. If signals were set while the job ran, it is blocked instead. */
   #sleep(job: Job, durationMs: number, details: Details): void {
     const { version, now } = this.#store
     const runs = this.#stopUnspent(job, 'snoozed')
@@ -259,7 +268,7 @@ export class Attempts {
     this.#queue.life.block(job, awaiting, { runs, details: { ...details, family } })
   }
 
-  /** `pauseMs` is null when no attempt may follow. */
+  /** Retries the job after `pauseMs`, or fails it for good if no attempts are left or `pauseMs` is null. */
   #fail(job: Job, runs: Runs, pauseMs: number | null, details: Details): void {
     const { totals, settings } = this.#queue
     if (pauseMs === null || runs.attempts >= (details.settings?.attempts ?? settings.attempts)) {
@@ -276,8 +285,8 @@ export class Attempts {
   }
 
   /**
-   * Leaves a pinned child's last attempt out of the history when room is short, so that the lead can still grow.
-   * Retention limits the other ended jobs, but a child stays as long as its parent.
+   * Returns the runs of an ended job. In a very full store (`isTight`), a child that its parent still needs omits its
+   * last attempt from the history. Retention limits other ended jobs, but such a child stays as long as its parent.
    */
   #ofLastAttempt(job: Job, runs: Runs): Runs {
     return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs
@@ -298,7 +307,10 @@ export class Attempts {
     return isLeftOut ? { ...runs, history: job.runs.history } : runs
   }
 
-  /** Up to a quarter is added, so that jobs that have failed together do not return together. */
+  /**
+   * Returns the backoff before the next attempt. Up to 25 % of jitter keeps jobs that failed together from retrying
+   * together.
+   */
   #backoffMs({ sequence, details: { settings: own } }: Job, attempts: number): number {
     const leastMs = own?.minBackoffMs ?? this.#queue.settings.minBackoffMs
     const mostMs = Math.max(leastMs, own?.maxBackoffMs ?? this.#queue.settings.maxBackoffMs)

@@ -9,7 +9,10 @@ import { phaseOf } from './life.ts'
 import type { Queues } from './queues.ts'
 import { newPass } from './shelving.ts'
 
-/** Half of the budget stays for the queues, so that a large family does not stop them. */
+/**
+ * Does the pending work of parents and children. It uses only half of the entry's work budget, so that a large family
+ * does not stop the queues.
+ */
 export function advanceFamilies(queues: Queues, budget: Budget): void {
   for (const kept = budget.left >> 1; budget.left > kept && queues.families.nextDue !== undefined; budget.left--)
     advanceFamily(queues, queues.families.nextDue)
@@ -76,7 +79,10 @@ function continueChild(queues: Queues, family: Family, pass: Pass): void {
   if (link !== undefined && queues.childOf(link) === child) queues.change(link.queue).life.continue(child as Job)
 }
 
-/** Only its children would wake the retried parent. One with other open waits runs now, and is suspended for all. */
+/**
+ * Ends the task that retries a parent's children. A parent with open waits runs now, so that any of those waits can
+ * wake it, not only its children.
+ */
 function endRetry(queues: Queues, family: Family): void {
   queues.families.set({ ...family, task: { kind: 'none' } })
   const parent = queues.get(family.queue)?.jobs.get(family.id)

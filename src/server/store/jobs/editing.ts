@@ -32,8 +32,8 @@ export function holds(queues: Queues, condition: JobCondition): boolean {
 }
 
 /**
- * Gives the retry of a done job the data that is kept. An earlier change of its transaction may push that data out, so
- * it is read before the first change.
+ * Fills in the kept data for the retry of a done job. Call it before the transaction's first change, which could push
+ * that data out.
  */
 export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
   const jobs = queues.get(update.queue)?.jobs
@@ -92,7 +92,7 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
     // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
     // A wait that is over keeps its time too, or it could lose a race that it has won, or accept a late message.
     const dueMs = dueMsOf(change, now)
-    // If its children have woken the job, theirs was the earliest wait, and "run now" must not end another.
+    // If its children have woken the job, the wait for them was the earliest, and "run now" must not end a second wait.
     const isOver = wakeMs <= now.timestampMs || (job.state === 'waiting' && dueMs === now.timestampMs)
     const moved = isOver ? details : withEnd(details, details.waits?.open[0] as Wait, dueMs)
     const atMs = isOver ? dueMs : (wakeMsOf(moved) as number)
@@ -128,7 +128,10 @@ function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit)
   else life.awaitSignals(job, awaiting, edit)
 }
 
-/** A due time replaces the wait of a queued job. New data deletes the steps, so it ends a wait of the handler. */
+/**
+ * Whether the update ends the job's current wait. A due time replaces the wait of a queued job. New data deletes the
+ * steps, so it ends a wait of the handler.
+ */
 function endsWait(job: Job, change: UpdateJob): boolean {
   if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
   if (job.state === 'delayed' && isHeld(job) && restarts(change)) return true

@@ -12,12 +12,18 @@ export function failureTargetOf({ settings }: Details, queue: SettingsOfQueue): 
   return settings?.onFailure === undefined ? queue.onFailure : settings.onFailure
 }
 
-/** For a job that fails now. A retry does not undo the job of an earlier failure, so a mark stays. */
+/**
+ * Records in a failing job's details whether `onFailure` adds a job. A mark from an earlier failure stays, because a
+ * retry does not undo that job.
+ */
 export function withFailureMark(details: Details, queue: SettingsOfQueue): Details {
   return { ...details, hasFailureJob: details.hasFailureJob || failureTargetOf(details, queue) !== null }
 }
 
-/** A failure before cluster version 12 has left no mark, so the present setting decides for it. */
+/**
+ * Whether `onFailure` has added a job for this failed job. For failures before cluster version 12, the current setting
+ * decides.
+ */
 export function hasFailureJob({ state, details }: Job, queue: SettingsOfQueue): boolean {
   return state === 'failed' && (details.hasFailureJob ?? failureTargetOf(details, queue) !== null)
 }

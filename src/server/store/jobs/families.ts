@@ -22,14 +22,19 @@ const Pass = object({
 export type Pass = ValueOf<typeof Pass>
 
 export const Family = object({
-  /** A sequence number. The parent's id would not do, because a new job may get it. */
+  /** The family's id, a sequence number. The parent's id would not do, because a new job may reuse that id. */
   number: isIndex,
   queue: isPlainName,
   id: name,
   task: either(
-    /** `release`: the parent is done. `cancel`: it is cancelled, deleted or edited, so its open children are, too. */
+    /**
+     * `release`: the parent is done and needs its children no more. `cancel`: the parent was cancelled, deleted or
+     * edited, so its open children are cancelled.
+     */
     object({ kind: oneOf('none', 'release', 'cancel') }),
-    /** The failed children of this step are tried again, from this position on. Those of the `later` steps follow. */
+    /**
+     * Retries the failed children of `step`, starting at `position`, and then the failed children of the `later` steps.
+     */
     object({ kind: oneOf('retry'), step: name, position: isIndex, later: optional(listOf(name, limits.patchEntries)) }),
   ),
   pass: optional(Pass),
@@ -57,7 +62,7 @@ interface Entry {
   family: Family
   open: number
   shelved: number
-  /** The steps whose children wake the parent, each on its own. `all`: it waits for all its children. */
+  /** The parent wakes when the children of any one of these steps have ended. `all`: it waits for all its children. */
   awaited: readonly string[] | 'all'
 }
 
@@ -73,7 +78,7 @@ const linkOverheadBytes = 192
 
 export class Families {
   readonly #all = new Ordered<Entry, Pick<Entry, 'number'>>(byNumber)
-  /** The families again, because a copy must not visit each entry. */
+  /** A second index of the families, so that a snapshot can copy them without visiting each one. */
   readonly #families = new Ordered<Family>(byNumber)
   /** Families with a task, or whose blocked parent can continue. */
   readonly #due = new Ordered<Entry>(byNumber)
@@ -101,7 +106,7 @@ export class Families {
     return this.#find(number)?.open ?? 0
   }
 
-  /** The same for one step. */
+  /** Number of this step's children that have not ended, or are shelved. */
   openAt(family: number | undefined, step: string): number {
     return family === undefined ? 0 : (this.#findOpen(family, step)?.count ?? 0)
   }
@@ -129,7 +134,7 @@ export class Families {
     this.#refresh(entry)
   }
 
-  /** The family must have no links. */
+  /** Deletes a family, which must have no links to children left. */
   delete({ number }: Family): void {
     const entry = this.#find(number) as Entry
     this.#due.remove(entry)
@@ -162,7 +167,7 @@ export class Families {
     this.#total.countFixed(bytesOf(link), -1)
   }
 
-  /** Call it for each change of a job. See JobTable.replace. */
+  /** Updates the families' counts and indexes. Call it for each change of a job. See JobTable.replace. */
   follow(old: Job | null, next: Job | null): void {
     if (isBlockedChild(old)) this.#blockedChildren.remove(old as Job)
     if (isBlockedChild(next)) this.#blockedChildren.add(next as Job)
@@ -205,7 +210,10 @@ export class Families {
     return { families: this.#families.copy(), links: this.#links.copy() }
   }
 
-  /** The count of a child covers its link. So each linked child takes this back, and only links without one count. */
+  /**
+   * Adds or subtracts a link's memory. A child's size already covers its link, so only links without a child count in
+   * the end.
+   */
   #countLink(step: string, sign: number): void {
     this.#total.countRemains(linkOverheadBytes + memoryOf(step), sign)
   }

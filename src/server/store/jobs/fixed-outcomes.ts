@@ -22,8 +22,9 @@ export function isFixed({ details }: Pick<Job, 'details'>, step: string): boolea
 }
 
 /**
- * A worker deletes the saved failure of each step on which no later call relies. The failure of children is not such a
- * record, so the job notes those steps for its retry. Their outcomes stay fixed until then.
+ * Returns the steps besides `failedStep` whose children a retry must run again: those whose saved failure the worker
+ * deletes. A failure of children is not a record that a worker can delete, so those outcomes stay fixed until the
+ * retry.
  */
 export function otherFailedStepsOf(details: Details, { failedStep, meta = [] }: FinishJob): string[] | undefined {
   const steps = [...new Map(meta)]
@@ -38,7 +39,7 @@ export function retriedStepsOf({ failedStep, otherFailedSteps = [] }: Details): 
   return failedStep === undefined ? [] : [failedStep, ...otherFailedSteps]
 }
 
-/** `child` is undefined when it was deleted. */
+/** Returns a child's outcome as its parent sees it. `child` is undefined when it was deleted. */
 export function outcomeOfChild({ ended, error, result }: FamilyLink, child: Job | undefined): ChildOutcome {
   if (ended !== undefined) return { state: ended, error, result }
   if (child === undefined) return { state: 'deleted' }
@@ -50,7 +51,10 @@ export function outcomeOfChild({ ended, error, result }: FamilyLink, child: Job 
   }
 }
 
-/** `child` had ended, and has just been retried or deleted. */
+/**
+ * Copies an ended child's outcome into its link, if the parent has read that outcome. Call it when the child is retried
+ * or deleted.
+ */
 export function keepOutcome(families: Families, parent: Job | undefined, child: Job): void {
   const place = child.details.parent
   if (place === undefined || parent?.details.family !== place.family || !isFixed(parent, place.step)) return
@@ -61,7 +65,7 @@ export function keepOutcome(families: Families, parent: Job | undefined, child: 
   families.link({ ...link, ended: state as FamilyLink['ended'], error, result })
 }
 
-/** The parent is retried. A child that was done keeps its result, and any other gets another chance. */
+/** Clears a child's fixed outcome for a retry of the parent. Only a child that was done keeps its outcome. */
 export function forgetFailure(families: Families, link: FamilyLink): FamilyLink {
   if (link.ended === undefined || link.ended === 'done') return link
   const open = { ...link, ended: undefined, error: undefined }

@@ -12,7 +12,7 @@ import { type Meta, patched } from './meta.ts'
 export interface KeptMessage {
   readonly name: string
   readonly sentMs: number
-  /** The end of its record, such as `"value":990}`. */
+  /** The end of the message's record, such as `"value":990}`. */
   readonly rest: string
 }
 
@@ -22,7 +22,7 @@ export function messageJson(valueJson: string, sentMs: number): string {
   return `{"sentMs":${sentMs},"value":${valueJson}}`
 }
 
-/** Undefined without such a message. */
+/** Returns when the message with this name was sent, or undefined if the job has no such message. */
 export function sentMsOf(meta: Meta | null, name: string): number | undefined {
   const json = meta?.entries.get(prefixes.message + name)
   return json === undefined ? undefined : Number(/^\{"sentMs":(\d{1,15}),/.exec(json)?.[1] ?? 0)
@@ -56,7 +56,10 @@ export function unreceivedOf(meta: Meta | null, unreadFrom: number | undefined):
   return unmarkedOf(meta, false, unreadFrom)
 }
 
-/** Call it before the records of the waits are deleted. */
+/**
+ * Returns the meta with `wasRead` on each message that a wait has received. Call it before the waits' records are
+ * deleted.
+ */
 export function withReadMarks(meta: Meta | null, unreadFrom: number | undefined): Meta | null {
   return rewritten(meta, unmarkedOf(meta, true, unreadFrom), (rest) => `"wasRead":true,${rest}`)
 }
@@ -96,7 +99,7 @@ function unmarkedOf(meta: Meta | null, areReceived: boolean, unreadFrom: number 
   })
 }
 
-/** Any client can write to the meta, so `n` may be anything. */
+/** Whether `n` is a number of at least `first`. Any client can write to the meta, so `n` may have any type. */
 function isFrom(n: unknown, first: number): boolean {
   return typeof n === 'number' && n >= first
 }

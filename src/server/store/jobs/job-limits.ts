@@ -10,7 +10,10 @@ import { metaOverheadBytes } from './meta.ts'
 const most = { entries: limits.metaEntries, bytes: limits.metaBytes, waits: maxWaits }
 const measures = Object.keys(most) as readonly (keyof typeof most)[]
 
-/** An earlier cluster version may have left the job over a limit. Such a job may change, but not grow. */
+/**
+ * Whether the change grows the job beyond a limit. A job that an earlier cluster version left over a limit may change,
+ * but not grow.
+ */
 export function outgrowsLimits(before: Details, after: Details): boolean {
   if (before.meta === after.meta && before.waits === after.waits) return false
   const load = loadOf(after)

@@ -30,10 +30,10 @@ export class JobTable {
   readonly pausing = new Ordered<Job, JobPlace>(byTime)
   /** Other delayed jobs with a step that pauses between its tries. Only the status reads them. */
   readonly backingOff = new Ordered<Job, JobPlace>(byTime)
-  /** Waiting jobs for which the `expires` of the queue does not hold, and those that expire by their own. */
+  /** Waiting jobs that are exempt from the queue's `expires`. `ownExpiring` has the jobs with their own expiry. */
   readonly exempt = new Ordered<Job, JobPlace>(byTime)
   readonly ownExpiring = new Ordered<Job>((a, b) => expiryMsOf(a) - expiryMsOf(b) || a.sequence - b.sequence)
-  /** Running jobs, in the order in which their time is over: by the queue's `maxRun`, or by their own. */
+  /** Running jobs in the order in which the queue's `maxRun` ends them. `ownTimed` has those with their own limit. */
   readonly timed = new Ordered<Job>(byClusterTime)
   readonly ownTimed = new Ordered<Job>(
     (a, b) => ownEndMs(a, 'maxRunMs') - ownEndMs(b, 'maxRunMs') || a.sequence - b.sequence,
@@ -57,11 +57,14 @@ export class JobTable {
   readonly uniqueKeys: UniqueKeys
   /** The jobs without a group take turns as one more group. See groups.ts. */
   turnOfUngrouped = 0
-  /** The job that has started last was a held one. See assignment.ts. */
+  /** Whether the last job that started was a held job: a workflow that could not continue. See assignment.ts. */
   wasTurnOfHeld = false
   /** While the queue is being deleted: jobs up to this sequence count as gone. Otherwise 0. */
   deletedThrough = 0
-  /** The jobs without a group that may start. Suspects have their own line, so that they keep no others waiting. */
+  /**
+   * The jobs without a group that may start. Jobs that were lost twice have their own line, so that they delay no
+   * others.
+   */
   readonly #line = new Ordered<Job>(byPriority)
   readonly #suspectsLine = new Ordered<Job>(byPriority)
   readonly #heldLine = new Ordered<Job>(byDueTime)
@@ -103,17 +106,22 @@ export class JobTable {
     return job !== undefined && this.isDeleted(job) ? undefined : job
   }
 
-  /** Also finds a job that `isDeleted`. */
+  /** Returns the job with this id, even if it counts as gone because its queue is being deleted. */
   getStored(id: string): Job | undefined {
     return this.#byId.get(id)
   }
 
-  /** Such a job is still in the orders, until the deletion of its queue reaches it. */
+  /**
+   * Whether the job counts as gone because its queue is being deleted. It stays in this table until the deletion
+   * reaches it.
+   */
   isDeleted(job: Job): boolean {
     return job.sequence <= this.deletedThrough
   }
 
-  /** The job that starts next among the suspects, or among the others. */
+  /**
+   * Returns the job that starts next. `ofSuspects` chooses between the jobs that were lost twice and all other jobs.
+   */
   next(ofSuspects: boolean): Turn | undefined {
     const job = (ofSuspects ? this.#suspectsLine : this.#line).first
     const grouped = this.groups.next(ofSuspects)
@@ -170,7 +178,7 @@ export class JobTable {
     if (details.unique !== undefined) this.uniqueKeys.replace(details.unique, old, next)
   }
 
-  /** The attempt keeps its place, or gives it up. */
+  /** Adds or removes a stopping attempt: one that has ended, but whose handler may still run. */
   setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
     // A new job may have got the id meanwhile, in another group.
     const job = this.getStored(attempt.id)
@@ -189,7 +197,7 @@ export class JobTable {
     if (attempt.unique !== undefined) this.uniqueKeys.refresh(attempt.unique)
   }
 
-  /** Null when the job has a group, or may not start. */
+  /** Returns the line in which the job waits to start. Null when the job has a group, or may not start. */
   #waitingLineOf(job: Job): Ordered<Job> | null {
     if (job.state !== 'waiting' || job.group !== null || job.details.isAway) return null
     if (this.#stopping.get(job.id) !== undefined) return null

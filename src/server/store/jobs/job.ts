@@ -19,17 +19,17 @@ const Attempt = object({
   outcome: oneOf(...outcomes),
   error: orNull(errorText),
   endedMs: unixMs,
-  /** Number of the session that ran it. This and the following fields are missing before cluster version 9. */
+  /** Number of the session that ran the attempt. This and the following fields are missing before cluster version 9. */
   worker: optional(isIndex),
   label: optional(name),
   startedMs: optional(unixMs),
   stack: optional(stackText),
-  /** The step in which it has failed. From cluster version 10 on. */
+  /** The step in which the attempt failed. From cluster version 10 on. */
   step: optional(name),
 })
 export type Attempt = ValueOf<typeof Attempt>
 
-/** See holds.ts. */
+/** Why and since when a workflow cannot continue. See holds.ts. */
 const Hold = object({
   /** Missing, like the step, if the store was short of room. */
   reason: optional(holdReason),
@@ -37,7 +37,7 @@ const Hold = object({
   forNewerWorker: optional(oneOf(true)),
   /** When the first of these holds in a row began. */
   sinceMs: unixMs,
-  /** It is unlikely to end without a person. */
+  /** Whether the hold is unlikely to end unless a person acts. */
   isStuck: flag,
   /** Number of the session that has held the job last. */
   worker: isIndex,
@@ -46,9 +46,9 @@ export type Hold = ValueOf<typeof Hold>
 
 /** What has happened to a job since it was added. New jobs share one of these, to save memory. */
 export const Runs = object({
-  /** Started attempts, without those that were not spent. */
+  /** Number of started attempts that count against the job's limit of attempts. */
   attempts: isIndex,
-  /** The session that runs it now. */
+  /** The session that runs the job now. */
   session: orNull(name),
   /** Index of the entry that began the running attempt, or 0. */
   token: isIndex,
@@ -58,9 +58,9 @@ export const Runs = object({
   history: listOf(Attempt, maxHistory),
   /** The last attempt, if the history or the store had no room for it. From cluster version 10 on. */
   unrecorded: optional(object({ token: isIndex, outcome: oneOf(...outcomes) })),
-  /** It was cancelled because of `expires`. From cluster version 10 on. */
+  /** The job was cancelled because of `expires`. From cluster version 10 on. */
   hasExpired: optional(oneOf(true)),
-  /** The last attempt has ended with a hold. It stays while the next one runs. From cluster version 12 on. */
+  /** The hold that ended the last attempt. It stays set while the next attempt runs. From cluster version 12 on. */
   held: optional(Hold),
 })
 export type Runs = ValueOf<typeof Runs>
@@ -78,7 +78,10 @@ const Parent = object({
   isPinned: flag,
   /** The family of its highest ancestor, if that is not `family`. From cluster version 10 on. See begun.ts. */
   root: optional(isIndex),
-  /** Set while the job is shelved: how it continues, blocked or due at this Unix time. See shelving.ts. */
+  /**
+   * Set while the job is cancelled only until its parent's retry. The job then continues as `blocked`, or is due at
+   * this Unix time. See shelving.ts.
+   */
   shelved: optional(either(oneOf('blocked'), isIndex)),
 })
 export type Parent = ValueOf<typeof Parent>
@@ -101,16 +104,19 @@ const Wait = object({
   untilMs: orNull(isIndex),
   /** For `waitForAny`: the names of its messages, one on each line. A list would take three times the memory. */
   anyOf: optional(text(0, maxAwaitedMessages * (maxStepNameLength + 1))),
-  /** The one of these that has come first, if it came in time. */
+  /** The name of the first message of `anyOf` that arrived, if it arrived in time. */
   winner: optional(stepName),
 })
 export type Wait = ValueOf<typeof Wait>
 
 /** What the handler of a job waits for. waits.ts explains how these waits begin and end. */
 const Waits = object({
-  /** The earliest first, and children last. */
+  /** The open waits, earliest first. Waits for children come last. */
   open: listOf(Wait, maxWaits),
-  /** Set from the end of the attempt that has asked for the waits until the next start. */
+  /**
+   * The number for the next wait's outcome. Set from the end of the attempt that asked for the waits until the next
+   * start.
+   */
   nextOutcome: optional(integer(0, limits.outcomeNumber)),
 })
 export type Waits = ValueOf<typeof Waits>
@@ -123,29 +129,41 @@ export const SavedDetails = object({
   settings: optional(JobSettings),
   unique: optional(name),
   parent: optional(Parent),
-  /** The family of its own children. */
+  /** The number of the family that holds this job's own children. */
   family: optional(isIndex),
-  /** The step that has failed it, or whose children have. A retry of the job runs them again. */
+  /**
+   * The step that failed the job, itself or through its children. A retry of the job runs that step or those children
+   * again.
+   */
   failedStep: optional(name),
   /** Further steps whose children the retry runs again. See fixed-outcomes.ts. */
   otherFailedSteps: optional(listOf(name, limits.patchEntries)),
-  /** Set when it fails for good, from cluster version 12 on. See failure-mark.ts. */
+  /**
+   * Whether `onFailure` has added a job for this one. Set at the final failure, from cluster version 12 on. See
+   * failure-mark.ts.
+   */
   hasFailureJob: optional(flag),
-  /** It is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
+  /** The job is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
   isAway: optional(flag),
-  /** Set while signals block it. */
+  /** How the job continues after its signals. Set while signals block the job. */
   awaiting: optional(Awaiting),
   /** Counts the updates, for `jobVersion`. */
   edits: optional(isIndex),
-  /** Where it wishes to wait, or the sequence number with which it went to the front. See places.ts. */
+  /**
+   * Whether the job asks for the front or the back of its line, or the sequence number with which it went to the front.
+   * See places.ts.
+   */
   place: optional(either(oneOf('front', 'back'), isIndex)),
   waits: optional(Waits),
-  /** No run is known to have seen the outcomes from this number on, of which one is a message. See unseen.ts. */
+  /**
+   * Number of the first wait outcome that no run is known to have seen. Set only if a message is among those outcomes.
+   * See unseen.ts.
+   */
   unseen: optional(isIndex),
 })
 type Saved = ValueOf<typeof SavedDetails>
 
-/** All that a plain job does not have. */
+/** The optional parts of a job, such as its own settings, its parent and its meta. */
 export type Details = { readonly [Name in keyof Saved]-?: Saved[Name] | undefined } & { readonly meta: Meta | null }
 
 /** Plain jobs share this. Other details begin as a copy of it, so that all have one layout in memory. */
@@ -175,13 +193,13 @@ export interface Job {
   /** Order of adding. A job that returns to its group gets a new one. */
   readonly sequence: number
   readonly group: string | null
-  /** Higher ones start first. */
+  /** Jobs with a higher priority start first. */
   readonly priority: number
   readonly state: JobState
-  /** Unix time at which it got its state. While it is delayed: the time at which it is due. */
+  /** Unix time at which the job got its state. For a delayed job: the time at which it is due. */
   readonly atMs: number
   readonly runs: Runs
-  /** The one JSON text that it holds. Read it with `dataOf` or `resultOf`, unless only its size matters. */
+  /** The job's data or result, as JSON text. Read it with `dataOf` or `resultOf`, unless only its size matters. */
   readonly json: string
   readonly details: Details
 }
@@ -233,19 +251,19 @@ export function hasStarted({ runs }: Job): boolean {
   return runs !== noRuns
 }
 
-/** Undefined for a plain job, and for a workflow that has not begun. */
+/** Returns the job's workflow version. Undefined for a plain job, and for a workflow that has not begun. */
 export function workflowVersionOf({ details: { meta, waits } }: Job): number | undefined {
   return meta?.pinnedVersion ?? (waits !== undefined || (meta !== null && meta.records > 0) ? 1 : undefined)
 }
 
-/** A job that was lost twice may be the cause: it may crash the process that runs it. */
+/** Whether the job has lost its worker twice. Such a job may be what crashes the process that runs it. */
 export function isSuspect({ runs: { history } }: Job): boolean {
   return history.length >= 2 && history.filter(({ outcome }) => outcome === 'lost').length >= 2
 }
 
 /**
- * A result that its parent still needs, or a shelved child that will give one. Deleting it would fail the parent, so a
- * deletion of many jobs leaves it.
+ * Whether the job is a done or shelved child whose result its parent still needs. Bulk deletions skip it, because
+ * deleting it would fail the parent.
  */
 export function isAwaitedResult(job: Job): boolean {
   return (job.state === 'done' || isShelved(job)) && job.details.parent?.isPinned === true
@@ -256,7 +274,7 @@ export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' 
   return unrecorded ?? history.at(-1)
 }
 
-/** `runs` are those after the end of the job's running attempt. */
+/** Returns `runs` with the attempt that has just ended left out of the history. Only its token and outcome are kept. */
 export function unrecorded(job: Job, runs: Runs): Runs {
   const { token, outcome } = runs.history.at(-1) as Attempt
   return { ...runs, history: job.runs.history, unrecorded: { token, outcome } }
@@ -267,14 +285,14 @@ export function outcomeOf({ unrecorded, history }: Runs, token: number): Attempt
   return unrecorded?.token === token ? unrecorded.outcome : history.find((ended) => ended.token === token)?.outcome
 }
 
-/** Whether it waits for its next attempt after a failed one, and not because it has asked for the time. */
+/** Whether the job is in the backoff after a failed attempt, as opposed to a delay that it asked for. */
 export function isPausing({ state, runs }: Job): boolean {
   return state === 'delayed' && runs.attempts > 0 && lastEndOf(runs)?.outcome !== 'snoozed'
 }
 
 /**
- * Unix time of its adding. Null for some jobs of earlier releases. Most jobs need no memory for it: an id of the store
- * begins with that time, and a job that has never changed has got its state then.
+ * Returns the Unix time at which the job was added, or null for some jobs of earlier releases. Most jobs do not store
+ * it: a generated id begins with that time, and an unchanged job has it in `atMs`.
  */
 export function addedMsOf(job: Job): number | null {
   if (job.details.addedMs !== undefined) return job.details.addedMs
@@ -321,7 +339,7 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   return bytes
 }
 
-/** Only what a user has given counts. */
+/** Returns the approximate memory of a job's details. Only the parts that a user has given count. */
 export function detailsBytes({ name, settings, unique, parent, place, waits, meta }: Details): number {
   if ((name ?? settings ?? unique ?? parent ?? place ?? waits ?? meta) === null) return 0
   let bytes = detailsOverheadBytes + (meta?.bytes ?? 0)

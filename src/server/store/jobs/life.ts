@@ -182,7 +182,7 @@ interface QueueOfJobs {
   readonly attempts: { stop(job: Job, outcome: 'cancelled'): Runs }
 }
 
-/** queues.ts describes these. */
+/** What a job's life needs from all queues together. queues.ts describes the members. */
 export interface AllQueues {
   readonly families: Families
   readonly names: QueueNames
@@ -211,7 +211,7 @@ export class Life {
     return this.#enqueue('becomeDue', job, job.atMs, noEdit)
   }
 
-  /** It goes to the end of its group, because a later job may be running. */
+  /** Returns the job to its group, at the end, because a later job of the group may be running. */
   returnToGroup(job: Job): Job {
     const sequence = job.group === null ? job.sequence : ++this.#queues.sequence
     return this.#move('returnToGroup', job, { sequence, details: { ...job.details, isAway: undefined } })
@@ -241,7 +241,9 @@ export class Life {
     return this.#enqueue('evict', job, this.#nowMs, { runs })
   }
 
-  /** `awaiting` is undefined for a job that waits only for its children. */
+  /**
+   * Blocks the job until its signals come or its children end. `awaiting` is undefined if it waits only for children.
+   */
   block(job: Job, awaiting: Awaiting | undefined, edit: Edit): Job {
     const details = blockedWith(edit.details ?? job.details, awaiting)
     return this.#move('block', job, { ...edit, state: 'blocked', atMs: this.#nowMs, details })
@@ -262,7 +264,7 @@ export class Life {
     const details = { ...(edit.details ?? job.details), awaiting: undefined }
     if (forChildren) return this.#move('unblock', job, { ...edit, state: 'blocked', details })
     const next = this.#enqueue('unblock', job, Math.max(atMs, this.#nowMs + delayMs), { ...edit, details })
-    // A job that has started returns when it is due, and one with a unique key when that is free.
+    // A started job returns to its group only when it is due, and a job with a unique key only when that key is free.
     return hasStarted(next) || details.unique !== undefined ? next : this.returnToGroup(next)
   }
 
@@ -270,7 +272,7 @@ export class Life {
     return this.#enqueue('reschedule', job, dueMs, edit)
   }
 
-  /** It goes to the end of its group. */
+  /** Retries an ended job. The job goes to the end of its group. */
   retry(job: Job, edit: Edit = noEdit): Job {
     const { families } = this.#queues
     const edited = edit.details ?? job.details
@@ -346,7 +348,7 @@ export class Life {
     })
   }
 
-  /** Its id is free at once. */
+  /** Deletes the job, and frees its id at once. A running job is cancelled first. */
   delete(job: Job): void {
     const last = job.state === 'running' ? this.cancel(job) : job
     this.#replace('delete', last, null)

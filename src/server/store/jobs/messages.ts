@@ -20,7 +20,7 @@ import { awaitedNamesOf, firstMessageFor, lacksMessage, wakeMsOf, winnerOf, with
 export interface SendResult {
   readonly id: string
   readonly status: MessageStatus
-  /** With `duplicate`: the earlier message is unread. */
+  /** Set for a `duplicate` message if the earlier message of that name is unread. */
   readonly unread?: true
 }
 
@@ -83,12 +83,18 @@ function isInTime(queue: Receiver, { untilMs }: Wait): boolean {
   return (untilMs ?? Number.POSITIVE_INFINITY) > queue.store.now.timestampMs || takesLostMessages(queue)
 }
 
-/** A restore loses the messages that came after its backup. An operator sends them again, long after their time. */
+/**
+ * Whether the queue accepts late messages because a restore has paused it. An operator can then resend the messages
+ * that the restore lost.
+ */
 function takesLostMessages({ isPausedByRestore, store }: Receiver): boolean {
   return isPausedByRestore && store.version >= since.messagesAfterRestore
 }
 
-/** A lost message counts as earlier than every deadline of its job, because a sleep may race against it. */
+/**
+ * Returns the time at which a message counts as arrived. A message resent after a restore counts as earlier than every
+ * deadline of its job, because a sleep may race against it.
+ */
 function arrivalMsOf(queue: Queue, { details: { waits, meta } }: Job): number {
   const nowMs = queue.store.now.timestampMs
   if (!takesLostMessages(queue)) return nowMs

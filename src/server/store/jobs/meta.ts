@@ -41,7 +41,7 @@ const movedMessageBytes = `{"sentMs":${limits.unixMs},"movedToOnUnread":true}`.l
 /** Entries that are gone may stay in memory, up to this share of the counted bytes. */
 const staleShare = 1 / 8
 
-/** Null is a job without entries. */
+/** Returns the meta with the patch applied. Null stands for a meta without entries. */
 export function patched(meta: Meta | null, patch: MetaPatch | undefined): Meta | null {
   if (patch === undefined || patch.length === 0) return meta
   let bytes = meta?.bytes ?? metaOverheadBytes
@@ -75,7 +75,7 @@ export function withoutSteps(meta: Meta | null, version: number): Meta | null {
   return without(meta, namesWith(meta, version >= since.waitForAny ? stepPrefixes : earlier))
 }
 
-/** What a retry keeps: each step gets all its tries again, and the steps that have failed the job have no outcome. */
+/** Returns the meta for a retry: without any step's count of tries, and without the outcomes of the failed steps. */
 export function withoutFailures(meta: Meta | null, failedSteps: readonly string[]): Meta | null {
   const outcomes = failedSteps.flatMap((step) => [prefixes.failure + step, prefixes.childrenEnd + step])
   return without(meta, [...namesWith(meta, [prefixes.tries]), ...outcomes])
@@ -117,12 +117,15 @@ export function hasSignals(meta: Meta | null): boolean {
   return meta !== null && meta.signals > 0
 }
 
-/** The rule before `since.resultLimits`. job-limits.ts has the later one. */
+/** Whether the meta exceeds its limits, by the rule before `since.resultLimits`. job-limits.ts has the later rule. */
 export function isTooLarge(meta: Meta | null): boolean {
   return meta !== null && (meta.bytes > limits.metaBytes || meta.entries.size > limits.metaEntries)
 }
 
-/** From a tenth of a limit on. Such a meta takes about 1 MB or more, so a store holds few of them. */
+/**
+ * Whether the meta has reached a tenth of its limit of bytes or entries. That is about 1 MB, so a store holds few such
+ * metas.
+ */
 export function isLarge({ bytes, entries }: Meta): boolean {
   return bytes >= limits.metaBytes / 10 || entries.size >= limits.metaEntries / 10
 }
@@ -131,7 +134,10 @@ function bytesOf(name: string, json: string | null): number {
   return json === null ? 0 : entryOverheadBytes + memoryOf(name) + memoryOf(json)
 }
 
-/** A snapshot escapes the name, and the end of the job may replace a short message with a longer record. */
+/**
+ * Returns the extra bytes that an entry may need later. A snapshot escapes its name, and the job's end may replace a
+ * short message with a longer record.
+ */
 function surplusOf(name: string, json: string | null): number {
   if (json === null) return 0
   return escapeBytesOf(name) + (name.startsWith(prefixes.message) ? Math.max(movedMessageBytes - json.length, 0) : 0)

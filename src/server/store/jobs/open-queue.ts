@@ -1,4 +1,4 @@
-// What the parts of a queue need of it, and what it needs of the rest of the store.
+// The interfaces between a queue, its parts and the rest of the store.
 
 import type { Now } from '../entry-context.ts'
 import type { Sessions } from '../sessions.ts'
@@ -11,7 +11,7 @@ import type { AllQueues, Life } from './life.ts'
 import type { QueueSettings } from './settings.ts'
 import type { WorkerPool } from './workers.ts'
 
-/** tables.ts describes these. */
+/** The state of the store that a queue reads. tables.ts describes the members. */
 export interface StoreState {
   readonly now: Now
   readonly version: number
@@ -34,7 +34,7 @@ export interface Shared extends AllQueues {
   pendingCascadeOf(job: Job): 'cancel' | 'shelve' | undefined
 }
 
-/** queue.ts describes these. */
+/** What the parts of a queue may use of the queue. queue.ts describes the members. */
 export interface OpenQueue {
   readonly name: string
   readonly settings: QueueSettings

@@ -20,7 +20,7 @@ export class QueueNames {
     else this.#uses.set(name, uses)
   }
 
-  /** Call it for each change of a job. See JobTable.replace. */
+  /** Updates the counts of queue names. Call it for each change of a job. See JobTable.replace. */
   follow(old: Job | null, next: Job | null): void {
     const before = old?.details.settings
     const after = next?.details.settings

@@ -80,8 +80,8 @@ export class Queue implements OpenQueue {
   /** Cluster times of the last starts, while there is a rate. */
   #startsMs: number[] = []
   /**
-   * After a setting of groups has changed: the last group that follows it. No job starts until all do, because a node
-   * that has loaded a snapshot meanwhile has other lines. Otherwise null.
+   * The last group to which a changed group setting was applied, or null when all groups have it. No job starts until
+   * then, because a node that loads a snapshot meanwhile would order its jobs differently.
    */
   #reviewedThrough: string | null = null
   /** The id of the last numbered job. */
@@ -126,7 +126,7 @@ export class Queue implements OpenQueue {
     return Math.max(byRateMs, this.#pausedUntilMs)
   }
 
-  /** What kept jobs from starting at the last entry, if time alone ends it. */
+  /** Whether a timed pause or the rate limit kept jobs from starting at the last entry. Null if neither did. */
   get limitedBy(): 'pause' | 'rate' | null {
     if (this.#pausedUntilMs > 0) return 'pause'
     return this.limitedUntilMs > this.#store.now.clusterTimeMs ? 'rate' : null
@@ -174,14 +174,14 @@ export class Queue implements OpenQueue {
     this.#pausedUntilMs = this.#store.now.clusterTimeMs + durationMs
   }
 
-  /** Undefined when it finds no free number. */
+  /** Takes the next number that is free as a job id. Returns undefined when the search finds none. */
   nextNumber(): string | undefined {
     const { number, isFree } = numberAfter(this.#lastNumber, (id) => this.usesId(id), this.#store.version)
     this.#lastNumber = number
     return isFree ? String(number) : undefined
   }
 
-  /** Its jobs count as gone at once, and `advance` removes them. Its workers stay. */
+  /** Deletes the queue. Its jobs count as gone at once, and `advance` removes them later. Its workers stay. */
   delete(): void {
     if (this.jobs.size > 0) this.jobs.deletedThrough = this.#shared.sequence
     this.#freeKeptIds()
@@ -201,7 +201,10 @@ export class Queue implements OpenQueue {
     return holdsId(job, this.#store.now.clusterTimeMs)
   }
 
-  /** A job with a unique key must not return beside another job with that key, or beside its handler. */
+  /**
+   * Whether the job's unique key allows a retry. No other job may have that key, or a handler that is still stopping
+   * with it.
+   */
   mayRetry({ id, details: { unique } }: Job): boolean {
     if (unique === undefined) return true
     const { uniqueKeys, stopping } = this.jobs
@@ -219,7 +222,7 @@ export class Queue implements OpenQueue {
     return number
   }
 
-  // What time does
+  // Changes that the passing of time causes
 
   /** Whether `advance` has something to do at this time. */
   isDue({ clusterTimeMs, timestampMs }: Omit<Now, 'index'>): boolean {
@@ -240,7 +243,10 @@ export class Queue implements OpenQueue {
     )
   }
 
-  /** Whether something in it ends at a cluster time, and a user waits for that. */
+  /**
+   * Whether cluster time must keep advancing for this queue: for a running or stopping attempt, a timed pause or a rate
+   * limit.
+   */
   get countsTime(): boolean {
     const { byState, stopping, groups } = this.jobs
     const isLimited = this.#settings.rate !== null || groups.nextWakeMs < never
@@ -263,12 +269,12 @@ export class Queue implements OpenQueue {
     if (!this.takes.isEmpty) this.takes.settle(this.#nextStart())
   }
 
-  /** For the takes that want more jobs than they have got. */
+  /** Returns when the next job may start, for workers that asked for more jobs than they got. */
   #nextStart(): NextStart {
     const { clusterTimeMs, timestampMs } = this.#store.now
     if (this.limitedUntilMs > clusterTimeMs) return { nextInMs: this.limitedUntilMs - clusterTimeMs, limited: true }
     if (this.#settings.paused) return {}
-    // The budget of the entry was too small.
+    // Work is left that did not fit into this entry's work budget, so the worker should ask again at once.
     if (this.isBeingDeleted || this.#reviewedThrough !== null || this.#nextAssignment(clusterTimeMs) !== null)
       return { nextInMs: 0 }
     const delayed = this.jobs.byState.delayed.first
@@ -288,7 +294,7 @@ export class Queue implements OpenQueue {
     budget.left -= doomed.length
   }
 
-  /** What the queue must do for itself. Returns false when there is nothing. */
+  /** Does one piece of the queue's housekeeping. Returns false when none is left. */
   #doNextChore(): boolean {
     const { clusterTimeMs } = this.#store.now
     const { stopping, groups, uniqueKeys, keptData } = this.jobs
@@ -303,7 +309,7 @@ export class Queue implements OpenQueue {
     return true
   }
 
-  /** Returns false when no job and no id is due. */
+  /** Handles one job or kept id whose time has come. Returns false when none is due. */
   #doNextDue(): boolean {
     const { version, now } = this.#store
     const { clusterTimeMs, timestampMs } = now
@@ -345,7 +351,7 @@ export class Queue implements OpenQueue {
       else if (expiryMsOf(job, this.#settings.expiresMs) <= now.timestampMs) this.#expire(job)
       else {
         this.attempts.start(job, session)
-        // The start may have ended thousands of waits.
+        // Starting a job may end thousands of waits, so its open waits count against the entry's work budget.
         if (job.details.waits !== undefined)
           budget.left = Math.max(budget.left - (job.details.waits.open.length >> 3), 1)
         this.jobs.wasTurnOfHeld = isHeld(job)
@@ -452,7 +458,10 @@ export class Queue implements OpenQueue {
   }
 }
 
-/** A job with its own `keep` frees its id after that time, even if it is not deleted yet. */
+/**
+ * Whether the job still occupies its id. A job with its own `keep` frees the id after that time, even if it is not
+ * deleted yet.
+ */
 export function holdsId(job: Job, clusterTimeMs: number): boolean {
   return isOpenOrShelved(job) || job.state === 'failed' || ownEndMs(job, 'keepMs') > clusterTimeMs
 }

@@ -28,9 +28,9 @@ export interface JobChange {
   readonly queue: string
   readonly index: number
   readonly transition: Transition
-  /** Null for a new job. */
+  /** The job before the change. Null for a new job. */
   readonly old: Job | null
-  /** Null for a deleted job. */
+  /** The job after the change. Null for a deleted job. */
   readonly next: Job | null
   /** No job of the queue waits or runs after the change. */
   readonly isIdle: boolean
@@ -57,7 +57,10 @@ export class Queues implements Shared {
   readonly room: Room
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
-  /** It hears the start and the end of each attempt, and each message. It is not part of the replicated state. */
+  /**
+   * Is told of the start and the end of each attempt, and of each message. The observer is not part of the replicated
+   * state.
+   */
   observer: JobObserver | null = null
   readonly #store: StoreState
   readonly #byName = new Map<string, Queue>()
@@ -74,7 +77,7 @@ export class Queues implements Shared {
     return this.#byName.get(name)
   }
 
-  /** In the order of their names. */
+  /** Returns all queues, sorted by name. */
   all(): readonly Queue[] {
     return this.#sorted
   }
@@ -89,7 +92,10 @@ export class Queues implements Shared {
     return this.#byName.size < limits.queues || this.#byName.has(name)
   }
 
-  /** For the queues that a command names together. Earlier cluster versions count a queue only when it exists. */
+  /**
+   * Whether the limit on the number of queues allows all these names. Always true before `since.resultLimits`, when
+   * only existing queues count.
+   */
   mayName(names: readonly (string | undefined)[]): boolean {
     return this.#store.version < since.resultLimits || this.names.hasRoomForAll(names)
   }
@@ -177,7 +183,10 @@ export class Queues implements Shared {
     return undefined
   }
 
-  /** Undefined when the child was deleted. `isStoredEnough`: also a job that its queue has yet to remove. */
+  /**
+   * Returns the linked child, or undefined if it was deleted. `isStoredEnough` also accepts a job that its deleted
+   * queue has yet to remove.
+   */
   childOf({ queue, id, family }: FamilyLink, isStoredEnough = false): Job | undefined {
     const jobs = this.get(queue)?.jobs
     const job = isStoredEnough ? jobs?.getStored(id) : jobs?.get(id)
@@ -204,7 +213,7 @@ export class Queues implements Shared {
     }
   }
 
-  /** Lets the workers follow the silence of their sessions. */
+  /** Marks the workers of each queue as silent or not, according to their sessions. */
   followSilence(): void {
     for (const { name, workers } of this.#sorted) {
       if (workers.setSilent((session) => this.#store.sessions.isSilent(session))) this.change(name)
@@ -223,7 +232,10 @@ function isIdle(queue: Queue | undefined): boolean {
   return queue === undefined || queue.jobs.byState.waiting.size + queue.jobs.byState.running.size === 0
 }
 
-/** Null when the queue does not know this attempt. */
+/**
+ * Finds the running attempt that a finish names, or the refusal if it has ended. Null when the queue does not know the
+ * attempt.
+ */
 function attemptIn(queue: Queue | undefined, { id, token, outcome }: FinishJob): Found | null {
   const job = queue?.jobs.get(id)
   if (queue === undefined || job === undefined) return null

@@ -52,14 +52,14 @@ export function withShelved({ details }: Pick<Job, 'details'>, shelved: Parent['
   return { ...details, parent: { root, queue, id, family, step, position, isPinned, shelved } }
 }
 
-/** A message has ended a wait of the shelved job at this time. */
+/** Returns the details of a shelved job after a message has ended one of its waits at `atMs`. */
 export function withShelvedWake(details: Details, atMs: number): Details {
   const shelved = details.parent?.shelved
   if (typeof shelved === 'number') return withShelved({ details }, Math.min(shelved, atMs))
   return { ...details, awaiting: { atMs } }
 }
 
-/** The shelved job has got a signal, so it continues as a blocked one. */
+/** Returns the details of a shelved job that has got a signal. The job will continue as blocked. */
 export function withShelvedSignal(details: Details): Details {
   const shelved = details.parent?.shelved
   const awaiting: Awaiting =

@@ -26,7 +26,10 @@ export function seenByFinish(given: Details, finish: FinishJob): Details {
   return holds ? details : asSeen(details)
 }
 
-/** A worker without a version holds no job, so its handler gets the message in the first run after the wait. */
+/**
+ * Marks messages as seen when the first run after their wait is cancelled, if the job has no pinned version. A worker
+ * without a version never holds a job, so its handler has got the messages.
+ */
 export function seenByCancel({ state, runs, details }: Job): Details {
   if (state !== 'running' || details.meta?.pinnedVersion !== undefined || runs.held !== undefined) return details
   const before = runs.history.at(-1)?.outcome

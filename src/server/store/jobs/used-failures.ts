@@ -15,7 +15,10 @@ interface JobsByQueue {
   get(queue: string): { readonly jobs: { get(id: string): Job | undefined } } | undefined
 }
 
-/** Undefined unless the job is a failed child, and also while its parent would still see the outcome of a retry. */
+/**
+ * Returns how the parent has moved on from this failed child. Undefined for any other job, and while the parent would
+ * still see the outcome of a retry.
+ */
 export function failureUseOf(queues: JobsByQueue, { state, details }: Job): FailureUse | undefined {
   if (state !== 'failed' || details.parent === undefined) return undefined
   const { queue, id, family, step } = details.parent
@@ -26,7 +29,10 @@ export function failureUseOf(queues: JobsByQueue, { state, details }: Job): Fail
   return isFixed(parent, step) ? 'parent-went-on' : undefined
 }
 
-/** A failed child that its parent has released. A large family takes several entries for that. See cascades.ts. */
+/**
+ * Whether the job is a failed child that its parent no longer needs. A large family takes several entries to release
+ * its children. See cascades.ts.
+ */
 export function isReleasedFailure({ state, details }: Job): boolean {
   return state === 'failed' && details.parent?.isPinned === false
 }

@@ -30,7 +30,10 @@ export class OpenVersions {
   }
 }
 
-/** The retry of a failed job keeps its version. The retry of a done job starts over. */
+/**
+ * Returns the workflow version with which the job may still run. A failed job keeps its version for a retry, but a done
+ * job starts over.
+ */
 function openVersionOf(job: Job | null): number | undefined {
   return job !== null && canRead(job) ? workflowVersionOf(job) : undefined
 }

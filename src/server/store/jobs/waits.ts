@@ -23,7 +23,10 @@ export function suspends({ outcome, waits }: FinishJob): boolean {
   return waits !== undefined && waits.length > 0 && (outcome === 'snoozed' || outcome === 'blocked')
 }
 
-/** A wait that is open already keeps its time. It also stays if the handler does not list it this time. */
+/**
+ * Adds the waits that a finish lists to the job's details. A wait that is already open keeps its time, and stays even
+ * if not listed.
+ */
 export function withWaits(details: Details, { waits = [], nextOutcome = 0 }: FinishJob, nowMs: number): Details {
   const { meta } = details
   const open = new Map<string, Wait>()
@@ -34,12 +37,18 @@ export function withWaits(details: Details, { waits = [], nextOutcome = 0 }: Fin
   return { ...details, waits: { open: sorted([...open.values()]), nextOutcome } }
 }
 
-/** A worker of release 0.5 knows no open waits. It sleeps on its own, and saves the record itself. */
+/**
+ * Whether the worker has saved this sleep's record itself. A worker of release 0.5 does that, because it knows no open
+ * waits.
+ */
 export function wasSleptByWorker({ kind, name }: Wait, meta: Meta | null): boolean {
   return kind === 'sleep' && meta !== null && meta.entries.has(prefixes.success + name)
 }
 
-/** Before `since.resultLimits`. Each wait will leave a record, so it must fit into the meta now. */
+/**
+ * Returns the bytes that a finish's waits add, before `since.resultLimits`. Refuses waits whose records would not fit
+ * into the meta.
+ */
 export function growthOfSuspension({ details }: Job, finish: FinishJob, nowMs: number): number | RefusalCode {
   const waiting = withWaits(details, finish, nowMs)
   const count = waiting.waits?.open.length ?? 0
@@ -86,7 +95,10 @@ export function lacksMessage(wait: Wait, meta: Meta | null): boolean {
   return wait.kind === 'message' && winnerOf(wait, meta) === undefined
 }
 
-/** Also after the deadline, until the job starts. */
+/**
+ * Whether the job has an open wait that lacks its message. That stays true after the wait's deadline, until the job
+ * starts.
+ */
 export function waitsForMessage(job: Job): boolean {
   const { waits, meta } = job.details
   return waits !== undefined && !hasEnded(job) && waits.open.some((wait) => lacksMessage(wait, meta))
@@ -103,7 +115,7 @@ export function wonBy(wait: Wait, winner: string | undefined, untilMs: number): 
   return wait.anyOf === undefined ? { ...wait, untilMs } : { ...wait, untilMs, winner }
 }
 
-/** The details with which a job starts. */
+/** Returns the details with which a job starts: the waits that are over are ended, and recorded in the meta. */
 export function withEndedWaits(
   { details, atMs }: Job,
   families: Families,
@@ -112,7 +124,7 @@ export function withEndedWaits(
   const { waits, meta, family } = details
   if (waits?.nextOutcome === undefined) return details
   const nowMs = store.now.timestampMs
-  // Children have no time of their own. If they have woken the job, they have ended when it began to wait for a worker.
+  // A wait for children has no time of its own. It counts as ended when the job began to wait for a worker.
   const ended = waits.open
     .filter(({ name, untilMs }) => (untilMs === null ? families.openAt(family, name) === 0 : untilMs <= nowMs))
     .sort((a, b) => (a.untilMs ?? atMs) - (b.untilMs ?? atMs))
@@ -127,7 +139,10 @@ export function withEndedWaits(
   return { ...details, meta: patched(meta, records), waits: open.length === 0 ? undefined : { open }, unseen }
 }
 
-/** Two messages may have the same time. So the waits that have one exchange places, into the log's order. */
+/**
+ * Sorts the waits that received a message into the log order of their messages, because two messages may have the same
+ * time.
+ */
 function withMessagesInOrder(ended: readonly Wait[], meta: Meta | null): readonly Wait[] {
   if (ended.length < 2) return ended
   const order = logOrderOf(meta)
@@ -165,7 +180,10 @@ function withEarlyMessage(wait: Wait, meta: Meta | null, order: MessageOrder): W
   return early === undefined ? wait : wonBy(wait, early, Math.min(sentMsOf(meta, early) as number, wait.startedMs))
 }
 
-/** A deployment may give the name of a `waitFor` to a `waitForAny`, which needs a record of its own. */
+/**
+ * Returns the key that identifies a wait. A `waitForAny` gets its own key, because new code may reuse the name of a
+ * `waitFor` for it.
+ */
 function keyOf({ kind, name, anyOf }: Wait): string {
   return `${anyOf === undefined ? kind : 'any'} ${name}`
 }
