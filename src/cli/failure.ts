@@ -37,7 +37,7 @@ export interface FailureReport {
   readonly committed: { readonly index: number; readonly term: number } | null
 }
 
-const fatalCodes: Readonly<Record<ExitCode, string>> = {
+const errorCodesByExitCode: Readonly<Record<ExitCode, string>> = {
   [exitCodes.dataError]: 'data-error',
   [exitCodes.unavailable]: 'unavailable',
   [exitCodes.software]: 'internal-error',
@@ -68,7 +68,7 @@ export function failureReportOf(error: unknown, place: SidecarPlace): FailureRep
 
 function localFailure(error: unknown): readonly [exitCode: number, code: string, message: string] {
   if (error instanceof CliFailure) return [error.exitCode, error.code, error.message]
-  if (error instanceof FatalError) return [error.exitCode, fatalCodes[error.exitCode], error.message]
+  if (error instanceof FatalError) return [error.exitCode, errorCodesByExitCode[error.exitCode], error.message]
   if (error instanceof InvalidSnapshotError) return [exitCodes.dataError, error.code, error.message]
   if (error instanceof StorageFullError) return [exitCodes.ioError, error.code, error.message]
   const message = error instanceof Error ? `${error.name}: ${error.message}` : String(error)

@@ -38,7 +38,7 @@ from .work import Work
 from .writes import Owner, Writes
 
 _BUSY_TICK = 0.1
-_BUSY_PATIENCE = 5
+_BUSY_WAIT_SECONDS = 5
 """Seconds to wait for a busy thread's next call.
 
 After that, the thread may be waiting for a lock that a new step holds.
@@ -337,7 +337,7 @@ class Steps:
         limit = self._longest_delay
         if self._stop is not None:
             await self._missing.be_patient(self._stop.action, limit, self.branches.has_threads)
-        for _ in range(max(1, int(min(_BUSY_PATIENCE, limit) / _BUSY_TICK))):
+        for _ in range(max(1, int(min(_BUSY_WAIT_SECONDS, limit) / _BUSY_TICK))):
             if not self.branches.has_busy_thread and not (self._attempt.mark is None and self.together.has_busy_branch):
                 break
             await asyncio.sleep(_BUSY_TICK)

@@ -38,7 +38,7 @@ export async function readCommitted(
     if (page !== null && page.commands.length > 0) return page
     through = page?.through ?? after
   }
-  if (through > 0 && through < beginning.index) throw foreign(after, core.firstIndex)
+  if (through > 0 && through < beginning.index) throw positionOfOtherCluster(after, core.firstIndex)
   const commands: LoggedCommand[] = []
   while (commands.length === 0 && through < core.store.appliedIndex) {
     const from = through + 1
@@ -92,7 +92,7 @@ function addCommand(commands: LoggedCommand[], entry: Entry, { store, kept }: Us
   commands.push({ index, term, timestampMs, kind, payload, key, traceparent, skipped, ...(schedule && { schedule }) })
 }
 
-function foreign(index: number, firstIndex: number): CompactedError {
+function positionOfOtherCluster(index: number, firstIndex: number): CompactedError {
   const sentence =
     `Cannot read the log after ${index}: this position is from another cluster, or from this one before it was restored. ` +
     'Discard what you have from there, and read from 0 or from a snapshot'

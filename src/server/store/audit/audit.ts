@@ -72,9 +72,7 @@ export class Audit {
     this.#keep(others)
   }
 
-  /**
-   * Erases each filter that quotes a user's text. The text may contain spaces and `=`, so the whole filter is replaced.
-   */
+  /** Replaces the details of each audit line that quotes a user's text, such as the search of a bulk cancellation. */
   eraseFilters(): void {
     this.#keep(this.#lines.map((line) => (quotesText(line) ? { ...line, detail: erasedFilter } : line)))
   }
