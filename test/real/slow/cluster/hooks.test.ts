@@ -155,8 +155,9 @@ describe('the leadership hook', () => {
     const first = await hears(leader, 0, 'acquired', leader.id)
     await Promise.all([next, third].map((node) => hears(node, 0, 'changed', leader.id)))
     const release = next.application.hold()
-    const committed = await Promise.all([1, 2, 3].map((number) => leader.client.propose({ number })))
-    const last = Math.max(...committed.map(({ index }) => index))
+    // If another application worked, leadership would move there after three seconds.
+    const releaseOthers = [leader, third].map(({ application }) => application.hold())
+    const last = Math.max(...(await Promise.all([1, 2, 3].map((number) => committed(leader, { number })))))
 
     const since = cluster.nodes.map(({ application }) => application.news.length)
     const sinceOf = (node: HookedNode) => since[cluster.nodes.indexOf(node)] ?? 0
@@ -176,6 +177,7 @@ describe('the leadership hook', () => {
 
     release()
     const acquired = await hears(next, sinceOf(next), 'acquired', next.id)
+    for (const releaseOther of releaseOthers) releaseOther()
     assert.ok(acquired.position >= last, `acquired at position ${acquired.position}, but ${last} was committed before`)
     assert.notEqual(lost.leader, leader.id)
     assert.deepEqual([acquired.fencingToken, first.fencingToken], [acquired.term, first.term])
