@@ -66,7 +66,7 @@ export class Redelivery {
     return false
   }
 
-  /** Answers the operator who waits for a redelivery's first request, if there is one. */
+  /** Answers the call that waits for a redelivery's first request, if there is one. */
   report(outcome: Redelivered): void {
     if (this.#order?.stage === 'sending') this.#order.end(outcome)
   }

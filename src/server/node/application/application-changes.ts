@@ -126,7 +126,7 @@ export class ApplicationChanges {
   }
 
   /**
-   * Whether this instance's agreement is no independent evidence, because its state is a copy. When all voters agree,
+   * Whether this instance's agreement is not independent evidence, because its state is a copy. When all voters agree,
    * copies count too, unless they inherit a finding. Otherwise copies of one founder would never be confirmed.
    */
   #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {

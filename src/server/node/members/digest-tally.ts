@@ -128,7 +128,7 @@ function groupsByIndex(members: readonly Witness[]): readonly (readonly [index: 
 
 /**
  * Whether this group has a majority of the voters. Non-voters do not count, because many may have copied one snapshot.
- * In a cluster with one voter, the group needs a second member, and more than half of all who reported.
+ * In a cluster with one voter, the group needs a second member, and more than half of the members that reported.
  */
 function isMajority(group: Group, groups: readonly Group[], voters: number): boolean {
   if (2 * countVoters(group.filter(({ isCopy }) => !isCopy)) <= voters) return false

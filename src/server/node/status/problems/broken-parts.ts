@@ -24,7 +24,7 @@ export function ownBrokenParts(status: NodeStatus, parts: readonly WatchingPart[
   const { id, leader, holdsQuorum } = status
   const isLeaderless = leader === null || (leader.self && !holdsQuorum)
   const fails = parts.flatMap((part) => checksOf[part] ?? [])
-  // Fail the `leader` check only when there really is no working leader, because that check also says that writes fail.
+  // Fail the `leader` check only when no leader works, because that check also says that writes fail.
   if (isLeaderless && (parts.includes('status') || parts.includes('status.cluster'))) fails.push('leader')
   return [{ ...warning('part-broken', describe(id, parts), next, fails), parts }]
 }

@@ -148,7 +148,7 @@ function failChild(kit: DrivenStore, id: string, child: Partial<AddJob> = {}): v
   kit.transact([{ op: 'finish', queue: 'parts', id: childId, token, outcome: 'failed' }])
 }
 
-test('failed children of done or cancelled parents are no problem, and hide no other failure', () => {
+test('failed children of done or cancelled parents cause no warning, and hide no other failure', () => {
   const kit = working(1)
   for (let n = 0; n < 50; n++) {
     failChild(kit, `a${n}`)
@@ -176,7 +176,7 @@ test('the advice leaves out the jobs for which onFailure has added a job, also a
   }
 })
 
-test('the failed child of a job that the failure of its own parent has cancelled is no problem', () => {
+test('the failed child of a job that the failure of its own parent has cancelled causes no warning', () => {
   const kit = working(1, { attempts: 1, onFailure: { queue: 'refunds' } })
   const childOf = (queue: string, id: string, token: number) => ({ queue, id, token, step: 'ship', position: 0 })
   for (const queue of ['boxes', 'parts']) {
