@@ -54,8 +54,7 @@ class Scope:
         return Scope(outer=self, _earlier_calls=self._calls_around)
 
     def pass_on_undoable(self) -> None:
-        """Passes this branch's undoable failures to the outer scope, unless a call outside the branches has followed.
-        """
+        """Passes this branch's undoable failures to the outer scope, unless a call outside the branches followed."""
         if self.outer is not None and self.outer._calls_around == self._earlier_calls:
             self.outer.undoable += self.undoable
 
