@@ -1,4 +1,5 @@
-// Where requests enter a node: which part handles each of them. contract.ts describes the requests.
+// The entry point of a node: it passes each request to the component that handles it. contract.ts describes the
+// requests.
 
 import { MembershipError, RedeliveryError, SnapshotError } from '../base/errors.ts'
 import { nodeName, withNames } from '../raft/configuration.ts'
@@ -50,7 +51,10 @@ export function createNode(options: NodeOptions): RaftNode {
   const { instances, proposals, reads, routing, symptoms } = parts
   let stopping: Promise<void> | null = null
 
-  /** Turns a wait for `delivered` into `applied` unless this node has a listener. Hooks acknowledge by applying. */
+  /**
+   * Turns a wait for `delivered` into `applied` unless this node has a listener. For an application with hooks, a
+   * command is delivered once it is applied.
+   */
   function waitFor(wait: ProposalWait): ProposalWait {
     if (wait !== 'delivered') return wait
     if (!listener) return 'applied'

@@ -16,7 +16,7 @@ import type { DeliveredInstance, DeliveryAttempt, DeliveryOutcome, Redelivered }
 
 export type { CommitState, DeliveryAttempt, DeliveryOutcome, DiskRoom, KeptResult, Redelivered, SnapshotFile }
 
-/** Time and turns of the event loop. The simulator has its own implementation, so that it controls both. */
+/** Clocks and timers. The simulator has its own implementation, so that it controls time and the order of callbacks. */
 export interface Clock {
   /** Milliseconds, with fractions, from an arbitrary start. Never goes back. */
   monotonicMs(): number
@@ -24,7 +24,7 @@ export interface Clock {
   unixMs(): number
   /** Calls `run` once, after the I/O that is ready now has been handled (setImmediate). */
   defer(run: () => void): void
-  /** Runs once after a delay. The returned function cancels it. */
+  /** Calls `run` once after `delayMs`. The returned function cancels the call. */
   after(delayMs: number, run: () => void): () => void
 }
 
@@ -35,7 +35,8 @@ export interface Storage {
   /** What the disk held when the node started. */
   readonly recovered: Recovered
   /**
-   * The commit state that `note` saved before this start. After a reboot or a torn log end, the node is unconfirmed.
+   * The commit state that `note` saved before this start. Its `isUnconfirmed` is set after a reboot or a torn write,
+   * because the log may then lack acknowledged entries.
    */
   readonly found: CommitState
   /** The commit index that is on disk, and so is known after a restart. */
@@ -59,10 +60,10 @@ export interface Storage {
   /** Counts back from `index`, and returns the first durable entry that does not fit into `bytes`. 0 when all fit. */
   lastBeyond(index: number, bytes: number): number
   /**
-   * Removes all files from before this entry, through which the log must be compacted. Unless that was done before, it
-   * first calls `forgetAnswers`. Resolves with the paths that only an operator may delete, or with null when the call
-   * must be repeated. One call at a time. `entry` is the erasure's own index, if that is lower. An earlier call with
-   * that index counts too.
+   * Removes the files that may hold data from before `index`. The log must already be compacted through `index`. Calls
+   * `forgetAnswers` first. Skips both steps if an earlier call has erased through `entry`, the erasure's own index
+   * (default: `index`). Resolves with the paths of old data that only an operator may delete, or with null when the
+   * call must be repeated. One call at a time.
    */
   erase(index: number, forgetAnswers: () => Promise<void>, entry?: number): Promise<readonly string[] | null>
   /**
@@ -77,15 +78,18 @@ export interface Storage {
   ): Promise<SnapshotFile>
   /**
    * Opens the newest snapshot. The caller must close it. It stays readable after a newer snapshot has replaced it. Null
-   * when there is no snapshot. With `held`, it opens the one of `holdSnapshot` instead, if there is one.
+   * when there is no snapshot. With `held`, it opens the snapshot that `holdSnapshot` protects, if there is one.
    */
   openSnapshot(which?: 'held' | 'newest'): Promise<StoredSnapshot | null>
   /**
-   * Keeps the newest snapshot within these indexes until the next call, and returns its index. Null when there is none.
-   * Call it after a start, before a snapshot is taken.
+   * Protects the newest snapshot within these indexes from removal until the next call. Returns its index, or null when
+   * there is no such snapshot. After a start, call this before a snapshot is taken.
    */
   holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null
-  /** Only for a restored or recovered cluster. Null when its first snapshot is gone, or keeps no commands. */
+  /**
+   * Reads the old cluster's commands from the first snapshot of a restored or recovered cluster. Null when that
+   * snapshot is gone, or holds no commands.
+   */
   keptCommands(): Promise<KeptCommands | null>
   /** The newest snapshot, or null when there is none. */
   readonly newestSnapshot: SnapshotFile | null
@@ -93,11 +97,12 @@ export interface Storage {
   readonly hasApplicationState: boolean
   /**
    * Begins to receive a snapshot from a leader, or continues an interrupted transfer of the same file. Discards any
-   * other incomplete snapshot. The save that names the snapshot installs it.
+   * other incomplete snapshot. The snapshot is installed later, by the `save` call that refers to it.
    */
   receiveSnapshot(file: SnapshotFile): Promise<IncomingSnapshot>
   /**
-   * Makes the received snapshot the newest one, for a repair. The log already holds its last entry, and is not changed.
+   * Makes the received snapshot the newest one, to repair the application's state. The log is not changed, because it
+   * already holds the snapshot's last entry.
    */
   keepSnapshot(lastIncluded: EntryId): Promise<void>
   /** Whether the disk space that is reserved for emergencies is in use or gone. A leader then refuses proposals. */
@@ -137,7 +142,7 @@ export interface StoredSnapshot {
    * damaged.
    */
   store(): AsyncIterable<Uint8Array>
-  /** The application's state, verified in the same way. Empty when the snapshot does not hold one. */
+  /** The application's state. Each chunk is verified before it is returned. Empty when the snapshot holds no state. */
   application(): AsyncIterable<Uint8Array>
   /** Reads the whole file again. Rejects with FatalError (dataError) when it is damaged. */
   verify(): Promise<void>
@@ -163,7 +168,8 @@ export interface IncomingSnapshot {
 }
 
 /**
- * How a cluster stands, as one of its members sees it. It decides which of two clusters with the same name continues.
+ * A cluster's size and progress, as one member sees them. They decide which of two clusters with the same name
+ * continues.
  */
 export interface ClusterState {
   readonly voters: number
@@ -304,7 +310,8 @@ export interface TransportEvents {
   /** A member says that this node was removed: the newest committed configuration does not hold it any more. */
   removed(by: NodeId): void
   /**
-   * A member says that this node was taken off the configuration, but may return. It asks the leader to add it again.
+   * A member says that this node was taken off the configuration, but may return. That member asks the leader to add
+   * this node again, unless this node is leaving.
    */
   departed(): void
   received(message: PeerMessage): void
@@ -315,7 +322,7 @@ export interface TransportEvents {
   peerUp(id: NodeId): void
   /** Called when the connection that carries Raft messages to this peer was closed or refused. */
   peerDown(id: NodeId): void
-  /** A node that is not a member has introduced itself or was refused, and can be visited at this address. */
+  /** A node that is not a member has introduced itself or was refused, and can be probed at this address. */
   called(peerAddress: string): void
 }
 
@@ -330,7 +337,8 @@ export interface Transport {
   send(message: PeerMessage): void
   /**
    * Dials a node that need not be a member. Rejects when the node does not answer, or has another cluster, version or
-   * secret. The message of the Error begins with the address. With `isRoutine`, names are resolved one at a time.
+   * secret. The message of the Error begins with the address. With `isRoutine`, which background probes set, host names
+   * are resolved one at a time.
    */
   visit(peerAddress: string, isRoutine?: boolean): Promise<Visited>
   /** Runs the transport's periodic connection checks now, while the node is awake, to save a timer wake-up. */
@@ -360,17 +368,22 @@ export interface KeptRange {
   readonly after: number | null
   /** Index of the last command that the restore or recovery has kept, or 0. */
   readonly through: number
-  /** The first and last index of each part of the old log that was the same on all machines. */
+  /** The ranges of the old log (first and last index) that are certain to hold the same entries on every machine. */
   readonly sure: readonly (readonly [number, number])[]
 }
 
 export interface KeptCommands extends KeptRange {
-  /** Indexes of the old cluster's commands that must be skipped, although the store does not list them. */
+  /**
+   * Indexes of the old cluster's commands that were skipped after the restore point. The restored store does not know
+   * of these skips.
+   */
   readonly skipped: ReadonlySet<number>
-  /** Position of the instance's state in the first snapshot. Null when it has no such state. */
+  /**
+   * Index of the last command in the application's state in the cluster's first snapshot. Null without such a state.
+   */
   readonly statePosition: number | null
   isStored(): boolean
-  /** Opens the first snapshot, which the caller must close. Null once it is removed. */
+  /** Opens the snapshot with which the restored cluster began. The caller must close it. Null once it is removed. */
   openSnapshot(): Promise<StoredSnapshot | null>
   /** Reads the old cluster's commands from this index on. Returns at least one, unless none is left or stored. */
   read(from: number, maxBytes: number): Promise<readonly Entry[]>
@@ -379,8 +392,8 @@ export interface KeptCommands extends KeptRange {
 /** Where the log of the cluster begins. */
 export interface Beginning {
   /**
-   * The first entry comes after this index. A lower position, except 0, is from another cluster. 0 when version 0.4
-   * founded the cluster.
+   * The index just before the cluster's first entry. A lower index, except 0, is from another cluster. It is 0 for a
+   * cluster that release 0.4 founded.
    */
   readonly index: number
   /** Whether the cluster began without any data. Otherwise it was restored or recovered. */
@@ -392,16 +405,16 @@ export interface InstanceRules {
   /** The id of this node, which its snapshots carry. */
   readonly member: NodeId
   /**
-   * Records in the log that this instance gets another member's snapshot. Call it before any snapshot replaces the
-   * state. Resolves with the index of that entry if the instance now counts as differing, otherwise with null. Rejects
-   * without a majority.
+   * Records in the log that this instance is restored from another member's snapshot. Call it before any snapshot
+   * replaces the state. Resolves with that entry's index if the instance now counts as differing from the other
+   * instances, otherwise with null. Rejects without a majority.
    */
   recordCopy(snapshot: { readonly index: number; readonly takenBy: NodeId | null }): Promise<number | null>
   /** The application version that is in force at this index. */
   versionAt(index: number): number
   /**
-   * Whether the instance is out of service for differing from a majority. It gets commands, but no client gets its
-   * results.
+   * Whether the instance is out of service because it differs from a majority of the instances. It still gets commands,
+   * but no client gets its results.
    */
   readonly isSetAside: boolean
   /**
@@ -414,7 +427,10 @@ export interface InstanceRules {
   readonly replayedDigest: TakenDigest | null
   /** Receives each digest that the application has computed, and clears `replayedDigest`. */
   digested(taken: TakenDigest): void
-  /** The running repair of this instance. `hasSnapshot`: the newest snapshot is the one that replaces its state. */
+  /**
+   * The repair in progress, which replaces this instance's state with another member's. `hasSnapshot` says that the
+   * newest snapshot holds the replacement.
+   */
   readonly repair: { readonly index: number; readonly hasSnapshot: boolean } | null
   /**
    * Compares a batch's results with the earlier ones. Returns the index of a command that must stop delivery, or null.
@@ -422,7 +438,7 @@ export interface InstanceRules {
   compare(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): number | null
   /** Call it when the application has reported its position. That may clear `stoppedAt`. */
   located(position: number): void
-  /** A repair has replaced the state of the application. */
+  /** Call this when a repair has replaced the application's state with another member's. */
   replaced(): void
 }
 
@@ -471,7 +487,7 @@ export interface Caches {
 /** What delivery reads from the log and the store. */
 export interface DeliverySource {
   readonly beginning: Beginning
-  /** The commands before the log of a restored or recovered cluster. Null once the log is compacted. */
+  /** The old cluster's commands that a restore or a recovery has kept. Null if none, or once the log is compacted. */
   readonly kept: KeptCommands | null
   readonly rules: InstanceRules
   /**
@@ -503,7 +519,7 @@ export interface DeliverySource {
 
 export interface DeliveryEvents {
   /**
-   * The application has applied every command through `appliedIndex`. `entries` are the commands of this step, in log
+   * The application has applied every command through `appliedIndex`. `entries` are the newly applied commands, in log
    * order. `results` has the JSON text of the answer to each of them, or is null when the answers are unknown. After
    * `rewound`, the same entries come again.
    */
@@ -531,8 +547,8 @@ export type ApplicationResult =
   | { readonly type: 'unknown' }
 
 /**
- * What delivery to hooks and to a listener have in common. The position is left out on purpose: proposals, plain
- * barriers and leadership wait for hooks, but must not wait for a listener.
+ * What the two kinds of delivery, to hooks and to a listener, have in common. The applied index is left out on purpose:
+ * proposals, ordinary read barriers and leadership wait for hooks, but must not wait for a listener.
  */
 export interface Receiver {
   /**
@@ -547,7 +563,10 @@ export interface Receiver {
    * time.
    */
   readonly unanswered: { readonly index: number | null; readonly sinceMs: number } | null
-  /** Index of a command that failed or hung when sent alone, until it is delivered. It need not be the cause. */
+  /**
+   * Index of a command that failed or hung when it was sent alone. Null once it is delivered. The failure may have
+   * another cause than this command.
+   */
   readonly stopsAt: number | null
   /**
    * Resolves with what the application has done with a command whose skip is being decided. It first waits until no
@@ -635,8 +654,8 @@ export interface Listener extends Receiver {
   start(source: ListenerSource, events: ListenerEvents): void
   readonly progress: ListenerProgress
   /**
-   * The listener has acknowledged every command through this index, or was told that it missed them. 0 until it
-   * acknowledges such a gap, and while its own position is refused.
+   * The listener has acknowledged every command through this index, or was told that it missed them. The index is 0
+   * until the listener acknowledges such a gap, and while the position that it reports is unusable.
    */
   readonly acknowledgedIndex: number
   /** Sends the commands after this position again. Rejects with RedeliveryError. */

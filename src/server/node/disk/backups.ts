@@ -22,7 +22,8 @@ export async function takeBackup({ readBarrier, lastWriteMs, take, open }: Steps
   )
   const { warning: lack = null } = await take().catch((error: unknown) => {
     if (unconfirmedAfter === null || !(error instanceof SnapshotError) || error.code !== 'storage-full') throw error
-    // Do not report `storage-full`. Callers would delete older backups, which may hold more than an unconfirmed one.
+    // Do not report `storage-full`, because callers would then delete older backups to free space. Those backups may
+    // hold more writes than this unconfirmed backup.
     const message = `Cannot take a backup: the disk is full, and no majority has confirmed this node. ${advice}`
     throw new SnapshotError('snapshot-failed', message, { cause: error })
   })

@@ -1,5 +1,6 @@
-// Carries out the newest erasure on this node: a snapshot after its entry, a compaction through that entry, and the
-// removal of all older files. The store keeps the index, so the work continues after a crash or an absence.
+// Carries out an erasure, which removes the remaining copies of deleted data from this node's disk. It takes a snapshot
+// after the erasure's log entry, compacts the log through that entry, and removes all older files. The store keeps that
+// entry's index, so the work continues after a crash or an absence.
 // Invariant: an erasure removes no entry that a listener or an application still needs.
 
 import { nodeName } from '../../raft/configuration.ts'
@@ -17,18 +18,24 @@ interface Neighbours {
   readonly snapshotTaker: SnapshotTaker
   readonly installation: Installation
   readonly listeners: { needing(index: number): readonly { readonly id: string; readonly isStuck: boolean }[] }
-  /** Forgets what the application has answered before this entry. Resolves when no such text is being saved. */
+  /**
+   * Forgets the text of the application's answers before `index`. Resolves when no such text is being saved to disk.
+   */
   readonly forgetAnswers: (index: number) => Promise<void>
 }
 
 /** Interval for checking whether an operator has deleted the old copies of the data that delay an erasure. */
 const listEveryMs = 2000
 
+/** Removes the snapshots and log files that may still hold deleted data, after an operator has asked for an erasure. */
 export class Eraser implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
   readonly #neighbours: Neighbours
-  /** The last erasure of files on this node. `copies` are the remaining paths, which only an operator may delete. */
+  /**
+   * The last erasure of files on this node. `copies` are the paths that still hold old data, which only an operator may
+   * delete.
+   */
   #erased = { index: 0, copies: [] as readonly string[], atMs: 0 }
   #isRemoving = false
 
@@ -38,16 +45,20 @@ export class Eraser implements Duty {
   }
 
   /**
-   * Index through which an erasure needs the log compacted now. 0 when that is done, or a listener needs the entries.
+   * Index through which an erasure needs the log compacted now. 0 when the log is already compacted that far, or a
+   * listener still needs the entries.
    */
   get dueIndex(): number {
     const index = this.#index
     return index < this.#core.firstIndex || this.#neighbours.listeners.needing(index).length > 0 ? 0 : index
   }
 
+  /** The index of the newest erasure, and what delays it on this node. Null if there has been no erasure. */
   get report(): ErasureReport | null {
     const index = this.#core.store.erasureIndex
-    return index === 0 ? null : { index, delay: this.#core.gate.erasureDelay ?? this.#delay() ?? this.#delayOfAudit() }
+    return index === 0
+      ? null
+      : { index, delay: this.#core.gate.erasureDelay ?? this.#whyFilesRemain() ?? this.#delayOfAudit() }
   }
 
   tick(nowMs: number): void {
@@ -71,8 +82,8 @@ export class Eraser implements Duty {
   }
 
   /**
-   * The index through which files must be erased. It includes the first snapshot of a restored cluster, if that may
-   * keep commands from before the erasure.
+   * The index through which files must be erased. In a restored cluster, it also covers the cluster's first snapshot,
+   * if that snapshot may hold commands from before the erasure.
    */
   get #index(): number {
     const { store, beginning, firstIndex, kept } = this.#core
@@ -81,8 +92,8 @@ export class Eraser implements Duty {
     return erasureIndex <= keptFrom ? erasureIndex : Math.max(erasureIndex, beginning.index + 1)
   }
 
-  #delay(): ErasureDelay | null {
-    if (this.#core.firstIndex <= this.#index) return this.#delayOfLog()
+  #whyFilesRemain(): ErasureDelay | null {
+    if (this.#core.firstIndex <= this.#index) return this.#whyLogIsNotCompacted()
     const { index, copies } = this.#erased
     if (index < this.#core.store.erasureIndex) return { reason: 'It is removing old files', remedy: null }
     if (copies.length === 0) return null
@@ -98,7 +109,7 @@ export class Eraser implements Duty {
     return { reason: 'Its audit record keeps the text of a filter', remedy: 'Upgrade every member, and erase again' }
   }
 
-  #delayOfLog(): ErasureDelay {
+  #whyLogIsNotCompacted(): ErasureDelay {
     const { snapshotTaker, listeners } = this.#neighbours
     const { storage, delivery } = this.#core.options
     const needing = listeners.needing(this.#index)

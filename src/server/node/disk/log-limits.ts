@@ -14,8 +14,8 @@ export function thresholdBytes({ snapshots, storage }: Options): number {
 }
 
 /**
- * The last entry that lies beyond the byte limit of the log kept for slow followers, or 0. A follower that lacks more
- * bytes than the snapshot has catches up faster with the snapshot.
+ * Returns the index through which the log must be compacted to meet its byte limit, or 0. The limit is at least the
+ * snapshot's size, because a follower that lacks fewer bytes catches up faster from the log.
  */
 export function excessThrough({ raft, snapshots, storage }: Options): number {
   const snapshot = storage.newestSnapshot

@@ -1,5 +1,5 @@
-// Tells storage whether to keep compacted entries for `restore --until`, and for how long. This duty never schedules a
-// tick, because even an idle node ticks often enough.
+// Tells storage whether to keep compacted entries for `restore --until`, and for how long. This check needs no timer of
+// its own, because even an idle node runs its background work often enough.
 
 import { since } from '../../../common/cluster-version.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -12,6 +12,7 @@ type Uses = CoreWith<'raft' | 'store' | 'unixMs', 'storage'>
 const checkEveryMs = 10_000
 const keepMs = 48 * 3_600_000
 
+/** Tells storage which compacted log entries to keep on disk for `restore --until`. */
 export class PastWatch implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
@@ -32,20 +33,22 @@ export class PastWatch implements Duty {
     this.#checkedMs = nowMs
     this.#lastBackups = store.backups
     const { kept = [] } = store.backups
-    // Prefer this member's newest backup, because a restore on this machine finds only the backups that were saved
-    // here.
+    // Prefer this member's newest backup, because a restore on this machine finds only the backups that were saved on
+    // it.
     const newest = kept.findLast(({ member }) => member === nodeName(options.id)) ?? kept.at(-1)
     options.storage.keepPast({ isWanted, oldestMs: this.#core.unixMs() - keepMs, backupIndex: newest?.index })
   }
 
   /**
-   * Whether to keep compacted entries. Null: not known yet. They are useless without a backup, and an earlier release
-   * would never remove them.
+   * Whether to keep compacted entries for `restore --until`, or null while that is unknown. The entries are useless
+   * without a backup. They also need a cluster version that supports them, because an earlier release would never
+   * remove them.
    */
   get #isWanted(): boolean | null {
     const { store, raft, options } = this.#core
     if (store.version >= since.pastSegments && store.backups.maxAgeMs !== null) return true
-    // After a start, the store may not have reached the report of the first backup yet.
+    // After a start, the store may not yet have replayed the entry that reports the first backup. Until the replay
+    // ends, the answer is unknown.
     return store.appliedIndex < Math.min(options.storage.recovered.lastIndex, raft.log.lastIndex) ? null : false
   }
 }

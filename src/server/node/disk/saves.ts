@@ -10,6 +10,7 @@ import type { Installation } from './installation.ts'
 
 type Uses = CoreWith<'fail' | 'guard' | 'schedule' | 'state', 'clock' | 'observer' | 'storage' | 'transport'>
 
+/** Writes Raft's entries, term and vote to disk, and holds back the messages that depend on such a write. */
 export class Saves {
   readonly #core: Uses
   readonly #diskWatch: DiskWatch
@@ -29,9 +30,9 @@ export class Saves {
   }
 
   /**
-   * The term and the end of the log that saves of this process have made durable, or 0. Messages leave as soon as their
-   * save ends, but the algorithm learns of that only in the next turn. So its values may be lower than those that were
-   * sent.
+   * The term and the last log index that this process has made durable, or 0. Raft's own values may be lower than those
+   * already sent to peers. Messages leave as soon as their save ends, but Raft learns of it only in the next loop
+   * iteration.
    */
   get durable(): { readonly term: number; readonly lastIndex: number } {
     return { term: this.#durableTerm, lastIndex: this.#durableIndex }
@@ -40,8 +41,8 @@ export class Saves {
   /** Starts writing a save (new entries, term and vote) to disk. Resolves when it is durable. */
   begin(save: Save, nowMs: number): Promise<void> {
     const { options } = this.#core
-    // Save in a microtask, after the messages of this turn were sent. So the peers write to their disks at the same
-    // time as this node.
+    // Save in a microtask, after the messages of this loop iteration were sent. So the peers write to their disks at
+    // the same time as this node.
     const durable = Promise.resolve().then(() => options.storage.save(save))
     durable.then(
       () => {
@@ -65,6 +66,7 @@ export class Saves {
     return this.#savedId
   }
 
+  /** Records that a save is durable, and sends the messages that waited for it. */
   #saved(save: Save, begunMs: number): void {
     const { options } = this.#core
     const { clock, observer, transport } = options

@@ -34,8 +34,9 @@ const smallBytes = 64 * 1024
  */
 const restFactor = 4
 /**
- * Parameters of a longer pause after a quick snapshot. Without it, a fast log would cause several snapshots per second,
- * and lose a quarter of its speed. The pause lasts at most `maxMs`, and never delays a log slower than `entriesPerMs`.
+ * Parameters of a longer pause after a quick snapshot. Without this pause, a busy node would take several snapshots per
+ * second, and lose a quarter of its write throughput. The pause lasts at most `maxMs`. It delays no snapshot while the
+ * log grows more slowly than `entriesPerMs`.
  */
 const longRest = { factor: 40, maxMs: 2000, entriesPerMs: 2.5 }
 /**
@@ -84,7 +85,9 @@ export class SnapshotTaker implements Duty {
   /** After a failed attempt, a snapshot is not due by size until `#logBytes` has reached this value. */
   #notBeforeBytes = 0
   #restUntilMs = Number.NEGATIVE_INFINITY
-  /** An earlier end of the pause between snapshots, which applies once the log has grown by its limit in bytes. */
+  /**
+   * An earlier end of the pause between snapshots. It applies when a snapshot is due by the size of the new entries.
+   */
   #shortRestUntilMs = Number.POSITIVE_INFINITY
   #startedMs = 0
   #requiredIndex = 0
@@ -105,29 +108,34 @@ export class SnapshotTaker implements Duty {
     this.#reusable = new ReusablePart(core)
   }
 
+  /** Whether this node takes a snapshot or waits to take one. Voters exchange this to take snapshots one at a time. */
   get turn(): SnapshotTurn | null {
     return this.#turns.report(this.#taking !== null)
   }
 
   /** What the snapshots lack, as a sentence. Null when the newest one holds everything, and before the first one. */
   get lack(): string | null {
-    if (!this.#lacksState) return null
+    if (!this.#lacksApplicationState) return null
     if (!this.#isHookMissing)
       return 'The newest snapshot does not hold the state of the application. The node asks for that state after the next write'
     return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
   }
 
-  get #lacksState(): boolean {
+  get #lacksApplicationState(): boolean {
     const { beginning, options } = this.#core
-    // The snapshot at the cluster's beginning may be empty, so it does not count.
+    // The snapshot with which the cluster began may be empty, so a missing state is not reported for it.
     return options.delivery !== null && this.#newestIndex > beginning.index && !this.#hasState
   }
 
-  /** Whether the newest snapshot has the application's state. The first one after a restore may have only commands. */
+  /**
+   * Whether the newest snapshot has the application's state. The first snapshot after a restore may hold only the old
+   * cluster's commands.
+   */
   get #hasState(): boolean {
     return this.#core.options.storage.hasApplicationState && !this.#hasOnlyCommands
   }
 
+  /** Whether the newest snapshot is a restored cluster's first, and holds old commands but no application state. */
   get #hasOnlyCommands(): boolean {
     const { kept, beginning } = this.#core
     return kept?.statePosition === null && this.#newestIndex === beginning.index
@@ -165,6 +173,7 @@ export class SnapshotTaker implements Duty {
     this.#requiredIndex = index
   }
 
+  /** Returns the monotonic time at which the next snapshot may begin, or Infinity while none is due. */
   dueMs(): number {
     const { raft, store } = this.#core
     if (raft.log.durableIndex < Math.max(store.erasureIndex, this.#requiredIndex)) return never
@@ -182,7 +191,7 @@ export class SnapshotTaker implements Duty {
   tick(): void {
     const { storage, clock, observer } = this.#core.options
     const nowMs = clock.monotonicMs()
-    if (storage.isFull) this.#endLongWait(nowMs)
+    if (storage.isFull) this.#cancelSlowSnapshot(nowMs)
     const isDue = nowMs >= this.dueMs()
     if (isDue && !storage.isFull && !this.#turns.ask(nowMs)) return
     this.#turns.leave()
@@ -194,28 +203,31 @@ export class SnapshotTaker implements Duty {
     })
   }
 
+  /** The index that the store must have applied before the next automatic snapshot is due. */
   get #dueIndex(): number {
     const { storage, snapshots, delivery } = this.#core.options
     if (storage.isFull) return this.#newestIndex + 1
     if (this.#isDueAfterUpgrade || this.#isDueByBytes) return this.#newestIndex + 1
-    // The newest snapshot may predate the application, so take another to get the application's state. After a recovery
-    // without a state, a joining instance that is past the recovered commands needs a new snapshot too.
+    // The newest snapshot may predate the application, so take another to get the application's state. The first
+    // snapshot of a recovered cluster may hold only commands. A joining instance that is already past those commands
+    // then needs a new snapshot too.
     const isAfterKept = this.#hasOnlyCommands && (delivery?.appliedIndex ?? 0) > this.#newestIndex
-    const mayAsk = (this.#lacksState || isAfterKept) && !this.#isHookMissing && delivery?.blocked === null
+    const mayAsk = (this.#lacksApplicationState || isAfterKept) && !this.#isHookMissing && delivery?.blocked === null
     if (mayAsk && this.#applicationDifference() === null) return Math.max(this.#newestIndex + 1, this.#notBefore)
     const isLogSmall = this.#logBytes + smallBytes < (storage.newestSnapshot?.sizeBytes ?? 0)
     return isLogSmall ? Number.POSITIVE_INFINITY : Math.max(this.#newestIndex + snapshots.threshold, this.#notBefore)
   }
 
   /**
-   * Whether an application upgrade makes a snapshot due. Until one is taken, a restarted application needs its old
-   * rules.
+   * Whether an application upgrade makes a snapshot due. Until that snapshot exists, a restarted application replays
+   * commands from before the upgrade, and needs its old code for them.
    */
   get #isDueAfterUpgrade(): boolean {
     const { store, options } = this.#core
     const { delivery, clock } = options
     const reported = delivery?.instance.report?.upgradedAt
-    // The first snapshot after `restore --until` may hold the commands from before the upgrade.
+    // The first snapshot after `restore --until` may hold commands from before the upgrade, so require a later
+    // snapshot.
     const upgradedAt = reported === undefined ? 0 : Math.max(reported, this.#core.beginning.index + 1)
     if (upgradedAt <= this.#newestIndex || upgradedAt > store.appliedIndex || delivery?.blocked !== null) return false
     return this.#problem === null || clock.monotonicMs() - this.#startedMs >= retryAfterUpgradeMs
@@ -246,8 +258,8 @@ export class SnapshotTaker implements Duty {
   }
 
   /**
-   * First entry that must stay in the log. Until a snapshot holds the application's state, the log is the only copy of
-   * it.
+   * First entry that must stay in the log. Until a snapshot holds the application's state, only the log can rebuild
+   * that state.
    */
   get neededFrom(): number {
     return this.#core.options.delivery === null || this.#hasState ? Number.POSITIVE_INFINITY : 1
@@ -270,26 +282,28 @@ export class SnapshotTaker implements Duty {
   /** Names what must still be saved before a snapshot may begin. Null when nothing is missing. */
   get #unsaved(): string | null {
     const { log, durableTerm, currentTerm } = this.#core.raft
-    // The leader of the current term may have replaced entries that this node had acknowledged. After a crash, this
-    // node would report only the snapshot's index, with an older term. Other nodes would then take the missing entries
-    // for lost data.
+    // Wait until the current term is durable, because its leader may have replaced entries that this node had
+    // acknowledged. After a crash, this node would otherwise report the older term with a log that ends at the
+    // snapshot. Other nodes would conclude that it has lost data.
     if (durableTerm < currentTerm) return `term ${currentTerm}`
     // Wait until the erasure's entry is durable. Otherwise a restart could keep the log file with the data to erase.
     return log.durableIndex < this.#core.store.erasureIndex ? 'the erasure' : null
   }
 
   /**
-   * Whether a snapshot at this index could lose the only copy of the application's state, which is the log. A start
-   * discards a log that ends before the snapshot.
+   * Whether a snapshot at this index could lose the log while only the log can rebuild the application's state. After a
+   * crash, the node discards a log whose durable part ends before the snapshot.
    */
   #wouldReplaceLog(index: number): boolean {
     return this.#core.raft.log.durableIndex < index && this.neededFrom <= index
   }
 
+  /** Whether to keep polling for the log's disk sync: not after `maxSyncPolls` polls, and not on a full disk. */
   #mayWaitForSync(polls: number): boolean {
     return polls < maxSyncPolls && !this.#core.options.storage.isFull
   }
 
+  /** Sleeps until the next poll of the log's durable index. Throws if the node has stopped. */
   async #pause(): Promise<void> {
     await new Promise<void>((resolve) => this.#core.options.clock.after(logPollMs, resolve))
     this.#mustGoOn()
@@ -325,14 +339,16 @@ export class SnapshotTaker implements Duty {
     return this.#core.options.storage.newestSnapshot?.lastIncluded.index ?? 0
   }
 
-  #endLongWait(nowMs: number): void {
+  #cancelSlowSnapshot(nowMs: number): void {
     if (this.#wait === null || nowMs - this.#wait.sinceMs < patienceOnFullDiskMs) return
-    // Restart the measurement. The wait may have lasted for hours, and the next pause depends on the measured time.
+    // Do not count the wait for the application, which may have lasted hours, as part of the snapshot's duration. The
+    // pause before the next snapshot grows with that duration.
     this.#startedMs = nowMs
     const sentence = 'Cannot take a snapshot: the disk is full, and the application has not caught up'
     this.#wait.giveUp(new SnapshotError('storage-full', sentence))
   }
 
+  /** Starts a snapshot, and marks it as in progress until it ends. */
   #begin(cause: Cause): Promise<SnapshotFile> {
     this.#taking = this.#take(cause).finally(() => {
       this.#taking = null
@@ -340,6 +356,7 @@ export class SnapshotTaker implements Duty {
     return this.#taking
   }
 
+  /** Takes one snapshot, reports it, and sets the pause before the next snapshot. */
   async #take(cause: Cause): Promise<SnapshotFile> {
     const { store, options } = this.#core
     const { clock, observer, snapshots } = options
@@ -359,8 +376,8 @@ export class SnapshotTaker implements Duty {
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
-      // Large entries would exceed the log's byte limit during the full pause between snapshots, so they get a shorter
-      // one. Without an application, which needs time to apply commands, they get none.
+      // Large entries would exceed the log's byte limit during the full pause, so a snapshot that is due by size waits
+      // less. It does not wait at all on a node without an application, which needs no time to apply commands.
       this.#shortRestUntilMs = clock.monotonicMs() + (options.delivery === null ? 0 : durationMs * restFactor)
       this.#problem = null
       this.#logBytes -= logBytes
@@ -414,9 +431,9 @@ export class SnapshotTaker implements Duty {
   }
 
   /**
-   * Yields the store's part of a snapshot, then waits until the log is durable that far, if the application or
-   * listeners need the log. A start discards a log that ends before the snapshot. Waiting beforehand would not work:
-   * under load, the store is always ahead of a slow disk.
+   * Yields the store's bytes for a snapshot. If the application or a listener needs the log, it then waits until the
+   * log is durable through the snapshot's index. After a crash, the node would discard a log that ends earlier. Waiting
+   * before the snapshot would not work: under load, the store is always ahead of a slow disk.
    */
   async *#storePart(
     copy: AsyncIterable<Uint8Array>,
@@ -432,6 +449,7 @@ export class SnapshotTaker implements Duty {
     while (raft.log.durableIndex < lastIncluded.index && !options.storage.isFull) await this.#pause()
   }
 
+  /** Waits for the application's state, and yields its bytes for a snapshot. */
   async *#applicationPart(
     application: Promise<AsyncIterable<Uint8Array> | null>,
   ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -442,8 +460,8 @@ export class SnapshotTaker implements Duty {
     const part = await Promise.race([application, givenUp]).finally(() => {
       this.#wait = null
     })
-    // Keep the newest snapshot, because the log no longer holds the commands that led to the application's state. The
-    // answer may have come from a proxy or from another release of the application.
+    // Fail if the application suddenly offers no state: the newest snapshot must stay, because the log may no longer
+    // hold the commands that built its state. A proxy or another release of the application may have answered.
     if (part === null && delivery !== null && this.#hasState) {
       const sentence = 'the application no longer offers its state, and the newest snapshot is the only copy of it'
       throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${sentence}`)
@@ -452,6 +470,7 @@ export class SnapshotTaker implements Duty {
     yield* this.#untilStopped(part ?? [])
   }
 
+  /** Yields the chunks of `source`, and throws once the node has stopped. */
   async *#untilStopped(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -468,6 +487,7 @@ export class SnapshotTaker implements Duty {
   }
 }
 
+/** Returns the error that says why no snapshot can be taken through `index`. */
 function refusal(index: number, why: string): SnapshotError {
   return new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
 }

@@ -10,7 +10,7 @@ import type { StoreComparison, StoreDigest } from '../contract.ts'
 export interface Witness {
   readonly id: NodeId
   readonly isVoter: boolean
-  /** Whether this member's state is a copy of another member's. A copy counts towards no majority. */
+  /** Whether this member's state was copied from another member. Its digest then does not count towards a majority. */
   readonly isCopy?: boolean
   /** The member's recent digests. Empty when it has reported none, or runs another release. */
   readonly digests: readonly StoreDigest[]
@@ -21,7 +21,7 @@ type Group = readonly Witness[]
 
 /** How a member has compared with the majority. */
 interface Standing {
-  /** The last index at which the member was compared, and the last at which it matched the majority. */
+  /** `index` is the last index at which the member was compared. `equalIndex` is the last at which it matched. */
   readonly index: number
   readonly equalIndex: number | null
   /** The first index after `equalIndex` at which the member differed from the majority. */
@@ -37,6 +37,7 @@ interface Split {
   readonly shownFromMs: number
 }
 
+/** Compares the members' digests (hashes of their state), and remembers which members differ from the majority. */
 export class DigestTally {
   readonly #patienceMs: number
   readonly #standings = new Map<NodeId, Standing>()
@@ -65,6 +66,7 @@ export class DigestTally {
     return this.#describe(members, nowMs)
   }
 
+  /** Records the digest that a majority has at `index`, and for each member whether it agrees. */
   #noteMajority(index: number, agreeing: Group, groups: readonly Group[]): void {
     if (index >= (this.#agreed?.index ?? 0)) this.#agreed = { index, group: agreeing }
     if (this.#split !== null && index >= this.#split.index) this.#split = null
@@ -87,6 +89,7 @@ export class DigestTally {
     this.#split = left.length > 1 ? { ...this.#split, groups: left } : null
   }
 
+  /** Returns the result of the comparison: which members agree, which differ, and from which index. */
   #describe(members: readonly Witness[], nowMs: number): StoreComparison {
     const agreeing = namesOf(this.#agreed?.group ?? [])
     const outliers = members.filter(({ id }) => (this.#standings.get(id)?.differentIndex ?? null) !== null)

@@ -2,9 +2,9 @@
 // lost votes and acknowledgements that other nodes rely on.
 //
 // This node remembers only facts that a healthy member can never lose:
-// - The incarnation of its data directory.
-// - Its newest run. A run is durable on both sides before it counts, so every later run of the same directory lists it
-//   as a former run.
+// - The incarnation (random id) of its data directory.
+// - Its newest run (start of its process). Both nodes save a run before it counts, so every later run of the same
+//   directory lists it as a former run.
 // - Terms that were durable before the member reported them.
 // - Entries that it acknowledged and that are committed. Other acknowledged entries count only in the term in which
 //   they were acknowledged, because only the leader of a later term truncates them.
@@ -55,8 +55,9 @@ interface Known {
   /** The newest run (one start of its process) that the member has reported. */
   run: Run
   /**
-   * Whether the member's current run has passed this process's check for lost data. Later reports of that run are not
-   * checked: they may be older than its acknowledgements, and a running process does not lose data.
+   * Whether the member's current run has passed this process's check for lost data. A run is one start of the member's
+   * process. Later handshakes of that run are not checked: they may be older than its acknowledgements, and a running
+   * process does not lose data.
    */
   isWhole: boolean
   /** The highest durable term that the member has reported. */
@@ -71,6 +72,7 @@ interface Known {
   durable: Promise<void>
 }
 
+/** Remembers what each peer has made durable, to detect a peer that returns with an empty or older data directory. */
 export class KnownPeers {
   readonly #options: KnownPeersOptions
   /** What this node knows about each peer, ordered by the peer's last report, newest last. */
@@ -95,8 +97,8 @@ export class KnownPeers {
   }
 
   /**
-   * Checks a member's handshake. Resolves with a sentence if it has lost data, otherwise with null once it is recorded.
-   * Rejects when a new incarnation or run cannot be saved.
+   * Checks a member's handshake for lost data. Resolves with a sentence that describes the loss, or with null once the
+   * member's directory id and run are saved. Rejects when they cannot be saved.
    */
   async greeted(id: NodeId, standing: Standing): Promise<string | null> {
     const lostData = this.judge(id, standing)
@@ -118,9 +120,9 @@ export class KnownPeers {
 
   /**
    * Remembers what a message proves to be durable on its sender: the term, and the log through `index`. `index` must be
-   * 0 unless the message acknowledges entries to this node as the leader of that term. Otherwise the sender may hold a
-   * different entry there than the committed one. Call this when the message arrives, before any later handshake is
-   * checked.
+   * 0 unless the message acknowledges entries to this node as the leader of that term. With any other message, the
+   * sender's entry at `index` may differ from the committed entry. Call this when the message arrives, before any later
+   * handshake is checked.
    */
   acknowledged(id: NodeId, term: number, index: number, commitIndex: number): void {
     const known = this.#known.get(id)
@@ -153,6 +155,7 @@ export class KnownPeers {
     await this.#saved.catch(() => {})
   }
 
+  /** Returns a clause if the member reports another, older or copied data directory than before. Otherwise null. */
   #otherDirectory({ incarnation, run }: Known, shown: Standing): string | null {
     const { id: own } = this.#options
     if (shown.incarnation !== incarnation)
@@ -181,6 +184,7 @@ export class KnownPeers {
     return null
   }
 
+  /** Records what a member has reported in an accepted handshake. Starts a save if the member or its run is new. */
   #remember(id: NodeId, { incarnation, run, currentTerm }: Standing): Known {
     const before = this.#known.get(id)
     const acknowledged = { term: 0, index: 0 }
@@ -246,6 +250,7 @@ export class KnownPeers {
     }
   }
 
+  /** Returns what is saved to disk about each peer: its directory id, run, term and acknowledged committed index. */
   #standings(): ReadonlyMap<NodeId, Standing> {
     const standings = new Map<NodeId, Standing>()
     for (const [id, { incarnation, run, currentTerm, committedIndex }] of this.#known)
@@ -259,6 +264,7 @@ function idOf({ number, id, former }: Run, wanted: number): string | null {
   return wanted === number ? id : (former[number - wanted - 1] ?? null)
 }
 
+/** Returns the message that refuses a member with lost data: what it reports, the danger, and the remedy. */
 function sentence(id: NodeId, what: string): string {
   const why = 'It has lost votes or acknowledgements that other nodes rely on, and could undo committed entries.'
   return `${id} ${what}. ${why} ${remedyFor(id)}`

@@ -1,13 +1,14 @@
 // An interrupted restore must not lose what the restored node has acknowledged. That node is the only voter of its
-// cluster, so the machines that still have the earlier data would outvote it (rivals.ts). They stand for no election
-// instead, until an operator finishes the restore or undoes it. A recovery counts as a restore here.
+// cluster, so the machines that still have the earlier data would outvote it (rivals.ts). So those machines start no
+// election until an operator finishes the restore or undoes it. A recovery counts as a restore here.
 //
 // A node waits only if its cluster has not continued since the restore: its log has no later entry, and it has had no
 // leader since then. So a restore by mistake never stops a majority with a leader. That leader writes an entry
 // (restore-recorder.ts), so that the cluster still knows after a power cut that it has continued.
 //
-// Silence does not end the wait, because the restored node may only be restarting. A restart of this node ends it.
-// A node that waits still votes: a candidate that does not wait may have the later entry that this node lacks.
+// The wait continues when the restored node stops answering, because it may only be restarting. A restart of this node
+// ends the wait. A node that waits still votes: a candidate that does not wait may have the later entry that this node
+// lacks.
 
 import { timeOfBeginning } from '../../founding/beginning.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -18,14 +19,18 @@ import type { CoreWith } from '../shared/core.ts'
 type Uses = CoreWith<'members' | 'raft' | 'unixMs'>
 
 /**
- * A restore whose start time is further in the future is ignored. No entry could show that this cluster continued after
- * it.
+ * A restored cluster is ignored if its start time is more than this far in the future. Until that time, no log entry
+ * could show that this cluster has continued after the restore.
  */
 const maxAheadMs = 60_000
 
+/** Decides whether this node must stay out of elections because a member's machine now runs a restored cluster. */
 export class LaterRestores {
   readonly #core: Uses
-  /** The last time at which this cluster had a leader, or the start time of a restore known then, if that is later. */
+  /**
+   * The last time at which this cluster had a leader. It is raised to the start time of any restored cluster known at
+   * that moment, whose clock may be ahead.
+   */
   #ledAtMs = 0
 
   constructor(core: Uses) {
@@ -33,8 +38,9 @@ export class LaterRestores {
   }
 
   /**
-   * Whether the answer comes from a member's machine that now runs a cluster that was restored later. `isNamed`:
-   * MEMBERS or JOIN has the address. At any other address, a machine may only have the name of a member.
+   * Whether a probe's answer comes from a member's machine that now runs a cluster that was restored later. `isNamed`
+   * says that MEMBERS or JOIN lists the address. Otherwise the address must be the member's own, because an unrelated
+   * machine may use the same name.
    */
   isRestore({ id, founding }: Visited & { type: 'member' }, peerAddress: string, isNamed: boolean): boolean {
     const { members, options } = this.#core
@@ -48,7 +54,8 @@ export class LaterRestores {
   }
 
   /**
-   * Records that this node has a leader now. `restores` are the known restores, whose clocks may be ahead of this one.
+   * Records that this node has a leader now. `restores` has the beginning of each known restored cluster. They all
+   * count as earlier than this leader, even if their clocks are ahead.
    */
   noteLeader(restores: readonly EntryId[]): void {
     this.#ledAtMs = restores.reduce((ms, after) => Math.max(ms, timeOfBeginning(after)), this.#core.unixMs())

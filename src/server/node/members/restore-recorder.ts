@@ -1,5 +1,6 @@
-// A leader that learns of a later cluster writes one entry. Without it, a quiet cluster would forget in a power cut
-// that it has continued, and would give way to a restore that was a mistake (later-restores.ts).
+// A leader writes one log entry when it learns of a cluster with the same name that began after its last entry.
+// Otherwise an idle cluster would forget in a power cut that it has continued. It would then stop electing leaders
+// because of a mistaken restore (later-restores.ts).
 
 import { since } from '../../../common/cluster-version.ts'
 import { timeOfBeginning } from '../../founding/beginning.ts'
@@ -9,6 +10,7 @@ import type { Rivals } from './rivals.ts'
 
 type Uses = CoreWith<'raft' | 'store' | 'unixMs'>
 
+/** Writes a log entry which proves that this cluster has continued after another cluster was restored. */
 export class RestoreRecorder implements Duty {
   readonly runsOn = 'ready leader'
   readonly #core: Uses
@@ -23,7 +25,8 @@ export class RestoreRecorder implements Duty {
 
   tick(nowMs: number): void {
     const { raft, store } = this.#core
-    // The clock of the other cluster may be ahead. An entry from before its beginning would prove nothing.
+    // Wait until this cluster's clock has passed the other cluster's start time, which may be in the future. An entry
+    // with an earlier timestamp would not prove that this cluster has continued.
     const isDue = this.#rivals.others.some(({ after }) => {
       const beganMs = timeOfBeginning(after)
       return beganMs > raft.log.lastTimes.timestampMs && beganMs < this.#core.unixMs()

@@ -1,7 +1,8 @@
-// Of two clusters that can see each other, one accepts writes. Two clusters with the same name arise when `recover` or
-// `restore` runs on several machines, or when a machine starts with an old image of its disk. This node visits (probes)
-// the addresses in MEMBERS at which it has no connected member, and the nodes that call it from elsewhere. When a
-// stronger cluster answers, this node does not lead. So its cluster has no leader, and refuses writes.
+// Ensures that of two clusters with the same name that can reach each other, only one accepts writes. Such rivals arise
+// when `recover` or `restore` runs on several machines, or when a machine starts with an old image of its disk. This
+// node visits (probes) the addresses in MEMBERS at which it has no connected member, and the nodes that call it from
+// elsewhere. When a stronger cluster (see the rule below) answers, this node does not lead. So its cluster has no
+// leader, and refuses writes.
 //
 // The rule: of two clusters with a majority, the one with more voters continues. On a tie, it is the one that was
 // founded or recovered later. Both sides compare the same numbers, so exactly one of them continues. Both accept writes
@@ -12,7 +13,7 @@
 //   cluster of one voter.
 // - Silence, a refusal, or a name that cannot be resolved stops nothing. An outdated MEMBERS costs only a visit per
 //   second to each of its addresses.
-// - A node asks before its first leader. It waits `firstRoundMs` for the answers if the machines that it misses could
+// - A node probes before its first election. It waits `firstRoundMs` for the answers if the unconnected machines could
 //   form an equally large cluster, and otherwise `restoreRoundMs`. It waits longer only if most voters of a stronger
 //   cluster answer and are about to elect a leader, too.
 //
@@ -60,7 +61,10 @@ type Uses = CoreWith<
 export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'configurationIndex'>
 
 const visitEveryMs = 1000
-/** Pause before an address is probed again when no other cluster was found there. The leader may probe sooner. */
+/**
+ * Pause before an address is probed again when no other cluster was found there. The leader probes sooner if a node
+ * connects from that address.
+ */
 const ignoreCallerMs = 10_000
 /** Minimum pause before a non-voter probes a member in return for that member's probe. */
 const ignoreMemberMs = 60_000
@@ -81,7 +85,8 @@ const minHoldMs = 5000
 /** Whether the other cluster continues if both have a majority. */
 export function isStronger(other: Strength, own: Strength): boolean {
   if (other.digest === own.digest)
-    // An old image that was used alone may have a high index, but never more voters.
+    // Both sides are the same cluster. A node that ran alone from an old disk image may have a high configuration
+    // index, but never more voters.
     return other.configurationIndex > own.configurationIndex && other.voters >= own.voters
   if (other.voters !== own.voters) return other.voters > own.voters
   if (other.after.index !== own.after.index) return other.after.index > own.after.index
@@ -97,19 +102,21 @@ export function couldBeWeaker(voters: number, missing: number): boolean {
 /** An address at which another cluster may be. */
 interface Place {
   readonly peerAddress: string
-  /** Whether MEMBERS or JOIN names this address. Otherwise a node has called from it. */
+  /** Whether MEMBERS or JOIN lists this address. Otherwise it is known because a node has connected from it. */
   readonly isNamed: boolean
   isVisiting: boolean
   dueMs: number
-  /** When the last visit began. */
+  /** When the last probe of this address began. */
   visitedMs: number
-  /** Whether the first visit has ended. */
+  /** Whether the first probe of this address has ended. */
   isKnown: boolean
-  /** Whether a node has called from there since the last visit. */
+  /** Whether a node has connected from this address since the last probe. */
   hasCalled: boolean
-  /** Whether the last visit got no answer. */
+  /** Whether the last probe of this address got no answer. */
   isSilent: boolean
-  /** The node of this cluster that answered there last. */
+  /**
+   * The node of this cluster that answered the last successful probe of this address. Null if another node answered.
+   */
   member: NodeId | null
   found: Found | null
 }
@@ -123,6 +130,9 @@ interface Found {
   readonly isRestore: boolean
 }
 
+/**
+ * Looks for other clusters with the same name, and keeps this node from leading if one of them must continue instead.
+ */
 export class Rivals implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
@@ -169,8 +179,8 @@ export class Rivals implements Duty {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
     for (const place of this.#places.values()) {
-      // Forget the restore once its member is connected again, as after an undo. Connected members get no further
-      // visit.
+      // Forget a restored cluster once its node is a connected member again, as after `reset --undo`. Connected members
+      // are not probed, so no later answer would clear the record.
       if (place.found?.isRestore && this.#isConnected(place.found.cluster.id)) place.found = null
       if (this.#isDue(place, nowMs) && !this.#isMet(place)) void this.#visit(place, nowMs)
     }
@@ -181,11 +191,13 @@ export class Rivals implements Duty {
   #isDue({ isVisiting, dueMs, visitedMs, isNamed, hasCalled, member }: Place, nowMs: number): boolean {
     const { raft, members, isManaged } = this.#core
     if (isVisiting) return false
-    // Since the last visit, an operator may have restored another cluster on the machine that calls.
+    // The leader probes a connecting node early, because an operator may have restored another cluster on that machine
+    // since the last probe.
     if (raft.role.name === 'leader' && hasCalled && nowMs >= visitedMs + visitEveryMs) return true
     if (nowMs < dueMs) return false
     if (!isManaged || raft.leader === null) return true
-    // `dueMs` is 0 after a call from a machine that was silent or has departed. That machine is probed immediately.
+    // `dueMs` is 0 after a connection from a machine that did not answer or has left the cluster. That machine is
+    // probed immediately.
     const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
     if (isVoter(raft.log.configuration.configuration, raft.id)) return isNamed || hasCalled || !isOfMember
     // Only voters lead, so the other members need not look for another cluster with the same name.
@@ -233,9 +245,10 @@ export class Rivals implements Duty {
     return this.#others
   }
 
+  /** The other cluster with the same name that the status shows, and which of the two continues. Null if none. */
   get status(): OtherCluster | null {
     const restore = this.#awaitedRestore
-    // A member that only lags also sees no leader. It must not advise giving up a cluster that has one.
+    // A member that only lags also sees no leader. Its status must not advise giving up a cluster that has a leader.
     if (restore !== null && !this.#reachesLeader) {
       const hasQuorum = this.#others.some((one) => one.digest === restore.digest && one.hasQuorum)
       return { ...restore, hasQuorum, continues: 'there', isRestore: true, isNewerState: false }
@@ -243,8 +256,9 @@ export class Rivals implements Duty {
     const other = this.#other
     if (other === null) return null
     const isNewerState = other.digest === this.#strength.digest
-    const continues = this.#isBeaten(other) ? 'there' : this.own.hasQuorum ? 'here' : 'neither'
-    // Do not report a newer state of this same cluster to a follower that only lags: it soon gets that configuration.
+    const continues = this.#mustGiveWayTo(other) ? 'there' : this.own.hasQuorum ? 'here' : 'neither'
+    // A follower that only lags also finds members with a newer configuration. Do not report them as another cluster:
+    // the follower soon gets that configuration.
     if (isNewerState && (continues !== 'there' || this.#reachesLeader)) return null
     const isEarlier = other.after.index < this.#strength.after.index
     return { ...other, continues, isNewerState, ...(isEarlier && { isEarlier }) }
@@ -263,8 +277,8 @@ export class Rivals implements Duty {
 
   /**
    * Whether this node reaches a leader, directly or through a connected member. A node that waits for a slow snapshot
-   * may hear no leader meanwhile. If it has lost its vote, the voters report to it only when they connect, so an old
-   * report counts too.
+   * may hear no leader meanwhile. An old report of a leader counts too, because voters report to a non-voter only when
+   * they connect.
    */
   get #reachesLeader(): boolean {
     const { raft, members, options } = this.#core
@@ -281,6 +295,7 @@ export class Rivals implements Duty {
     return other?.continues === 'there' ? `${this.#describe(other)}. \`raft-sidecar status\` says what to do` : null
   }
 
+  /** Adds an address to probe. `isNamed` says whether MEMBERS or JOIN lists it. */
   #add(peerAddress: string, isNamed: boolean): void {
     const unvisited = { isVisiting: false, dueMs: 0, isKnown: false, isSilent: false, member: null, found: null }
     this.#places.set(peerAddress, { peerAddress, isNamed, hasCalled: !isNamed, visitedMs: 0, ...unvisited })
@@ -301,6 +316,7 @@ export class Rivals implements Duty {
     return options.transport.peers().some(({ id, connected }) => connected && ids.includes(id))
   }
 
+  /** Probes an address, records the answer, and decides again whether this node may lead. */
   async #visit(place: Place, nowMs: number): Promise<void> {
     const { options } = this.#core
     place.isVisiting = true
@@ -317,16 +333,18 @@ export class Rivals implements Duty {
     })
   }
 
+  /** Records the result of a probe. `visited` is null when no answer came. */
   #heard(place: Place, visited: Visited | null, nowMs: number): void {
     place.isKnown = true
     place.isSilent = visited === null
-    // After a failed visit, the last answer still counts for a while.
+    // After a failed probe, keep the previous answer. It expires in `#foundHere`.
     if (visited !== null) this.#answered(place, visited, nowMs)
-    // Two members that need no connection would otherwise visit each other every second.
+    // Probe a known member less often. Otherwise two unconnected members would probe each other every second.
     const isSettled = this.#core.isManaged && visited !== null && place.member !== null
     if ((!place.isNamed || isSettled) && place.found === null) place.dueMs = nowMs + ignoreCallerMs
   }
 
+  /** Acts on a probe's answer: connects to a member, adds a departed member again, or records another cluster. */
   #answered(place: Place, visited: Visited, nowMs: number): void {
     const { members, options } = this.#core
     const { peerAddress, found: before } = place
@@ -337,7 +355,8 @@ export class Rivals implements Duty {
     const isSame = founding.digest === this.#strength.digest
     if (isSame) place.member = id
     if (isSame && id !== options.id && members.some((member) => member.id === id) && !this.#isMet(place)) {
-      // One of the two nodes has no leader, and may not know any of the present voters. So connect them.
+      // Connect to the member if it or this node has no leader. A node without a leader may not know any of the current
+      // voters.
       if (cluster?.hasQuorum === false || !this.own.hasQuorum) this.#contacts.reach([id], ignoreCallerMs)
       options.transport.dialAt(id, peerAddress)
     }
@@ -367,6 +386,7 @@ export class Rivals implements Duty {
       .finally(() => this.#readmitting.delete(peerAddress))
   }
 
+  /** Decides whether this node may lead, and tells Raft of a change. Stops the node if its disk was reverted. */
   #decide(nowMs: number): void {
     const { options } = this.#core
     const own = nodeName(options.id)
@@ -376,7 +396,7 @@ export class Rivals implements Duty {
     this.#others = [...this.#foundHere(nowMs), ...reported]
     this.#other = this.#strongest(this.#others)
     if (this.own.hasQuorum) this.#restores.noteLeader(this.#knownRestores.map(({ after }) => after))
-    if (this.#other !== null && this.#isReverted(this.#other)) {
+    if (this.#other !== null && this.#provesDiskWasReverted(this.#other)) {
       const { id, peerAddress } = this.#other
       const why = `The data of ${own} is from an earlier time: its cluster has continued with other members, such as ${id} at ${peerAddress}.`
       this.#core.fail(new FatalError(exitCodes.dataError, `${why} ${remedyFor(own)}`))
@@ -388,19 +408,20 @@ export class Rivals implements Duty {
     this.#core.enqueue({ type: 'standBack', reason })
   }
 
-  #isReverted(other: FoundCluster): boolean {
+  #provesDiskWasReverted(other: FoundCluster): boolean {
     const { raft } = this.#core
     const isAlone = isOnlyVoter(raft.log.configuration.configuration, raft.id)
-    return isAlone && other.digest === this.#strength.digest && this.#isBeaten(other)
+    return isAlone && other.digest === this.#strength.digest && this.#mustGiveWayTo(other)
   }
 
   #whyNotLead(nowMs: number): string | null {
     const restore = this.#awaitedRestore
     if (restore !== null) return this.#describe(restore)
-    if (this.#other !== null && this.#isBeaten(this.#other)) return this.#describe(this.#other)
+    if (this.#other !== null && this.#mustGiveWayTo(this.#other)) return this.#describe(this.#other)
     return this.#isUnsure(nowMs) ? 'not every address in MEMBERS has answered yet' : null
   }
 
+  /** Returns a clause that says why this cluster must give way to the given cluster. */
   #describe({ id, peerAddress, digest }: Found['cluster']): string {
     const why =
       digest === this.#strength.digest
@@ -418,13 +439,15 @@ export class Rivals implements Duty {
     return this.#isFirstRound && (mayBeRestored || couldBeWeaker(this.#core.voters.length, missing.length))
   }
 
+  /** Returns the other clusters that this node's own probes have found recently. */
   #foundHere(nowMs: number): readonly FoundCluster[] {
     const found = [...this.#places.values()].flatMap((place) =>
       place.found !== null && nowMs - place.found.heardMs < this.#holdMs ? [place.found] : [],
     )
     return found.map(({ cluster, quorumMs }) => {
       const ids = new Set(found.filter((one) => one.cluster.digest === cluster.digest).map((one) => one.cluster.id))
-      // When all machines start together, the other cluster soon has a majority, too.
+      // A cluster counts as having a majority if most of its voters answer just after this node's start. When all
+      // machines start together, that cluster is about to elect a leader.
       const isStarting = nowMs - this.#startedMs < this.#holdMs && ids.size >= quorum(cluster.voters)
       const hadQuorum = nowMs - quorumMs < this.#holdMs
       return { ...cluster, hasQuorum: hadQuorum || isStarting, ...(isStarting && !hadQuorum && { isStarting }) }
@@ -435,14 +458,15 @@ export class Rivals implements Duty {
    * Picks a cluster that continues instead of this one, or otherwise the first that was found. Null for an empty list.
    */
   #strongest(found: readonly FoundCluster[]): FoundCluster | null {
-    const stronger = found.filter((other) => this.#isBeaten(other))
+    const stronger = found.filter((other) => this.#mustGiveWayTo(other))
     return stronger.find(({ isStarting }) => !isStarting) ?? stronger[0] ?? found[0] ?? null
   }
 
-  #isBeaten(other: FoundCluster): boolean {
+  #mustGiveWayTo(other: FoundCluster): boolean {
     return other.hasQuorum && isStronger(other, this.#strength)
   }
 
+  /** This cluster's values for the comparison that decides which of two clusters with the same name continues. */
   get #strength(): Strength {
     const { raft, voters, options } = this.#core
     const { digest, after } = options.discovery.founding

@@ -1,5 +1,5 @@
 // Reads the application's commands in order, as far as the store has applied the log. Invariant: a reader never
-// continues from a position of another history.
+// continues from a position in the log of another cluster, such as the cluster before a restore.
 
 import { CompactedError } from '../../base/errors.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
@@ -18,7 +18,7 @@ interface Page {
 
 /** Limit for one read, so that a long range without commands does not block the event loop. */
 const maxEntries = 10_000
-/** Upper bound for the number of entries at the end of a log that are not known to be committed. */
+/** The most entries at the end of a recovered log that are treated as possibly never committed. */
 const maxUnsureEntries = 1_000_000
 
 /**
@@ -54,7 +54,8 @@ export async function readCommitted(
 }
 
 /**
- * Reads the next commands from before a restore or a recovery. Null when the position is not known to be among them.
+ * Reads the next commands from before a restore or a recovery. Null when `page.after` is not known to be a position
+ * among those commands.
  *
  * The end of a recovered log may never have been committed, so another machine may have other commands at its indexes.
  * A page that ends there therefore returns an unused index as its position. The indexes are shifted so that the last
@@ -73,7 +74,8 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
   })
   const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
   if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
-  // A cluster that was undone may have used indexes in this gap. Accept only an index that maps back to a kept command.
+  // A restored cluster that an operator later undid may have used indexes in this unused range. So accept a shifted
+  // index only if it maps back to a command from before the restore.
   if (movedBy !== undefined && (await kept.read(after - movedBy, 0))[0]?.index !== after - movedBy) return null
   const entries = (await kept.read(after - (movedBy ?? 0) + 1, maxBytes)).slice(0, Math.max(limit, 1))
   if (entries.length === 0 && !kept.isStored()) return null
@@ -84,6 +86,7 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
   return { commands, through: last + (gaps.find(({ end, half }) => last > end && last < end + half)?.half ?? 0) }
 }
 
+/** Appends the entry to `commands` if it is a command for the application, and notes whether it was skipped. */
 function addCommand(commands: LoggedCommand[], entry: Entry, { store, kept }: Uses): void {
   if (!isCommand(entry)) return
   const { index, term, timestampMs, kind, payload, key, traceparent } = entry
@@ -99,6 +102,7 @@ function positionOfOtherCluster(index: number, firstIndex: number): CompactedErr
   return new CompactedError(firstIndex, sentence)
 }
 
+/** Returns the error for a read of entries that a snapshot has replaced. */
 function compacted(index: number, firstIndex: number): CompactedError {
   const sentence = `Cannot read the log from ${index}: it begins at ${firstIndex}, because a snapshot has replaced the earlier entries`
   return new CompactedError(firstIndex, sentence)

@@ -1,6 +1,6 @@
-// Linearizable reads. One question to the quorum (ReadIndex) is open at a time, and all
-// reads that arrive meanwhile share the next one. Then each read waits until its reader on this node has applied the
-// index in the answer. A read under a lease needs no question.
+// Linearizable reads. One ReadIndex request is open at a time, and all reads that arrive meanwhile share the next
+// request. Each read then waits until this node's store or application has applied the index in the answer. A read
+// under the leader's lease needs no request.
 
 import { ReadError } from '../../base/errors.ts'
 import type { DeliveredBarrier, Reader, ReadMode } from '../contract.ts'
@@ -82,12 +82,12 @@ export class Reads implements Duty {
   async barrier(reader: Reader, timeoutMs: number, mode: ReadMode): Promise<number> {
     this.#noteUse()
     const deadlineMs = this.#lastReadMs + timeoutMs
-    if (reader === 'application') this.#passGate()
+    if (reader === 'application') this.#throwIfOutOfService()
     const index = (mode === 'lease' ? this.#core.leaseReadIndex() : null) ?? (await this.#askQuorum(deadlineMs))
     await this.#waitFor(reader, index, deadlineMs, 'read-timeout')
     if (reader === 'application') await this.#confirmApplication(index, deadlineMs)
     // The application may have been taken out of service while the read waited.
-    if (reader === 'application') this.#passGate()
+    if (reader === 'application') this.#throwIfOutOfService()
     return index
   }
 
@@ -99,7 +99,7 @@ export class Reads implements Duty {
     this.#core.listenerDelays.awaited(nowMs)
     const index = await this.barrier('application', timeoutMs, mode)
     if (!listener) return { index, position: delivery?.position ?? 0 }
-    // The listener may be set back between the end of a wait and this check. Its position would then be too low.
+    // Check in a loop, because the listener's position may go back between the end of a wait and this check.
     while (this.#deliveredIndex < index) {
       this.#core.wakeBy(deadlineMs)
       await this.#delivered.wait(index, this.#deliveredIndex, deadlineMs, () => {
@@ -124,7 +124,7 @@ export class Reads implements Duty {
     if (this.#delivered.newest > 0) this.#delivered.update(this.#deliveredIndex, this.#nowMs)
   }
 
-  #passGate(): void {
+  #throwIfOutOfService(): void {
     if (this.#core.gate.isClosed) throw new ReadError(...this.#core.gate.refusal('read'))
   }
 
@@ -149,8 +149,8 @@ export class Reads implements Duty {
   }
 
   /**
-   * Whether a client would notice if this node learned of commits late. A linearizable read would not: it fetches the
-   * commit index.
+   * Whether a client would notice if this node learned of commits late. Linearizable reads do not count, because they
+   * fetch the commit index themselves.
    */
   followsCommits(nowMs: number): boolean {
     return this.#followers.newest > 0 || nowMs - this.#lastLocalMs < usedForMs || this.awaitsEntries
@@ -212,7 +212,7 @@ export class Reads implements Duty {
     if (reader === 'store') this.#followers.update(index, this.#nowMs)
   }
 
-  /** Lets the next turn repeat the open ReadIndex request, because another leader may be known. */
+  /** Lets the next loop iteration repeat the open ReadIndex request, because another leader may be known. */
   repeat(): void {
     this.#isPatient = false
   }
@@ -254,7 +254,7 @@ export class Reads implements Duty {
             'Cannot read: no quorum confirmed the leader in time. `raft-sidecar status` says why',
           )
     })
-    // Schedule a turn only if it can send a ReadIndex request. Otherwise just wake up for the deadline.
+    // Run the loop now only if it can send a ReadIndex request. Otherwise just wake up for the deadline.
     if (!this.#isPatient) this.#core.schedule()
     else this.#core.wakeBy(deadlineMs)
     await confirmed
@@ -270,10 +270,11 @@ export class Reads implements Duty {
     this.#forgetIdle()
   }
 
+  /** Resolves when the store or application has applied `index`. Rejects with `code` at the deadline. */
   async #waitFor(reader: Reader, index: number, deadlineMs: number, code: ReadError['code']): Promise<void> {
     const reached = this.#core.appliedIndex(reader)
     if (reached >= index) return
-    // Schedule a turn, so that a node that fetches its log asks for the missing entries.
+    // Run the loop, so that a non-voter, which fetches the log from a follower, asks for the missing entries.
     if (index > this.#core.raft.commitIndex) this.#core.schedule()
     else this.#core.wakeBy(deadlineMs)
     await this.#waits[reader].wait(index, reached, deadlineMs, (applied) => {
@@ -310,6 +311,7 @@ export class Reads implements Duty {
     await this.#waitFor('application', index, deadlineMs, 'read-timeout')
   }
 
+  /** Reports the outcome and duration of a ReadIndex request to the logs and metrics. */
   #observe(outcome: 'confirmed' | 'failed', askedMs: number): void {
     this.#core.options.observer.event({ type: 'read', outcome, durationMs: this.#nowMs - askedMs })
   }

@@ -1,7 +1,11 @@
-// The guard around code that only watches: the status, the metrics and the log's events. All nodes have the same store,
-// so a bug there would otherwise stop them all, although their data is right. The status names each part that throws.
+// Catches errors in code that only observes the node: the status, the metrics and the logging. All nodes have the same
+// store, so a bug in that code would otherwise stop them all, although their data is right. The status names each piece
+// of that code (a "part") that throws.
 
-/** Readable name of each guarded part, keyed by the id that the status and the members' reports use. */
+/**
+ * Readable name of each part of the status, metrics and logging whose errors are caught. The key is the id that the
+ * status and the members' reports use.
+ */
 export const watchingParts = {
   status: 'the status',
   'status.cluster': 'the status of the cluster',
@@ -23,14 +27,16 @@ export const watchingParts = {
 export type WatchingPart = keyof typeof watchingParts
 
 /**
- * Minimum time for which a part counts as broken after an error, so that the status also shows intermittent failures.
+ * Minimum time for which a part of the status, metrics or logging counts as broken after an error. So the status also
+ * shows intermittent failures.
  */
 export const brokenForMs = 5000
 
+/** Runs status, metrics and logging code so that its errors do not stop the node, and remembers what has thrown. */
 export class BrokenParts {
   readonly #monotonicMs: () => number
   readonly #report: (part: WatchingPart, error: unknown) => void
-  /** The latest failure of each broken part, keyed by part and step. */
+  /** The latest error time of each part of the status, metrics or logging that throws, keyed by part and step. */
   readonly #failures = new Map<string, { readonly part: WatchingPart; readonly atMs: number }>()
 
   constructor(monotonicMs: () => number, report: (part: WatchingPart, error: unknown) => void) {
@@ -49,7 +55,7 @@ export class BrokenParts {
   run<Result>(part: WatchingPart, work: () => Result, step = ''): Result | undefined {
     try {
       const result = work()
-      if (this.#failures.size > 0) this.#worked(`${part} ${step}`)
+      if (this.#failures.size > 0) this.#clearOldFailure(`${part} ${step}`)
       return result
     } catch (error) {
       this.#report(part, error)
@@ -58,7 +64,7 @@ export class BrokenParts {
     }
   }
 
-  #worked(key: string): void {
+  #clearOldFailure(key: string): void {
     const failure = this.#failures.get(key)
     if (failure !== undefined && this.#monotonicMs() - failure.atMs >= brokenForMs) this.#failures.delete(key)
   }

@@ -1,5 +1,5 @@
-// What all parts of a node share: the options, the algorithm, the store, the inbox of the loop, and the node's life.
-// The core knows no part, and each part sees only what its type `Uses` picks from the core.
+// What all components of a node share: the options, Raft, the store, Raft's pending inputs, and the lifecycle phase.
+// The core knows no component, and each component sees only what its type `Uses` picks from the core.
 
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import { assert } from '../../raft/assert.ts'
@@ -36,7 +36,10 @@ import { Gate } from './gate.ts'
 import { farewellOf, type LifeEvent, lifeAfter, type NodeLife } from './life.ts'
 import { ListenerDelays } from './listener-delays.ts'
 
-/** What a part sees: these members of the core, these ports, and all settings. Example: `CoreWith<'raft', 'clock'>`. */
+/**
+ * A component's view of the core: the properties `Key`, the I/O interfaces `Port`, and all settings. Example:
+ * `CoreWith<'raft', 'clock'>`.
+ */
 export type CoreWith<Key extends Exclude<keyof Core, 'options'>, Port extends keyof Ports = never> = Pick<Core, Key> & {
   readonly options: Omit<NodeOptions, keyof Ports> & Pick<Ports, Port>
 }
@@ -51,7 +54,10 @@ interface Ports {
   readonly delivery: HookReceiver | null
   /** Delivers commands to a listener. Only a node without an application (`delivery` is null) can have a listener. */
   readonly listener?: Listener | null
-  /** Keeps the hashes of the application's results. Without it, this node takes no part in the comparison. */
+  /**
+   * Keeps the hashes of the application's results. Without it, this node's results are not compared with those of other
+   * instances.
+   */
   readonly past?: PastStore | null
   readonly caches?: Caches | null
   readonly clock: Clock
@@ -72,7 +78,7 @@ export interface NodeOptions extends Ports {
   readonly joinedIndex: number
   /** The index after which this cluster's log begins, for example after a restore. Default: 0. */
   readonly beginning?: Beginning
-  /** Where else members may be, and how this cluster differs from others. */
+  /** The addresses to probe for members and other clusters, and what identifies this cluster. */
   readonly discovery: Discovery
   /** Identifies this run of the process, among all runs on the same data directory. */
   readonly run: Run
@@ -130,7 +136,7 @@ export interface Discovery {
   readonly founders?: readonly string[]
 }
 
-/** What the core needs from the loop. */
+/** What the core needs from the node's main loop. A turn is one iteration of that loop. */
 export interface Turns {
   turn(): void
   /** When the next tick is planned. */
@@ -141,10 +147,11 @@ export interface Turns {
   abandon(): void
 }
 
+/** The state that all components of a node share, with the means to wake its main loop and to stop the node. */
 export class Core {
   readonly options: NodeOptions
   readonly startedMs: number
-  /** Identifies the entries of this process's clients. */
+  /** The id that marks the log entries which this process has proposed for its clients. */
   readonly origin: number
   readonly raft: Raft
   readonly clocks: Clocks
@@ -206,13 +213,13 @@ export class Core {
 
   // The inbox
 
-  /** Passes an input to the algorithm in the next turn. */
+  /** Queues an input for Raft, which gets it in the next loop iteration. */
   enqueue(input: Input): void {
     this.#inputs.push(input)
     this.schedule()
   }
 
-  /** Requests another turn. */
+  /** Requests another iteration of the node's main loop. */
   schedule(): void {
     if (this.#isTurnScheduled || this.state === 'new' || this.state === 'stopped') return
     this.#isTurnScheduled = true
@@ -222,16 +229,20 @@ export class Core {
     })
   }
 
-  /** Makes sure that a tick comes by `dueMs`. It requests a turn, because each turn ends by planning the next tick. */
+  /**
+   * Makes sure that the background work runs by `dueMs`. It requests a loop iteration, because each iteration ends by
+   * setting the timer for that work.
+   */
   wakeBy(dueMs: number): void {
     if (dueMs < this.#loop.nextTickMs) this.schedule()
   }
 
-  /** Asks for a tick soon, so that the duties see a change before the next heartbeat. */
+  /** Runs the node's background work soon, so that it sees a change before the next heartbeat. */
   hurry(): void {
     this.#loop.hurry()
   }
 
+  /** Returns the inputs that are queued for Raft, and empties the queue. */
   takeInputs(): readonly Input[] {
     const inputs = this.#inputs
     this.#inputs = []
@@ -258,6 +269,7 @@ export class Core {
     return farewellOf(this.#life).leaving !== 'no'
   }
 
+  /** Whether another member has confirmed that this node, which asked to leave, is out of the configuration. */
   get isLeavingConfirmed(): boolean {
     return farewellOf(this.#life).leaving === 'confirmed'
   }
@@ -271,7 +283,7 @@ export class Core {
     if (event === 'halt') this.#loop.abandon()
   }
 
-  /** Runs a callback of another part. Stops the node when the callback throws. */
+  /** Runs `run`, and stops the node if it throws. */
   guard(run: () => void): void {
     try {
       run()
@@ -321,6 +333,10 @@ export class Core {
 
   // The members and the leader
 
+  /**
+   * The indexes of the newest committed configuration and of the newest that includes this node. Also lists the former
+   * members that may return.
+   */
   get configurations(): KnownConfigurations {
     const { index, configuration } = this.raft.log.configurationAt(this.raft.commitIndex)
     if (index > this.#ownIndex && isMember(configuration, this.raft.id)) this.#ownIndex = index
@@ -354,6 +370,7 @@ export class Core {
     return this.#voters.ids
   }
 
+  /** Whether the leader chooses the voters, and the other members fetch the log from followers. */
   get isManaged(): boolean {
     return isManaged(this.raft.log.configuration.configuration)
   }
@@ -363,7 +380,7 @@ export class Core {
     return this.options.transport.peers().find((peer) => peer.id === id) ?? null
   }
 
-  /** The wall clock of the quorum. */
+  /** The cluster's wall-clock time: the median of the voters' clocks. */
   unixMs(): number {
     return this.clocks.unixMs(this.voters)
   }

@@ -1,7 +1,7 @@
 // Decides whether most calls of one kind have failed for ten seconds. It has no timer, and a success only raises a
 // counter. So a healthy node pays almost nothing for it.
 
-/** The totals of one kind of call, just after a failure. */
+/** The counts of failed and successful calls, sampled just after a failure. */
 interface Mark {
   readonly atMs: number
   readonly failures: number
@@ -28,6 +28,7 @@ const quietMs = 50_000
 const earlier = '(before the node restarted) '
 export const erasedError = 'The error was erased'
 
+/** Counts the successes and failures of one kind of call, and says whether most have failed for ten seconds. */
 export class FailureTally {
   #successes = 0
   #last: Mark = { atMs: Number.NEGATIVE_INFINITY, failures: 0, successes: 0 }
@@ -41,6 +42,7 @@ export class FailureTally {
     this.#successes++
   }
 
+  /** Records a failed call, and checks whether most calls of the past `windowMs` have failed. */
   failed(error: string, nowMs: number): void {
     if (this.#isOver(this.#last, nowMs)) this.#marks = []
     const marks = this.#marks
@@ -54,11 +56,13 @@ export class FailureTally {
     if (isMost && nowMs - first.atMs >= windowMs) this.#verdict = now
   }
 
+  /** Forgets the recent failures, so that the calls no longer count as failing. */
   forget(): void {
     this.#marks = []
     this.#verdict = null
   }
 
+  /** Replaces the last error message with a placeholder, because it may quote erased data. */
   forgetError(): void {
     this.#lastError = erasedError
   }
@@ -88,11 +92,15 @@ export class FailureTally {
     this.#verdict = verdict && moved(verdict, savedMs)
   }
 
+  /**
+   * Whether a failure is too old to count: after `windowMs` if a call has succeeded since, otherwise after `quietMs`.
+   */
   #isOver({ atMs, successes }: Mark, nowMs: number): boolean {
     return nowMs - atMs >= (this.#successes > successes ? windowMs : quietMs)
   }
 }
 
+/** Returns a copy of the sample whose time is shifted by `byMs`. */
 function moved(mark: Mark, byMs: number): Mark {
   return { ...mark, atMs: mark.atMs + byMs }
 }

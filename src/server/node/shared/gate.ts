@@ -34,12 +34,13 @@ const maxReadBytes = 1024 * 1024
 
 interface Watch {
   readonly commitIndex: number
-  /** When an entry was last committed, or none was waiting. */
+  /** When the commit index last advanced, or no entry was waiting to be committed. */
   readonly committedMs: number
-  /** When another voter could last have sent a snapshot instead. */
+  /** The last time at which another healthy voter was available to send a snapshot in place of this leader. */
   readonly otherSourceMs: number
 }
 
+/** Keeps the results and snapshots of an application that differs from a majority from leaving this node. */
 export class Gate {
   readonly #core: Uses
   /**
@@ -53,7 +54,10 @@ export class Gate {
     this.#core = core
   }
 
-  /** Whether this node has an instance that takes part in the comparison. Otherwise the gate never closes. */
+  /**
+   * Whether this node has an application whose results are compared with other instances. Otherwise the gate never
+   * closes.
+   */
   get isCompared(): boolean {
     return this.#core.options.delivery !== null && Boolean(this.#core.options.past)
   }
@@ -63,6 +67,7 @@ export class Gate {
     return instanceOf(this.#core.store.application, this.#core.options.id)
   }
 
+  /** Whether this node's application is out of service (set aside) because it differs from a majority. */
   get isClosed(): boolean {
     const hasFindings = this.#core.store.application.instances.length > 0
     return hasFindings && this.isCompared && this.instance.finding?.isSetAside === true
@@ -112,13 +117,17 @@ export class Gate {
     return ['set-aside', `Cannot ${attempt}: ${why}. Use another node, and run \`raft-sidecar why\``]
   }
 
+  /** Why an erasure cannot finish while the application is out of service. Null while it is in service. */
   get erasureDelay(): ErasureDelay | null {
     if (!this.isClosed) return null
     const remedy = `\`raft-sidecar status\` says how to repair ${nodeName(this.#core.options.id)}`
     return { reason: 'Its application is set aside, and may not have deleted the data', remedy }
   }
 
-  /** The snapshot that an operator has ordered to repair this instance. Meanwhile this node takes none of its own. */
+  /**
+   * The repair in progress, for which an operator has ordered another member's snapshot. Null if none. During a repair,
+   * this node takes no snapshot of its own.
+   */
   get orderedSnapshot(): RepairRecord | null {
     const { repair } = this.instance
     return repair?.state === 'running' ? repair : null
@@ -166,6 +175,9 @@ export class Gate {
     return options.clock.monotonicMs() - neededSinceMs < 2 * options.raft.electionTimeoutMaxMs
   }
 
+  /**
+   * Whether another voter could send a snapshot: it is reachable, needs none itself, and its application is in service.
+   */
   #hasOtherSource(nowMs: number): boolean {
     const { raft, store, voters, options } = this.#core
     return voters.some((id) => {

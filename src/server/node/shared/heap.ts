@@ -38,23 +38,27 @@ export function usableHeapBytes(heapLimitBytes: number, nodeOptions: string): nu
   return givenBytes === 0 ? heapLimitBytes : Math.max(heapLimitBytes, givenBytes + youngBytes)
 }
 
-/** The part of the heap that can hold lasting objects. A small machine has less room for new ones. */
+/**
+ * Returns the size of V8's old space, which holds long-lived objects. Without --max-old-space-size, it is estimated as
+ * at least three quarters of the heap, because a small machine has a smaller young generation.
+ */
 export function oldSpaceBytes(heapLimitBytes: number, nodeOptions: string): number {
   return givenOldSpaceBytes(nodeOptions) || Math.max(heapLimitBytes - youngBytes, 0.75 * heapLimitBytes)
 }
 
+/** Returns the last --max-old-space-size in `nodeOptions`, in bytes, or 0 if there is none. */
 function givenOldSpaceBytes(nodeOptions: string): number {
   return MiB * Number([...nodeOptions.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
 }
 
-/** The largest MAX_STORE_BYTES that this heap holds, with the reserve. */
+/** The largest MAX_STORE_BYTES that fits this heap, including the extra room that lets running jobs finish. */
 function largestLimitBytes(heapLimitBytes: number): number {
   // Allow at least an eighth of the heap, because a very small machine has a smaller young generation than
   // `youngBytes`.
   return Math.max((heapLimitBytes - youngBytes - besideStoreBytes) / heapPerLimitByte, heapLimitBytes / 8)
 }
 
-/** MAX_STORE_BYTES when it is not set. A store that is larger already still loads, and is full. */
+/** Returns the default of MAX_STORE_BYTES for this heap. An existing store above it still loads, but counts as full. */
 export function defaultStoreBytes(heapLimitBytes: number): number {
   return roundedDown(Math.min(largestLimitBytes(heapLimitBytes), largestDefaultBytes))
 }
@@ -68,8 +72,9 @@ function neededHeapMiB(maxStoreBytes: number): number {
 }
 
 /**
- * The value of --max-old-space-size for this limit. Null when the default heap should stay, which is never lowered.
- * The heap stays within the memory, so that `heapShortage` still warns of a limit that the machine cannot hold.
+ * Returns the --max-old-space-size to use for `maxStoreBytes`, or null to keep the default heap. The result is never
+ * below the default, and never exceeds the machine's memory. So `heapShortage` still warns of a store limit that the
+ * machine cannot hold.
  */
 export function derivedHeapMiB(given: {
   readonly maxStoreBytes: number
@@ -113,6 +118,7 @@ export function memoryShortage(id: string, heapLimitBytes: number, memoryBytes: 
   return `The heap of ${id} may grow to ${heap} MiB, but its memory is limited to ${memory} MiB, so the kernel may kill it before the store is full. Raise the limit, or lower --max-old-space-size in NODE_OPTIONS.`
 }
 
+/** Rounds down to a multiple of `defaultStepBytes`, or to whole MiB below that size. */
 function roundedDown(bytes: number): number {
   const step = bytes < defaultStepBytes ? MiB : defaultStepBytes
   return Math.floor(bytes / step) * step

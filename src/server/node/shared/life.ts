@@ -4,7 +4,7 @@
 
 import { assert } from '../../raft/assert.ts'
 
-/** What a node that will stop tells the other members in its reports. It holds until the process ends. */
+/** What a node that will stop tells the other members in its reports. The announcement is never withdrawn. */
 interface Farewell {
   /** Whether workers depend on this node, so that it waits for them. See services/sessions/stopping-workers.ts. */
   readonly hasAnnouncedStop: boolean
@@ -13,24 +13,26 @@ interface Farewell {
 }
 
 export type NodeLife =
-  /** The node loads its store and opens its port. The loop has no turns yet. */
+  /** The node loads its store and opens its port. Its main loop does not run yet. */
   | { readonly phase: 'new' }
   | { readonly phase: 'running' }
   /** The node still serves all requests, while it waits for its workers or leaves the cluster. */
   | { readonly phase: 'draining'; readonly farewell: Farewell }
   /** The node refuses new writes, transfers leadership, and finishes the requests in progress. */
   | { readonly phase: 'stopping'; readonly farewell: Farewell }
-  /** The loop has no more turns, after an orderly stop or a fatal error. */
+  /** The node's main loop has ended, after an orderly stop or a fatal error. */
   | { readonly phase: 'stopped'; readonly farewell: Farewell }
 
 export type LifeEvent = 'start' | 'announce-stop' | 'ask-to-leave' | 'confirm-leaving' | 'begin-stop' | 'halt'
 
 const noFarewell: Farewell = { hasAnnouncedStop: false, leaving: 'no' }
 
+/** Returns whether the node has announced its stop, and whether it is leaving the cluster. */
 export function farewellOf(life: NodeLife): Farewell {
   return life.phase === 'new' || life.phase === 'running' ? noFarewell : life.farewell
 }
 
+/** Returns the node's lifecycle state after the event. Throws if the event is illegal in the current phase. */
 export function lifeAfter(life: NodeLife, event: LifeEvent): NodeLife {
   const { phase } = life
   const farewell = farewellOf(life)

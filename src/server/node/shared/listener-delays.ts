@@ -15,6 +15,7 @@ export const fullListenerPool =
 export const openGap =
   'The listener may lack earlier commands, so `wait=delivered` fails until it acknowledges a new one. Propose a command'
 
+/** Tracks requests with `wait=delivered`, to explain their timeouts and to report a listener that they block. */
 export class ListenerDelays {
   #starvedMs = Number.NEGATIVE_INFINITY
   #hasWaitedInGap = false
@@ -25,6 +26,7 @@ export class ListenerDelays {
     this.#awaitedMs = nowMs
   }
 
+  /** Whether a request with `wait=delivered` has begun within the last minute. */
   isAwaited(nowMs: number): boolean {
     return nowMs - this.#awaitedMs < awaitedForMs
   }
@@ -37,6 +39,10 @@ export class ListenerDelays {
     return this.#hasWaitedInGap && acknowledgedIndex === 0 ? openGap : null
   }
 
+  /**
+   * Whether a `wait=delivered` request has recently timed out while the listener left a request unanswered. Such
+   * requests may occupy all of the application's workers.
+   */
   isStarving(nowMs: number): boolean {
     return nowMs - this.#starvedMs < starvingForMs
   }

@@ -31,9 +31,9 @@ export interface Problem {
    * directory may hold the last copy.
    */
   readonly next: string | null
-  /** The steps of `next` as data. Absent when it has none that a program can take. */
+  /** The advice in `next` as structured steps. Absent when a program can take none of the steps. */
   readonly remedies?: readonly Remedy[]
-  /** The parts that a bug breaks. Set only for the problem `part-broken` on this node. */
+  /** The parts of the status, metrics or logging in which a bug throws. Set only for `part-broken` on this node. */
   readonly parts?: readonly string[]
   /** Checks that fail because of the problem. */
   readonly fails: readonly ReadyCheck[]
@@ -44,6 +44,7 @@ export interface FoundProblem extends Problem {
   readonly ageMs: number
 }
 
+/** Creates a critical problem. `what` says what is wrong, `next` what to do, and `fails` which /readyz checks fail. */
 export function critical(
   name: ProblemName,
   what: string,
@@ -53,6 +54,7 @@ export function critical(
   return { name, severity: 'critical', member: null, what, next, fails, ageMs: 0 }
 }
 
+/** Creates a warning. `what` says what is wrong, `next` what to do, and `fails` which /readyz checks fail. */
 export function warning(
   name: ProblemName,
   what: string,
@@ -71,6 +73,7 @@ export function alsoFor(others: string): string {
   return `The same kind of problem exists for ${others}.`
 }
 
+/** Adds a full stop, unless the text already ends with `.`, `!` or `?`. */
 export function sentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`
 }

@@ -54,10 +54,12 @@ function isStoreFull(result: object): boolean {
   return 'code' in result && result.code === 'store-full'
 }
 
+/** Returns the tally in which a proposal counts: `writes` for the store, `commands` for the application. */
 export function callOf({ kind }: NewCommand): CallKind {
   return kind === 'store' ? 'writes' : 'commands'
 }
 
+/** Counts the successes and failures of each kind of call on this node, so that the status shows what keeps failing. */
 export class Symptoms {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #tallies: Readonly<Record<CallKind, FailureTally>> = {
@@ -80,6 +82,7 @@ export class Symptoms {
     return call
   }
 
+  /** Counts the success or failure of each command in a batch. Returns the same promise. */
   watchBatch<Answers extends readonly (AppliedCommand | ProposalError)[]>(
     commands: readonly NewCommand[],
     timeoutMs: number,
@@ -106,6 +109,7 @@ export class Symptoms {
     else this.#tallies.writes.succeeded()
   }
 
+  /** Counts a failed call, unless the client caused the error or chose a short timeout. */
   failed(kind: CallKind, { code, message }: CallError, timeoutMs = usualTimeoutMs): void {
     if (causes[code] === 'client' || (causes[code] === 'timeout' && timeoutMs < usualTimeoutMs)) return
     this.#tallies[kind].failed(message, this.#clock.monotonicMs())
@@ -147,6 +151,7 @@ export class Symptoms {
     return counting.length === 0 ? null : Object.fromEntries(counting)
   }
 
+  /** Loads the failure counts that an earlier process saved `ageMs` ago. */
   restore(tallies: SavedTallies, ageMs: number): void {
     const nowMs = this.#clock.monotonicMs()
     for (const [kind, tally] of Object.entries(this.#tallies)) {

@@ -32,13 +32,17 @@ export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
   }
 }
 
-/** The oldest backup that a log after `baseIndex` continues. A restored cluster begins after all earlier backups. */
+/**
+ * Returns the oldest backup from which `restore --until` can replay a log that begins after `baseIndex`, or null. A
+ * restored cluster's log begins after all backups of the old cluster, so they do not count.
+ */
 function earliestRestore({ store, options, members }: Uses, baseIndex: number): BackupsStatus['earliestRestore'] {
   const from = Math.max(baseIndex, store.erasureIndex)
   const usable = (store.backups.kept ?? []).filter(({ index }) => from <= index && index <= store.appliedIndex)
   const own = nodeName(options.id)
   const names = new Set(members.map(({ id }) => nodeName(id)))
-  // A restore on this machine finds its own backups. Those of a former member may be gone with its machine.
+  // Prefer this member's backups, which a restore on this machine can find. Ignore the backups of former members, which
+  // may be gone with their machines.
   const backup = usable.find(({ member }) => member === own) ?? usable.find(({ member }) => names.has(member))
   // `atMs` is when the backup was reported, which is later than the backup's last entry.
   return backup ? { time: new Date(backup.atMs).toISOString(), index: backup.index, member: backup.member } : null

@@ -50,7 +50,7 @@ export interface DiagnosisSettings {
   readonly machines?: NamedMachines
   /** The NAME of raft-sidecar@NAME, if the node runs as that service. */
   readonly service?: string | null
-  /** Default: `unguarded`. */
+  /** Catches errors in the code that finds problems. Default: `unguarded`, which rethrows them. */
   readonly brokenParts?: BrokenParts
 }
 
@@ -89,6 +89,7 @@ export class Diagnosis {
   }
 }
 
+/** Returns the key that identifies a problem from one check to the next. */
 function keyOf({ name, member }: Problem): string {
   return `${name} ${member}`
 }
@@ -96,7 +97,7 @@ function keyOf({ name, member }: Problem): string {
 /** Returns all problems that the status shows, the worst first. */
 export function findProblems(status: NodeStatus, settings: DiagnosisSettings): readonly FoundProblem[] {
   const { brokenParts = unguarded, service = null } = settings
-  const found = brokenParts.run('status', () => problemsOfParts(status, settings, brokenParts)) ?? []
+  const found = brokenParts.run('status', () => collectProblems(status, settings, brokenParts)) ?? []
   const all = [...found, ...ownBrokenParts(status, brokenParts.names)].sort((a, b) => rankOf(a) - rankOf(b))
   return all.map((problem) => {
     const { what, next } = problem
@@ -104,7 +105,7 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
   })
 }
 
-function problemsOfParts(
+function collectProblems(
   status: NodeStatus,
   settings: DiagnosisSettings,
   brokenParts: BrokenParts,
@@ -153,6 +154,7 @@ function withoutFollowUpProblems(problems: readonly FoundProblem[], own: string)
   return problems.filter((problem) => !isConsequence(problem))
 }
 
+/** Returns a problem's sort key: critical problems first, and then the order of `problemNames`. */
 function rankOf({ name, severity }: Problem): number {
   return problemNames.indexOf(name) + (severity === 'critical' ? 0 : problemNames.length)
 }
@@ -168,6 +170,7 @@ export function summarize({ leader, members, listener }: NodeStatus, problems: r
   return `All is well: ${leader?.id} leads, and all ${members.length} members are reachable.${votes}`
 }
 
+/** Joins what is wrong and what to do into one text. */
 export function sentencesOf({ what, next }: Problem): string {
   return next === null ? what : `${what} ${next}`
 }

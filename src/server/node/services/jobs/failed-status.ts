@@ -18,7 +18,7 @@ export type FailedStatus = Pick<
 /** Limit for the number of ancestors that are visited, because children can nest without a limit. */
 const maxDepth = 20
 
-/** Has an entry for each queue with failed jobs. Attempts up to `beginningIndex` have run before a restore. */
+/** Describes the failed jobs of each queue that has any. Attempts up to `beginningIndex` ran before a restore. */
 export function describeFailed(all: readonly Queue[], beginningIndex: number): ReadonlyMap<Queue, FailedStatus> {
   const samples = all
     .filter(({ jobs }) => jobs.byState.failed.size > 0)
@@ -32,8 +32,8 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
       const { name, jobs, settings } = queue
       const children = sample.filter(({ details }) => details.parent?.isPinned)
       const needed = children.filter((child) => failureUseOf(queues, child) !== 'parent-ended')
-      // A shelved parent (cancelled until its own parent is retried) keeps its failed children, so `releasedFailures`
-      // does not count them. Add them from the sample.
+      // Count the failed children whose parent has ended. `releasedFailures` misses those of a shelved parent
+      // (cancelled until its own parent is retried), so add them from the sample.
       const ignoredFailures = jobs.releasedFailures + children.length - needed.length
       const parents = needed[0]?.details.parent?.queue
       const isAbove = aboveFailureJobs.has(name) || (parents !== undefined && aboveFailureJobs.has(parents))
@@ -53,7 +53,7 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
   )
 }
 
-/** Describes the failed jobs of each queue that has any. Attempts up to `beginningIndex` ran before a restore. */
+/** Returns a bounded sample of the queue's failed jobs: the oldest and the newest. */
 function sampleOf({ jobs }: Queue): readonly Job[] {
   const { failed } = jobs.byState
   const oldest = firstJobs(failed)

@@ -10,6 +10,7 @@ import { workflowObserver } from './workflow-events.ts'
 
 type Uses = CoreWith<'brokenParts' | 'store', 'clock' | 'observer'>
 
+/** Passes the store's job changes to watching requests, the job history and the metrics. */
 export class Jobs implements Service {
   readonly watchers = new JobWatchers()
   readonly history: JobHistory

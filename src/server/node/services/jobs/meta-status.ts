@@ -1,4 +1,4 @@
-// The unfinished jobs that are nearest to the limits of a job's meta.
+// Finds the unfinished jobs whose meta (progress, log lines and saved steps) is nearest to its size limits.
 
 import { loadOf } from '../../../store/jobs/job-limits.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'

@@ -1,5 +1,6 @@
-// The numbers of each queue, and what needs attention. The cost does not grow with the jobs, because only the first
-// ones are read. The status needs no token, so it holds no id, group, key, data or error of a job.
+// Describes each queue for the status: its job counts, and what needs attention. The cost does not grow with the jobs,
+// because only the first jobs of each list are read. The status needs no API token, so it holds no id, group, key, data
+// or error of a job.
 
 import { largestOf } from '../../../../common/lists.ts'
 import { openFailuresOf } from '../../../status/open-failures.ts'
@@ -51,6 +52,7 @@ export function describeQueues(
     .sort((a, b) => rankOf(a) - rankOf(b))
 }
 
+/** Returns the queue's sort key in the status: 0 if it is stuck, 1 if it needs attention, 2 with work, 3 if idle. */
 function rankOf(queue: QueueStatus): number {
   const { isStuck, hasBlockedGroup, isFailing, fullAt, childrenStuckIn, waiting, running, blocked } = queue
   if (isStuck || queue.refusedAttempts !== undefined || queue.held !== undefined) return 0
@@ -111,6 +113,7 @@ function describeQueue(
   }
 }
 
+/** Describes the queue's held jobs: workflows that cannot continue, for example because their handler has changed. */
 function describeHeld({ jobs, isBeingDeleted }: Queue, unixMs: number): Pick<QueueStatus, 'held'> {
   const stuck = jobs.held.stuckAt(unixMs)
   if (stuck === undefined || isBeingDeleted) return {}
@@ -120,7 +123,7 @@ function describeHeld({ jobs, isBeingDeleted }: Queue, unixMs: number): Pick<Que
   }
 }
 
-/** Whether a job that pauses before its retry blocks its group. The oldest waiting job alone would not show that. */
+/** Whether a job in its retry backoff blocks other jobs of its group. The oldest waiting job would not show that. */
 function pauseBlocksGroup({ jobs, settings }: Queue): boolean {
   if (settings.groupConcurrency > 1) return false
   return firstJobs(jobs.pausing).some(({ group }) => group !== null && jobs.groups.firstWaitingOf(group) !== undefined)

@@ -7,6 +7,7 @@ import { fieldsOf, parseJson } from '../../../json/json.ts'
 import type { Job } from '../../../store/jobs/job.ts'
 import { entryOverheadBytes, namesOf } from '../../../store/jobs/meta-entries.ts'
 
+/** Returns how often this step of the job has failed, and its last error message. */
 export function stepTriesOf({ details }: Job, step: string): { readonly count: number; readonly error: string | null } {
   const json = details.meta?.entries.get(prefixes.tries + step) ?? '{}'
   const { attempts, error } = fieldsOf<Records['tries']>(parseJson(json))

@@ -1,5 +1,5 @@
-// The due times of a schedule. Only the leader acts on them, so machines with different rules for a time zone never
-// disagree.
+// Computes the due times of a schedule. Only the leader acts on them, so it is harmless if machines have different
+// rules for a time zone.
 
 import { messageOf } from '../../../base/errors.ts'
 import type { Timing } from '../../../store/commands/schedule-commands.ts'

@@ -6,7 +6,10 @@
 
 import { CronDate, CronPattern } from 'croner'
 
-/** `sloppyRanges` reads 0/15. With `no-wildcard`, each time in a list such as 2,14 runs once when the clocks change. */
+/**
+ * Options for the cron parser. `sloppyRanges` accepts steps such as 0/15. With `no-wildcard`, each hour in a list such
+ * as 2,14 runs once when the clocks change.
+ */
 const syntax = { sloppyRanges: true, fixedTimeRule: 'no-wildcard' } as const
 const dayMs = 86_400_000
 /** From this year on, every zone follows one rule. Two years with the same weekdays then have the same due times. */
@@ -90,7 +93,7 @@ function dueOnDay(pattern: CronPattern, timezone: string, midnightMs: number, fr
   return firstWith(newMs, Math.max(fromMs, changeMs, changeMs + oldMs - newMs))
 }
 
-/** The first matching time of a day that is not before `earliestMs`. Both count from midnight. */
+/** Returns the pattern's first time of day from `earliestMs` on, or null. Both are milliseconds since midnight. */
 function timeFrom({ hour, minute, second }: CronPattern, earliestMs: number): number | null {
   for (let atS = Math.max(earliestMs / 1000, 0); atS < dayMs / 1000; ) {
     if (!hour[Math.floor(atS / 3600)]) atS += 3600 - (atS % 3600)

@@ -6,7 +6,9 @@ import type { Timing } from '../../../store/commands/schedule-commands.ts'
 import type { Schedule } from '../../../store/schedules.ts'
 import { nextDueMs } from './calendar.ts'
 
-/** Budget of calendar searches that a caller has left in this turn. */
+/**
+ * How many searches for a cron expression's next time the caller may still make. The limit keeps the node responsive.
+ */
 export interface Looks {
   left: number
 }
@@ -53,6 +55,7 @@ export class DueTimes {
     return dueMs
   }
 
+  /** Returns the schedule's first due time after `afterMs`. */
   after(schedule: Schedule, afterMs: number, looks: Looks): number | undefined {
     const { timing } = schedule
     if (timing.kind !== 'cron') return nextDueMs(schedule, afterMs) ?? Number.POSITIVE_INFINITY
@@ -81,6 +84,7 @@ export class Rounds {
     this.#dueTimes = dueTimes
   }
 
+  /** Calls `visit` for each schedule with its next due time, or with undefined if the search budget did not suffice. */
   pass(all: readonly Schedule[], looks: Looks, visit: (schedule: Schedule, dueMs: number | undefined) => void): void {
     let firstUnknown: number | undefined
     for (let seen = 0; seen < all.length; seen++) {

@@ -20,6 +20,7 @@ const maxLooks = 100
 /** How long the status reports due times that did not run. */
 const skippedReportMs = 3_600_000
 
+/** Finds the schedules that are overdue, have skipped due times, or have an invalid or ambiguous timing. */
 export class ScheduleWatch {
   readonly #rounds: Rounds
   /**
@@ -48,6 +49,7 @@ export class ScheduleWatch {
     }
   }
 
+  /** Returns the status of the schedules. The problems are recomputed at most once a second. */
   describe(schedules: StoredSchedules, nowMs: number, unixMs: number): SchedulesStatus {
     if (nowMs - this.#checkedMs >= checkEveryMs) {
       this.#checkedMs = nowMs
@@ -56,6 +58,7 @@ export class ScheduleWatch {
     return { count: schedules.size, ...this.#findings }
   }
 
+  /** Finds the schedules that are overdue, or whose timing is unreadable or ambiguous. */
   #check(all: readonly Schedule[], unixMs: number): Omit<Findings, 'skipped'> {
     let count = 0
     let latest: Omit<NonNullable<Findings['overdue']>, 'count'> = { name: '', lateMs: 0 }
@@ -64,7 +67,7 @@ export class ScheduleWatch {
       const { name, timing, startMs, resumedMs = 0, job } = schedule
       if (!this.#ambiguous.has(timing)) this.#ambiguous.set(timing, ambiguityOf(timing))
       if (dueMs === Number.POSITIVE_INFINITY) this.#explainEnd(schedule, looks)
-      // A schedule for a time in the past is late only from its start, and a resumed one from the end of its pause.
+      // Measure the delay from the schedule's start or the end of its pause, if that is later than the due time.
       const lateMs = Math.round(unixMs - Math.max(dueMs, startMs, resumedMs))
       if (lateMs <= maxLateMs || schedule.isPaused) return
       count++
@@ -72,8 +75,8 @@ export class ScheduleWatch {
     })
     return {
       overdue: count === 0 ? null : { count, ...latest },
-      unreadable: withReason(all, this.#unreadable),
-      ambiguous: withReason(all, this.#ambiguous),
+      unreadable: summarizeReasons(all, this.#unreadable),
+      ambiguous: summarizeReasons(all, this.#ambiguous),
     }
   }
 
@@ -111,7 +114,7 @@ function dueIn(entry: Entry): Due | null {
   return command?.op === 'due' ? command : null
 }
 
-function withReason(all: readonly Schedule[], reasons: WeakMap<Timing, string | null>): Findings['unreadable'] {
+function summarizeReasons(all: readonly Schedule[], reasons: WeakMap<Timing, string | null>): Findings['unreadable'] {
   const found = all.filter(({ timing }) => typeof reasons.get(timing) === 'string')
   const [first] = found
   if (first === undefined) return null

@@ -1,5 +1,5 @@
 // The leader appends an entry for each due time of a schedule. It does so only when its store has applied all earlier
-// ones, and never proposes one again through another leader. So each due time enters the log once.
+// such entries, and it never retries an entry through another leader. So each due time enters the log once.
 
 import type { Proposal } from '../../../raft/entry.ts'
 import { changedSchedule } from '../../../store/command.ts'
@@ -147,6 +147,7 @@ export class Scheduler implements Duty {
   }
 }
 
+/** Returns the log entry for a due time: a store operation for a job or a skipped time, otherwise the command. */
 function proposalOf({ job, json }: Schedule, due: Due): Proposal {
   if (job !== null || due.dueMs === null) return ownChange({ op: 'due', ...due })
   return { kind: 'json', origin: 0, sequence: 0, key: dueKey(due), traceparent: null, payload: Buffer.from(json) }

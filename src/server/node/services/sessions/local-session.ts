@@ -1,6 +1,6 @@
-// One session of this node: what its client was told, and when it or its locks must end. It compares the store with
-// what it has told, so it also continues after a restart or a snapshot. It frees a lock only when the client can no
-// longer believe that it holds it.
+// One client session on this node: what the client was told, and when the session or its locks must end. The node
+// compares the store with what the client was told, so the session also continues after a restart or a snapshot. A lock
+// is freed only when the client can no longer believe that it holds the lock.
 
 import { since } from '../../../../common/cluster-version.ts'
 import { encodeStoreCommand } from '../../../store/command.ts'
@@ -17,8 +17,9 @@ import type { Routing } from '../../writes/routing.ts'
 type Uses = CoreWith<'beginning' | 'store', 'clock'>
 
 /**
- * A client's locks stay valid for `validMs` after a confirmation, and are freed after `freeAfterMs`. These times are
- * not settings, because members with different values would break the proof in sessions.ts.
+ * A client's locks stay valid for `validMs` after a quorum has confirmed its session, and are freed after
+ * `freeAfterMs`. These times are not settings, because members with different values would break the proof in
+ * sessions.ts.
  */
 export const validMs = 7500
 export const freeAfterMs = 10_000
@@ -32,11 +33,14 @@ interface Stream {
   /** When the last ping arrived. Infinity for a client that needs no pings, because its death closes the stream. */
   pingMs: number
   unansweredPing: number | null
-  /** `new`: the client does not know yet what the session holds. `doubted`: no lock is valid now. */
+  /**
+   * `new`: the client has not been told its locks and jobs yet. `doubted`: the session was not confirmed in time, so no
+   * lock is valid.
+   */
   state: 'new' | 'doubted' | 'valid'
   /** The locks that the client was told it holds. */
   readonly locks: Map<string, GrantedLock>
-  /** The token of each job, by queue and id. */
+  /** The token of the running attempt of each job that the client was given, by queue and job id. */
   readonly jobs: Map<string, Map<string, number>>
 }
 
@@ -66,6 +70,7 @@ export class LocalSession {
     return this.#stream !== null
   }
 
+  /** Whether the store lists this session as open and as belonging to this node. */
   get isOpenHere(): boolean {
     const session = this.#core.store.sessions.get(this.#id)
     return session?.state === 'open' && session.member === this.#core.options.id
@@ -73,6 +78,7 @@ export class LocalSession {
 
   // The client's event stream
 
+  /** Connects the client's event stream to the session, and replaces any earlier stream. */
   attach(listener: SessionListener, mustPing: boolean): void {
     if (this.#nowMs >= this.#endMs) {
       listener.event({ type: 'ended' })
@@ -85,10 +91,13 @@ export class LocalSession {
     replaced?.listener.event({ type: 'replaced' })
   }
 
+  /**
+   * Disconnects the client's event stream. If that client needed no pings, its process has ended, so the session ends.
+   */
   detach(listener: SessionListener): void {
     if (this.#stream?.listener !== listener) return
     this.#stream = null
-    // A client on another machine may not know that its connection broke, so its time runs out as usual.
+    // A client that pings may not know that its connection broke, so its session ends only after the usual timeout.
     if (this.#endMs !== Number.POSITIVE_INFINITY) return
     this.#endMs = this.#nowMs
     this.#isDead = true
@@ -163,12 +172,16 @@ export class LocalSession {
       this.#propose({ op: 'silence', sessions: [this.#id], isSilent })
   }
 
+  /** The time until which the client's locks are valid: `validMs` after the older of the last confirmation and ping. */
   #validUntilMs({ pingMs }: Stream): number {
     return Math.min(this.#confirmedMs, pingMs) + validMs
   }
 
+  /**
+   * Tells the client how long its session stays valid. A new or doubted stream also gets its current locks and jobs.
+   */
   #extend(stream: Stream): void {
-    // A snapshot may have replaced the store a moment before `compareAll` is called.
+    // Check that the session is still open, because a snapshot may have replaced the store before `compareAll` has run.
     if (stream.state !== 'new' && !this.isOpenHere) {
       this.#endStream()
       return
@@ -226,16 +239,18 @@ export class LocalSession {
 
   // Changes in the store
 
+  /** Tells the client about one change in the store that concerns its session, one of its locks or one of its jobs. */
   notice(notice: Notice): void {
     const stream = this.#stream
     if (notice.about === 'claim') this.#forgetIfFree(notice.lock, notice.id)
     if (stream === null) return
     if (stream.state === 'new') this.#extend(stream)
     else if (!this.isOpenHere) this.#endStream()
-    else if (notice.about === 'job') this.#compareJob(stream, notice.queue, notice.id)
-    else if (notice.about === 'claim') this.#compareClaim(stream, notice.lock, notice.id)
+    else if (notice.about === 'job') this.#reportJobChange(stream, notice.queue, notice.id)
+    else if (notice.about === 'claim') this.#reportLockChange(stream, notice.lock, notice.id)
   }
 
+  /** Compares all of the session's locks and jobs in the store with what the client was told, and sends the changes. */
   compareAll(): void {
     const session = this.#id
     this.notice({ about: 'session', session })
@@ -249,7 +264,7 @@ export class LocalSession {
     }
   }
 
-  #compareClaim(stream: Stream, lock: string, id: string): void {
+  #reportLockChange(stream: Stream, lock: string, id: string): void {
     this.#doubtIfLate(stream)
     const name = pair(lock, id)
     const claim = this.#core.store.locks.find({ session: this.#id, lock, id })
@@ -278,6 +293,7 @@ export class LocalSession {
     stream.listener.event({ type: 'lost', ...held, reason })
   }
 
+  /** Forgets a lost lock once the store has freed it, and tells the client that it is released. */
   #forgetIfFree(lock: string, claim: string): void {
     const lost = this.#lost.get(pair(lock, claim))
     if (lost === undefined) return
@@ -287,7 +303,7 @@ export class LocalSession {
     this.#stream?.listener.event({ type: 'released', lock, claim, fencingToken })
   }
 
-  #compareJob({ jobs, listener }: Stream, queue: string, id: string): void {
+  #reportJobChange({ jobs, listener }: Stream, queue: string, id: string): void {
     const found = this.#core.store.queues.get(queue)
     const job = found?.jobs.get(id)
     const token = job?.runs.session === this.#id ? job.runs.token : undefined
@@ -325,7 +341,7 @@ export class LocalSession {
       lastAttempt: (details.meta !== null && runs.attempts >= maxAttempts) || undefined,
       runLeftMs: isTaken || found === undefined ? undefined : runLeftMsOf(job, found.settings, this.#core.store.now),
     } as const
-    listener.event(isTaken ? { ...event, taken: takenOf(job) } : event)
+    listener.event(isTaken ? { ...event, taken: takenJobDetails(job) } : event)
   }
 
   #runningJobs(): readonly JobAttempt[] {
@@ -363,7 +379,7 @@ function runLeftMsOf({ details, runs }: Job, settings: QueueSettings, now: Now):
   return Math.max(runs.clusterTimeMs + (ownMs ?? settings.maxRunMs) - now.clusterTimeMs, 0)
 }
 
-function takenOf({ priority, atMs, runs }: Job) {
+function takenJobDetails({ priority, atMs, runs }: Job) {
   return { priority, startedMs: atMs, lost: runs.history.filter(({ outcome }) => outcome === 'lost').length }
 }
 
@@ -371,6 +387,7 @@ function heldLockOf({ lock, id, token }: Claim): GrantedLock {
   return { lock, claim: id, fencingToken: token }
 }
 
+/** Joins two strings into a map key that no other pair of strings has. */
 function pair(first: string, second: string): string {
   return `${first.length} ${first}${second}`
 }

@@ -49,6 +49,7 @@ export const beforeResuming = `Before you resume a restored queue, follow ${manu
 export const beforeRetrying =
   'A job that is failed in the backup may have succeeded since. Before you retry or delete one, check your own records.'
 
+/** Returns a warning if queues or schedules are still paused after a restore. */
 export function restoreProblems({ pausedByRestore: { queues, schedules } }: StoreStatus): readonly FoundProblem[] {
   if (queues + schedules === 0) return []
   const paused = [
@@ -70,6 +71,7 @@ export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProbl
   return [warning('failed-jobs-dropped', what, next)]
 }
 
+/** Formats a duration in words, such as "5 minutes" or "3 days". */
 function span(ms: number): string {
   const minutes = Math.floor(ms / 60_000)
   if (minutes === 0) return plural(Math.floor(ms / 1000), 'second', 'seconds')

@@ -19,6 +19,7 @@ const checksOf: { readonly [Part in WatchingPart]?: readonly ReadyCheck[] } = {
 
 const next = 'Report the bug, with the lines `part-broken` from the log of that node.'
 
+/** Returns a warning if a bug breaks parts of this node's status, metrics or logging. */
 export function ownBrokenParts(status: NodeStatus, parts: readonly WatchingPart[]): readonly FoundProblem[] {
   if (parts.length === 0) return []
   const { id, leader, holdsQuorum } = status

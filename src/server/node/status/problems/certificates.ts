@@ -15,7 +15,8 @@ const subjects: Readonly<Record<DueCertificate['kind'], string>> = {
 
 /** The certificates of a cluster usually expire together, so the members share one problem of each kind. */
 export function certificateProblems({ members, leader }: NodeStatus): readonly FoundProblem[] {
-  // An authority comes first, because a new certificate for the node alone would not help.
+  // Reverse the list, so that a problem of the certificate authority comes first. A new certificate for the node alone
+  // would not fix it.
   const found = members.flatMap(({ id, report }) =>
     (report?.dueCertificates ?? []).toReversed().map((due) => ({ ...problemOf(id, due), member: id })),
   )
@@ -48,6 +49,7 @@ export function credentialProblems(
   return [warning('credentials-unusable', `The other members may refuse ${id}. ${sentence(state.flaw)}`, next)]
 }
 
+/** Returns the warning for a certificate that expires soon, has expired, or is not valid yet. */
 function problemOf(id: string, { kind, state, time }: DueCertificate): FoundProblem {
   const subject = `${subjects[kind]} of ${id}`
   const date = `${time.slice(0, 10)} at ${time.slice(11, 16)} UTC`

@@ -13,6 +13,7 @@ const withoutLeader = ['leader', 'caught-up'] as const
  */
 const returnWithinMs = 10_000
 
+/** Returns the problem of a node that is not in its cluster's configuration. */
 export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeStatus): FoundProblem {
   if (mayReturn) {
     const what = `${id} is not a member yet: it is joining, or returns after it has left the cluster.`
@@ -32,11 +33,12 @@ export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeSta
 export function clusterProblems(status: NodeStatus): readonly FoundProblem[] {
   const { otherCluster = null } = status
   if (otherCluster === null) return leaderProblems(status)
-  // This cluster has no leader because it gives way to the other one.
+  // Omit the leader problems: this cluster has no leader only because another cluster continues instead.
   if (otherCluster.continues === 'there') return [givesWay(status, otherCluster)]
   return [...leaderProblems(status), besides(status, otherCluster)]
 }
 
+/** Returns the critical problem of a cluster that accepts no writes because another cluster continues instead. */
 function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
   const { id: found, peerAddress, voters, isNewerState, isRestore, isStarting } = other
   if (isRestore) {
@@ -59,9 +61,11 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
   return critical('other-cluster', what, next, withoutLeader)
 }
 
+/** Returns the warning about another cluster with the same name that does not stop this cluster. */
 function besides(status: NodeStatus, { id, peerAddress, continues, isEarlier }: OtherCluster): FoundProblem {
   const what = `${id} at ${peerAddress} belongs to another cluster with the same name`
-  // Halfway through an undo, a reset of the other node or a recovery would do the opposite of what the operator wants.
+  // If the other cluster is older, the operator may be halfway through undoing a restore. The usual advice would then
+  // do the opposite of what the operator wants, so mention `reset --undo`.
   const undo = isEarlier
     ? ` If this cluster comes from a restore or a recovery that you want to undo, stop ${status.id} instead, run \`raft-sidecar reset --undo\` there, and start it again.`
     : ''
@@ -108,7 +112,10 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
   return [critical('no-quorum', what, missing.length === 0 ? null : next, ['leader'])]
 }
 
-/** Why a bare majority elects no leader yet, as sentences (raft/confirmation.ts). Null when it need not wait. */
+/**
+ * Explains why a majority with no spare voter elects no leader yet: after a reboot, a voter may lack acknowledged
+ * writes (raft/confirmation.ts). Null when the election need not wait.
+ */
 function bootWait(members: readonly MemberStatus[]): string | null {
   const { missing, reachable, needed } = countVoters(members)
   const unconfirmed = members.filter(({ role, report }) => role === 'voter' && report?.unconfirmedMs !== undefined)
@@ -129,10 +136,12 @@ function leaderElsewhere({ id, members }: NodeStatus): FoundProblem | null {
   return critical('no-leader', what, next, withoutLeader)
 }
 
+/** Whether `leader` is known, and is another node than `id`. */
 function isOther(id: string, leader: string | null | undefined): boolean {
   return leader !== undefined && leader !== null && leader !== id
 }
 
+/** Returns a clause that says which missing voters refuse this node's connections, and which cannot be reached. */
 function whyMissing(id: string, missing: readonly MemberStatus[]): string {
   const idsOf = (isRefused: boolean) => {
     return missing.filter(({ refusal }) => (refusal !== null) === isRefused).map((member) => member.id)
