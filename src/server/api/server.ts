@@ -84,12 +84,12 @@ import { addTransactions } from './store/transactions.ts'
 /** When both compilers are given, Fastify does not load its own. */
 const compilersFactory = {
   // Fastify passes an object, although its types say that it passes the schema.
-  buildValidator: () => validateQuery as never,
+  buildValidator: () => createQueryValidator as never,
   // Routes send text, so there is nothing to serialize by a schema.
   buildSerializer: () => () => JSON.stringify,
 }
 
-function validateQuery({ schema }: { readonly schema: TSchema }) {
+function createQueryValidator({ schema }: { readonly schema: TSchema }) {
   return (query: unknown) => {
     const validator = validatorOf(schema)
     return validator.Check(query) ? true : { error: validator.Errors(query) }
@@ -102,7 +102,7 @@ const maxKeyLength = 16_384
 export interface Api {
   /** Throws FatalError when an address cannot be bound. */
   listen(): Promise<Listening>
-  /** Replaces the tokens of API_TOKENS_FILE, on an API that was created with some. */
+  /** Replaces the tokens of API_TOKENS_FILE. Does nothing if the API was created without any token. */
   renewTokens(tokens: readonly Token[]): void
   usage(): ApiUsage
   close(): Promise<void>
@@ -118,7 +118,7 @@ export function createApi(options: ApiOptions): Api {
     )
   }
   const closing = new AbortController()
-  // Each stream adds a listener.
+  // Each open stream listens for `closing`, so turn off Node's warning about too many listeners.
   setMaxListeners(0, closing.signal)
   const streams = new StreamSlots(options.maxStreams ?? maxOtherStreams)
   const context: ApiContext = {
@@ -261,7 +261,7 @@ interface Listener {
   readonly sockets: ReadonlySet<Socket>
 }
 
-/** `hint` answers requests for paths that do not exist. */
+/** Creates one HTTP server of the API. `hint` is the error text for paths that do not exist. */
 function createListener(
   context: ApiContext,
   checkSite: CheckSite,
@@ -286,7 +286,7 @@ function createListener(
     http: { IncomingMessage: UpgradableRequest },
     keepAliveTimeout: keepAliveTimeoutMs,
     requestTimeout: requestTimeoutMs,
-    // The hook below answers with problem+json.
+    // The `onRequest` hook refuses requests during a shutdown instead, with problem+json.
     return503OnClosing: false,
     routerOptions: { maxParamLength: maxKeyLength },
     schemaController: { compilersFactory },
@@ -307,7 +307,7 @@ function createListener(
     const late = closing.aborted ? new Refusal('shutting-down', 'This node is shutting down.') : undefined
     done(checkSite(request) ?? late)
   })
-  // Answers to writes do not come here: answerWrite sets the same headers.
+  // Answers to writes bypass this hook, so `answerWrite` sets the same headers itself.
   app.addHook('onSend', (_request, reply, payload, done) => {
     addRaftHeaders(reply, context)
     // Fastify breaks off an answer whose stream fails, but tells no one.

@@ -23,7 +23,7 @@ export type ProposalErrorCode =
   | 'command-skipped'
   | 'idempotency-key-reused'
   | 'storage-full'
-  /** The application of this node differs from the majority. */
+  /** This node's application is out of service, because it differs from the majority of the instances. */
   | 'set-aside'
   /** The command needs an application version that is not in force yet. */
   | 'upgrade-pending'
@@ -91,7 +91,7 @@ export class RedeliveryError extends CodedError<'cannot-redeliver'> {
   override readonly name = 'RedeliveryError'
 }
 
-/** A repair, an acceptance or a comparison of the application's instances did not begin. Source: the node. */
+/** A request to repair, accept or compare instances of the application did not begin. The node throws this error. */
 export class RepairError extends CodedError<'cannot-repair' | 'unknown-member' | 'upgrade-pending'> {
   override readonly name = 'RepairError'
 }

@@ -1,5 +1,5 @@
-// Messages name the plain commands that replace a node's data. A shell does not have the settings of a service, so a
-// node that runs as one names the installer's commands instead. They also stop and start the service.
+// Adapts messages that advise `reset`, `restore` or `recover` for a node that runs as a systemd service. A shell lacks
+// the service's settings, so the advice names the installer's commands, which also stop and start the service.
 
 const installerForms: Readonly<Record<string, string>> = {
   'reset --undo': '--undo',

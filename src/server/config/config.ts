@@ -156,7 +156,7 @@ function parse(
     return minBytes
   }
 
-  const members = readMembers(given, problems)
+  const members = readMembersSetting(given, problems)
   const own = members?.find((member) => member.id === given.NODE_ID)
   const peerListen = given.PEER_LISTEN === undefined ? own && parseAddress(own.peerAddress) : address('PEER_LISTEN')
   if (given.MEMBERS === undefined && given.PEER_LISTEN === undefined) {
@@ -227,7 +227,7 @@ function uniform(name: string, value: string): string {
 /** Stands in for an invalid address. The Config is discarded, because a problem was added. */
 const nowhere: Address = { host: '', port: 0 }
 
-function readMembers(given: Settings, problems: SettingProblems): readonly Member[] | null {
+function readMembersSetting(given: Settings, problems: SettingProblems): readonly Member[] | null {
   if (given.MEMBERS === undefined) return null
   const parsed = parseMembers(given.MEMBERS, given.NODE_ID)
   if ('members' in parsed) return parsed.members
@@ -249,6 +249,7 @@ function readJoin({ JOIN: join, MEMBERS: members }: Settings, problems: SettingP
   return null
 }
 
+/** Returns the secret, the certificate files or both, with which this node proves its membership. Null: neither. */
 function peerCredentials(
   given: Settings,
   file: string | null,

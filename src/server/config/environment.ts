@@ -49,6 +49,7 @@ export function readEnvironment(env: Environment, workingDirectory: string, prob
   return given
 }
 
+/** Whether this variable is meant for raft-sidecar. That includes API_TOKENS, a likely mistake for API_TOKENS_FILE. */
 function isOurs(name: string): boolean {
   return knownNames.includes(name) || name === 'API_TOKENS'
 }
@@ -213,6 +214,7 @@ interface SchemaFault {
   readonly params: { readonly missingProperty?: string }
 }
 
+/** Returns the validation failures in an error of `envSchema`. Empty for any other error. */
 function faultsOf(error: unknown): readonly SchemaFault[] {
   return error instanceof Error && 'errors' in error && Array.isArray(error.errors) ? error.errors : []
 }

@@ -1,4 +1,4 @@
-// What systemd tells the services that it starts. It comes only from the real environment, never from a `.env` file.
+// Reads the variables that systemd sets for a service. They come only from the real environment, never from `.env`.
 
 import { existsSync, fstatSync } from 'node:fs'
 import { join } from 'node:path'
@@ -33,7 +33,9 @@ export function readServiceManager(env: Environment, pid: number, problems: Sett
   return { notifySocket, watchdogMs, logsToJournal }
 }
 
-/** Whether the journal reads this file descriptor. It takes the priority of a line from a prefix such as `<4>`. */
+/**
+ * Whether systemd's journal reads this file descriptor. The journal takes a line's priority from a prefix like `<4>`.
+ */
 export function goesToJournal(descriptor: number, { JOURNAL_STREAM: stream }: Environment = process.env): boolean {
   if (!stream) return false
   const { dev, ino } = fstatSync(descriptor)
@@ -41,8 +43,8 @@ export function goesToJournal(descriptor: number, { JOURNAL_STREAM: stream }: En
 }
 
 /**
- * Paths of the certificate files that LoadCredential= has passed on, by their settings. Release 0.6 names them in its
- * drop-in with %d, and systemd before 251 drops those lines.
+ * Returns the paths of the certificate files from systemd's LoadCredential=, by setting name. They are looked up here
+ * because the unit drop-in of release 0.6 sets them with %d, which systemd before 251 ignores.
  */
 export function loadedCertificates({ CREDENTIALS_DIRECTORY: directory }: Environment): Record<string, string> {
   if (!directory) return {}

@@ -39,6 +39,7 @@ export class KeptResults {
     this.learn(store.load())
   }
 
+  /** Returns the kept result of the command at this index, or says that it is unknown or was too long. */
   answerTo(index: number): ApplicationResult {
     const json = this.#results.get(index)
     if (json === undefined) return { type: 'unknown' }
@@ -106,6 +107,7 @@ export class KeptResults {
     this.#sweepAtSize = kept.size + keyed.size + minSweptResults
   }
 
+  /** Returns the kept results of the commands through this index, except those that were too long. */
   through(lastIndex: number): readonly KeptResult[] {
     const results: KeptResult[] = []
     for (const [index, resultJson] of this.#results) {
@@ -135,6 +137,7 @@ async function readSnapshotResults(source: DeliverySource): Promise<readonly Kep
   }
 }
 
+/** Returns the approximate memory of a kept result, in bytes. */
 function sizeOf(json: string | null): number {
   return overheadBytes + (json?.length ?? 0)
 }

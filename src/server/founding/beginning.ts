@@ -75,6 +75,7 @@ export function agreedUnixMs(clocks: readonly number[]): number {
   return possible[possible.length >> 1] ?? releaseMs
 }
 
+/** Whether a correct clock can show this time. */
 function isPossible(unixMs: number): boolean {
   return unixMs >= releaseMs && unixMs <= latestMs
 }

@@ -13,4 +13,5 @@ export function emptyState(nextTurn: NextTurn): Pick<StoredSnapshot, 'store' | '
   }
 }
 
+/** Yields no chunks, as the body of an empty application state. */
 async function* nothing(): AsyncGenerator<never> {}

@@ -62,7 +62,10 @@ export type Reader = 'store' | 'application'
 /** What one member's application has done with a command. `unknown`: the member or its application did not answer. */
 export type CommandState = 'applied' | 'rejected' | 'waiting' | 'no-application' | 'unknown'
 
-/** What can veto a skip by having applied the command. `plain`: hooks. `strict`: listeners too. `forced`: nothing. */
+/**
+ * Which applications prevent a skip if they have already applied the command. `plain`: those with hooks. `strict`:
+ * listeners too. `forced`: none.
+ */
 export type SkipMode = 'plain' | 'strict' | 'forced'
 
 export interface SkippedCommand extends CommittedCommand {
@@ -140,8 +143,8 @@ export interface Leadership {
 /** The wanted state of a member. A repeated change is harmless, because it finds nothing to do. */
 export type MembershipChange =
   /**
-   * The node that waits at this address joins. When it has caught up, it becomes a voter or stands by. It replaces a
-   * member of the same name. Unless `isForced`, this is refused while the leader still hears that member.
+   * Adds the node that waits at this address. Once it has caught up, it becomes a voter or a standby. It replaces a
+   * member of the same name. Unless `isForced`, that replacement is refused while the leader still reaches the member.
    */
   | { readonly kind: 'add'; readonly peerAddress: string; readonly isForced: boolean }
   | { readonly kind: 'remove' | 'promote' | 'demote'; readonly name: string }
@@ -175,7 +178,7 @@ export interface TakenSnapshot extends SnapshotView {
 /** An open snapshot file. The caller must close it. */
 export interface OpenBackup {
   readonly snapshot: TakenSnapshot
-  /** Set if no majority has confirmed the backup: the time after which it may lack writes. */
+  /** The time after which the backup may lack writes. Set only if no majority has confirmed the backup. */
   readonly unconfirmedAfter?: string | null
   /**
    * Reads the file from `position` into `into`, and returns the number of bytes. Only the end of the file can make it
@@ -309,9 +312,9 @@ export interface Node {
   /** Sets the listener back to this position, and resolves with its first answer. Rejects with RedeliveryError. */
   redeliver(after: number, timeoutMs: number): Promise<Redelivered>
   /**
-   * Gives the application of a member the state of another one, by default of the majority. Resolves when that has
-   * ended, or with the state `running` when the time is over. Rejects with RepairError, ReadError or ProposalError, as
-   * do the next two.
+   * Replaces the state of `member`'s application with that of `from`, by default with the majority's state. Resolves
+   * when the repair has ended, or with the state `running` after the timeout. Rejects with RepairError, ReadError or
+   * ProposalError, as do `accept` and `compareStates`.
    */
   repair(member: string, from: string | null, timeoutMs: number): Promise<RepairStatus>
   /**

@@ -1,6 +1,6 @@
-// Changes of many jobs of a queue. With a filter, this node searches them, and proposes each change on the condition
-// that the job is still as it matched. Without one, the store takes the oldest jobs of a state. Either way, only jobs
-// that were there at the beginning count, so jobs that fail again at once cannot keep a request going.
+// Routes that change many jobs of a queue. With a filter, this node finds the jobs, and proposes each change on the
+// condition that the job is unchanged. Without a filter, the store takes the oldest jobs of a state. Only jobs that
+// existed when the request began count, so jobs that fail again at once cannot keep a request going.
 
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
@@ -57,7 +57,10 @@ const remove: ChangeOf = (queue, job) => {
   return isAwaitedResult(job) ? null : { change }
 }
 
-/** Running jobs come last. Otherwise their slots would start the waiting jobs that are about to be cancelled. */
+/**
+ * States of unfinished jobs, in the order of cancelling. Running jobs come last, because cancelling one frees a worker,
+ * which would start a waiting job that is about to be cancelled.
+ */
 const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
 /** Jobs changed per log entry. Proposing and applying this many takes a few milliseconds. */
 const jobsPerEntry = 100
@@ -65,6 +68,7 @@ const jobsPerEntry = 100
 const maxRounds = 20
 const retryStates: readonly JobState[] = ['delayed', 'failed']
 
+/** Adds the routes that retry, run, cancel or delete many jobs of a queue. */
 export function addManyJobs(route: AddRoute, context: ApiContext): void {
   const shared = {
     role: 'application',
@@ -108,7 +112,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       description:
         'It needs a filter, and cluster version 9. For all of them, give `state=delayed`. This ends the earliest wait of a workflow. With `waitsForMessage=false`, no wait for a message times out.',
     },
-    handler('run-jobs', (change, query) => change.matching(requiredFilterOf(query, ['delayed']), run)),
+    handler('run-jobs', (change, query) => change.matching(readRequiredFilter(query, ['delayed']), run)),
   )
 
   route(
@@ -119,7 +123,7 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
       summary: 'Cancel the jobs that match a filter',
       description: 'Jobs that have ended stay. It needs a filter, and cluster version 9.',
     },
-    handler('cancel-jobs', (change, query) => change.matching(requiredFilterOf(query, openStates), cancel)),
+    handler('cancel-jobs', (change, query) => change.matching(readRequiredFilter(query, openStates), cancel)),
   )
 
   route(
@@ -134,12 +138,12 @@ export function addManyJobs(route: AddRoute, context: ApiContext): void {
     handler('remove-jobs', (change, query) =>
       query.state !== undefined && givenFilters(query).length === 1
         ? change.removeAll(query.state)
-        : change.matching(requiredFilterOf(query, ['failed', 'done', 'cancelled', ...openStates]), remove),
+        : change.matching(readRequiredFilter(query, ['failed', 'done', 'cancelled', ...openStates]), remove),
     ),
   )
 }
 
-function requiredFilterOf(query: FilterQuery, possible: readonly JobState[]): JobFilter {
+function readRequiredFilter(query: FilterQuery, possible: readonly JobState[]): JobFilter {
   if (givenFilters(query).length > 0) return filterOf(query, possible)
   throw new Refusal(
     'invalid-parameter',
@@ -154,7 +158,7 @@ type OldestCommand =
   | { readonly op: 'retry-jobs' | 'end-pauses' | 'free-ids' }
   | { readonly op: 'remove-jobs'; readonly state: JobState }
 
-/** One request, and what it has changed so far. */
+/** One request that changes many jobs, with the counts of what it has changed so far. */
 class ManyJobs {
   readonly #context: ApiContext
   readonly #request: Request
@@ -175,6 +179,7 @@ class ManyJobs {
     refuseBody(request.headers)
   }
 
+  /** Runs `work`, and returns the counts. An error after some changes says how many jobs were changed. */
   async answer(work: (change: ManyJobs, query: FilterQuery) => Promise<void>): Promise<JobCount> {
     try {
       await work(this, this.#request.query)
@@ -191,6 +196,7 @@ class ManyJobs {
     }
   }
 
+  /** Cancels or deletes all jobs in this state. For `done`, it also frees the ids that have outlasted their jobs. */
   async removeAll(state: JobState): Promise<void> {
     const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
     const jobs = queue?.jobs.byState[state].size ?? 0
@@ -208,16 +214,18 @@ class ManyJobs {
     await this.#oldest({ op: 'free-ids' }, ids)
   }
 
+  /** Retries the queue's failed jobs and ends all backoffs, with the store's bulk commands where those are safe. */
   async retryAll(): Promise<void> {
     const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
     const [pausing, failed] = [queue?.jobs.pausing.size ?? 0, queue?.jobs.byState.failed.size ?? 0]
-    if (queue !== undefined && (await this.#needsChoice(queue)))
+    if (queue !== undefined && (await this.#needsPerJobRetry(queue)))
       return await this.retryMatching(filterOf({}, retryStates))
     this.#total = pausing + failed
     await this.#oldest({ op: 'end-pauses' }, pausing)
     await this.#oldest({ op: 'retry-jobs' }, failed)
   }
 
+  /** Retries the matching jobs that have failed or are in a backoff. Each unique key gets at most one retry. */
   async retryMatching(filter: JobFilter): Promise<void> {
     const retry: ChangeOf = (queue, job) => {
       const { store } = this.#context.node
@@ -233,11 +241,12 @@ class ManyJobs {
     await this.#change(withoutRetriedChildren(newest), filter, retry)
   }
 
+  /** Applies `changeOf` to each job that matches the filter. */
   async matching(filter: JobFilter, changeOf: ChangeOf): Promise<void> {
     await this.#change(this.#find(filter), filter, changeOf)
   }
 
-  async #needsChoice({ jobs: { byState }, settings }: Queue): Promise<boolean> {
+  async #needsPerJobRetry({ jobs: { byState }, settings }: Queue): Promise<boolean> {
     let isNeeded = false
     for (const state of retryStates)
       await this.#context.jobSearches.visit(
@@ -259,8 +268,8 @@ class ManyJobs {
   }
 
   /**
-   * A job may move between the search and the entry, for example from waiting to running. Its condition then fails,
-   * although the request may still mean it. So that job is read again, and is proposed again if it still matches.
+   * Changes the found jobs. A job may change its state before its change is applied, for example from waiting to
+   * running. The store then refuses the change, so the job is read again, and proposed again if it still matches.
    */
   async #change(found: Jobs, filter: JobFilter, changeOf: ChangeOf): Promise<void> {
     const countBefore = this.#count
@@ -271,6 +280,7 @@ class ManyJobs {
     this.#skipped += first.proposed - (this.#count - countBefore)
   }
 
+  /** Proposes one change for each job. `movedIds` names the jobs whose change was refused by a condition. */
   async #changeOnce(jobs: Jobs, changeOf: ChangeOf): Promise<{ proposed: number; movedIds: readonly string[] }> {
     const part: Proposal[] = []
     const movedIds: string[] = []
@@ -286,7 +296,7 @@ class ManyJobs {
     return { proposed, movedIds }
   }
 
-  /** Returns the ids of the jobs whose condition has failed. */
+  /** Proposes these changes, each as its own transaction. Returns the ids of the jobs whose condition has failed. */
   async #propose(part: readonly Proposal[]): Promise<readonly string[]> {
     const movedIds: string[] = []
     const transactions = part.map(({ job, change, conditions }) => ({

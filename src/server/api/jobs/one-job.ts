@@ -18,6 +18,7 @@ import { timelineTexts } from './timeline.ts'
 
 const params = { ...queueParams, id: 'Id of the job' }
 
+/** Adds the routes that read, cancel, delete or retry one job. */
 export function addOneJob(route: AddRoute, context: ApiContext): void {
   route(
     'GET /v1/jobs/:queue/:id',
@@ -89,6 +90,7 @@ export function addOneJob(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Returns the validated queue and job id from the path. Throws if the request has a body. */
 function jobOf({ params, headers }: FastifyRequest<{ Params: { readonly queue: string; readonly id: string } }>) {
   refuseBody(headers)
   return { queue: queueNameOf(params.queue), id: nameOf('id', params.id) }

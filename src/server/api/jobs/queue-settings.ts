@@ -1,4 +1,4 @@
-// The settings of a queue as requests and answers have them. All of it follows from the store's table.
+// Converts a queue's settings to and from their form in the HTTP API. The store's `settingRows` defines them all.
 
 import { type TSchema, Type } from 'typebox'
 import { since } from '../../../common/cluster-version.ts'
@@ -31,7 +31,7 @@ type Shown<Name extends QueueSetting, Value = QueueSettings[Name]> = Value exten
 export type ShownSettings = { [Name in QueueSetting as Name extends `${infer Short}Ms` ? Short : Name]: Shown<Name> }
 export type QueueSettingsRequest = Partial<ShownSettings> & { pauseFor?: string }
 
-const properties = Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), schemaOf(row)]))
+const properties = Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), schemaOfSetting(row)]))
 
 export const ShownSettings = Type.Unsafe<ShownSettings>(Type.Object(properties))
 const pauseFor = Duration('Pauses the queue for this long, and replaces an earlier `pauseFor`. `0s` ends such a pause')
@@ -40,7 +40,7 @@ export const QueueSettingsRequest = Type.Partial(Type.Object({ ...properties, pa
   $id: 'QueueSettings',
 })
 
-function schemaOf(row: Setting): TSchema {
+function schemaOfSetting(row: Setting): TSchema {
   const { kind, initial, least = 1, about } = row
   const none = kind === 'target' ? 'none' : 'no limit'
   const description = kind === 'flag' ? about : `${about}; ${shown(row, initial) ?? none} by default`
@@ -56,6 +56,7 @@ function schemaOf(row: Setting): TSchema {
   return initial === null ? Type.Union([schema, Type.Null()], { description, ...(examples && { examples }) }) : schema
 }
 
+/** Returns a setting's value as answers show it, such as "100/1m" for a rate. */
 function shown({ kind }: Setting, value: QueueSettings[QueueSetting]): unknown {
   if (value === null) return null
   if (kind === 'rate') return `${(value as Rate).jobs}/${showDuration((value as Rate).perMs)}`
@@ -67,7 +68,7 @@ export function showSettings(settings: QueueSettings): ShownSettings {
   return Object.fromEntries(settingRows.map(([name, row]) => [publicName(name), shown(row, settings[name])])) as never
 }
 
-/** Takes a request that fits its schema. Also returns the cluster version that these settings need. */
+/** Converts a validated request to the store's queue settings. Also returns the cluster version that they need. */
 export function readQueueSettings(request: Readonly<Record<string, unknown>>): readonly [SomeQueueSettings, number] {
   // A repeated request must give the same bytes as in earlier releases, which put the durations last.
   const given = Object.keys(request).flatMap((name) => settingRows.filter(([own]) => publicName(own) === name))
@@ -86,6 +87,7 @@ export function readQueueSettings(request: Readonly<Record<string, unknown>>): r
   ]
 }
 
+/** Converts one setting's value from a request to the store's form, such as "5s" to 5000. */
 function read(name: string, { kind, least = 0 }: Setting, value: unknown): unknown {
   if (value === null || kind === 'count' || kind === 'flag') return value
   if (kind === 'target') return targetOf(value as FailureTarget, name)

@@ -15,7 +15,7 @@ export function retryOf({ version }: StoreView, queue: string, job: Job): Update
   const endsBackoffs = (version >= since.endingBackoffs && hasStepInBackoff(job)) || undefined
   const update = { op: 'update-job', queue, id: job.id, endsBackoffs } as const
   if (job.state === 'failed') return { ...update, retry: true }
-  // Without `endsBackoffs`, a due time ends the earliest wait, whatever its kind.
+  // Without `endsBackoffs`, making the job due ends its earliest wait of any kind. So that wait must be a backoff.
   const wakesForStep =
     wakeMsOf(job.details) !== undefined && (endsBackoffs || job.details.waits?.open[0]?.kind === 'backoff')
   return isPausing(job) || wakesForStep ? { ...update, delayMs: 0 } : null
@@ -31,8 +31,8 @@ export function needsChoice(job: Job): boolean {
 }
 
 /**
- * What must hold for the parent when its failed child runs again. Null if the parent has ended or has read the failure:
- * it may have refunded the order that the child would ship.
+ * Returns the conditions that the parent must meet for a retry of this child job. Null forbids the retry, because the
+ * parent has ended or has read the failure. For example, it may have refunded the order that the child would ship.
  */
 export function conditionsOnParent({ queues }: StoreView, job: Job): readonly JobCondition[] | null {
   if (job.state !== 'failed' || job.details.parent === undefined) return []
@@ -40,7 +40,7 @@ export function conditionsOnParent({ queues }: StoreView, job: Job): readonly Jo
   const parent = queues.get(queue)?.jobs.get(id)
   if (parent === undefined || failureUseOf(queues, job) !== undefined) return null
   const record = prefixes.childrenEnd + step
-  // The name of a step from release 0.5 may be too long for such a record.
+  // A step name from release 0.5 may make `record` too long for a meta entry. That check is then left out.
   return [{ op: 'job', queue, id, state: parent.state, lacksMeta: name(record) ? record : undefined }]
 }
 
@@ -58,8 +58,8 @@ function hasStepInBackoff({ details }: Job): boolean {
 }
 
 /**
- * Only one job of a unique key can wait, and older data must not run after newer data. So a key keeps its job that is
- * in a backoff, or otherwise the one that has failed last. `jobs` has the failed ones oldest first.
+ * Keeps one job for each unique key: the job in a backoff, or otherwise the job that failed last. Only one job of a key
+ * can wait, and older data must not run after newer data. `jobs` lists the failed jobs oldest first.
  */
 export function newestOfEachKey(jobs: readonly Job[]): readonly Job[] {
   const newest = new Map<string, Job>()

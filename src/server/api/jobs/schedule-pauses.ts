@@ -12,6 +12,7 @@ import { changeProblems, changeStore } from '../store/store-calls.ts'
 
 const Paused = Type.Object({ count: Type.Integer({ description: '1, or 0 if an operator had paused it already' }) })
 
+/** Adds the routes that pause and resume a schedule. */
 export function addSchedulePauses(route: AddRoute, context: ApiContext): void {
   const common = {
     role: 'application',

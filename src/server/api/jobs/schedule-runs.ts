@@ -29,6 +29,7 @@ const ScheduleRun = Type.Object({
 })
 export type ScheduleRun = Static<typeof ScheduleRun>
 
+/** Adds the route that runs a schedule once, immediately. */
 export function addScheduleRuns(route: AddRoute, context: ApiContext): void {
   route(
     'POST /v1/schedules/:name/run',
@@ -71,6 +72,7 @@ function rethrowReuseAsUnknown(error: unknown): never {
   throw new Refusal(error.code, detail, { outcome: 'unknown' })
 }
 
+/** Proposes the schedule's command, or adds its job, outside its due times. */
 async function runOnce(
   context: ApiContext,
   request: FastifyRequest<{ Querystring: Static<typeof WaitQuery> }>,

@@ -91,6 +91,7 @@ const minIntervalMs = 100
 const maxPerPage = 100
 const schedulesPerTurn = 10
 
+/** Adds the routes that set, delete, read and list schedules. */
 export function addSchedules(route: AddRoute, context: ApiContext): void {
   route(
     'PUT /v1/schedules/:name',
@@ -126,7 +127,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const { missed = 'run-once' } = wanted
       const timing = timingOf(wanted)
       const target = targetOf(wanted, texts)
-      await requireClear(context, request, name, timing)
+      await requireValidTiming(context, request, name, timing)
       if (hasShortStep(timing)) await requireClusterVersion(context, request, since.cronSteps)
       if (target.job !== null) await requireClusterVersion(context, request, versionOfAdd(target.job))
       const { existed } = await recordChange(context, request, ['set-schedule', name], () =>
@@ -176,7 +177,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const { name } = request.params
       const schedule = (await readStore(context, request)).schedules.get(name)
       if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)
-      return answerJson(reply, 200, scheduleJson(schedule))
+      return answerJson(reply, 200, formatScheduleResponse(schedule))
     },
   )
 
@@ -209,7 +210,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const texts = new Map<Schedule, string>()
       // Take one schedule more than the page holds, to learn whether another page follows.
       for (const schedule of later.slice(0, count + 1)) {
-        texts.set(schedule, scheduleJson(schedule, wordsOf?.(schedule.timing)))
+        texts.set(schedule, formatScheduleResponse(schedule, wordsOf?.(schedule.timing)))
         if (texts.size % schedulesPerTurn === 0) await nextTurn()
       }
       const jsonOf = (schedule: Schedule) => texts.get(schedule) as string
@@ -222,6 +223,7 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Returns when the requested schedule is due. Throws unless exactly one of `cron`, `every` and `at` is given. */
 function timingOf({ cron, timezone, every, at }: ScheduleRequest): Timing {
   if ([cron, every, at].filter((one) => one !== undefined).length !== 1)
     throw new Refusal('invalid-command', 'A schedule needs exactly one of `cron`, `every` and `at`.')
@@ -234,10 +236,10 @@ function timingOf({ cron, timezone, every, at }: ScheduleRequest): Timing {
 }
 
 /**
- * Rejects when the timing is invalid or ambiguous, unless the schedule has it already. An application that sets its
- * schedules at each start must still start after an upgrade, or after the last date of a schedule.
+ * Rejects an invalid or ambiguous timing, unless the stored schedule already has that timing. An application that sets
+ * its schedules at each start must still start after an upgrade, or after the last date of a schedule.
  */
-async function requireClear(
+async function requireValidTiming(
   { node }: ApiContext,
   request: FastifyRequest,
   name: string,
@@ -246,13 +248,14 @@ async function requireClear(
   const problem = ambiguityOf(timing) ?? timingProblem(timing, Date.now())
   if (problem === null) return
   const isStored = () => isDeepStrictEqual(node.store.schedules.get(name)?.timing, timing)
-  // A node that has just started may not have the schedule yet, so catch up. A timing that is never due needs no wait,
-  // because no release has stored one.
+  // A node that has just started may not have the schedule yet, so wait for its store to catch up. A timing that is
+  // never due needs no wait, because no release has ever stored such a timing.
   if (!isStored() && nextDueMs({ timing, startMs: 0 }, 0) !== null)
     await node.readBarrier('store', timeoutMsOf((request.query as { readonly timeout?: string }).timeout))
   if (!isStored()) throw new Refusal('invalid-command', `${problem}.`)
 }
 
+/** Returns what the schedule adds at each due time: a job with its data, or a command if `job` is null. */
 function targetOf({ command, job }: ScheduleRequest, texts: readonly string[]): Pick<Schedule, 'job' | 'json'> {
   if ((command === undefined) === (job === undefined))
     throw new Refusal('invalid-command', 'A schedule needs exactly one of `command` and `job`.')
@@ -261,16 +264,17 @@ function targetOf({ command, job }: ScheduleRequest, texts: readonly string[]): 
   return { job: copyTarget(added), json: added.json }
 }
 
+/** Returns the schedule's next due time as text, or null if there is none. */
 function nextOf(schedule: Schedule): string | null {
   const nextMs = nextDueMs(schedule, schedule.throughMs)
   return nextMs === null ? null : timeText(nextMs)
 }
 
-function scheduleJson(schedule: Schedule, inWords?: string): string {
+function formatScheduleResponse(schedule: Schedule, inWords?: string): string {
   const { name, timing, missed, job, lastMs, json } = schedule
   const head = JSON.stringify({
     name,
-    ...timingFields(timing),
+    ...timingAsRequestFields(timing),
     missed,
     last: lastMs === null ? null : timeText(lastMs),
     next: nextOf(schedule),
@@ -283,7 +287,7 @@ function scheduleJson(schedule: Schedule, inWords?: string): string {
   return `${head.slice(0, -1)},${target}}`
 }
 
-function timingFields(timing: Timing): ScheduleRequest {
+function timingAsRequestFields(timing: Timing): ScheduleRequest {
   if (timing.kind === 'at') return { at: timeText(timing.atMs) }
   return timing.kind === 'every'
     ? { every: showDuration(timing.everyMs) }

@@ -37,13 +37,13 @@ export class TextSearch {
       const own = text.slice(start, end)
       const piece = before + (isJson ? withoutEscapes(own) : own)
       // A string or an error often holds JSON of its own, such as the body of a request.
-      yield this.#isIn(piece) || (piece.includes('\\') && this.#isIn(withoutEscapes(piece)))
+      yield this.#hasMatchIn(piece) || (piece.includes('\\') && this.#hasMatchIn(withoutEscapes(piece)))
       before = piece.slice(-this.#overlap)
       start = end
     }
   }
 
-  #isIn(piece: string): boolean {
+  #hasMatchIn(piece: string): boolean {
     return plainText.test(piece) ? this.#pattern.test(piece) : foldings(piece).some((form) => this.#pattern.test(form))
   }
 }
@@ -67,7 +67,7 @@ function withoutEscapes(text: string): string {
   })
 }
 
-/** The text in capitals without accents. With umlauts, also the form in which ü is UE. */
+/** Returns the text in capitals without accents. A text with umlauts gets a second form, in which ü becomes UE. */
 function foldings(text: string): readonly string[] {
   const capitals = text
     .normalize('NFKD')

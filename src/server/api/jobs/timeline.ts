@@ -72,7 +72,7 @@ export function waitsOf(job: Job, most = Number.POSITIVE_INFINITY): Static<typeo
     name: wait.name,
     startedAt: timeText(wait.startedMs),
     until: timeOf(wait.untilMs),
-    ...anyFieldsOf(wait),
+    ...waitForAnyFields(wait),
   }))
 }
 
@@ -87,11 +87,14 @@ export function messagesOf(job: Job): Static<typeof MessageResponse>[] {
   }))
 }
 
-/** A child that its step has announced and not yet added counts as open, so that the number never goes up meanwhile. */
+/**
+ * Counts the job's unfinished children. Children that a step has announced but not yet added count too, so that the
+ * number does not rise while they are added.
+ */
 export function openChildrenOf(families: Families, job: Job): number {
   const { family } = job.details
   let open = families.openIn(family)
-  for (const [step, { count }] of hasEnded(job) ? [] : recordsOf(job, 'childList'))
+  for (const [step, { count }] of hasEnded(job) ? [] : parseMetaRecords(job, 'childList'))
     open += Math.max(countOf(count) - families.countAt(family, step), 0)
   return open
 }
@@ -118,6 +121,7 @@ export async function timelineTexts(families: Families, job: Job): Promise<reado
   return all.sort((a, b) => a.atMs - b.atMs).map(({ text }) => text)
 }
 
+/** Returns the timeline item with what depends on the job's current state: child counts, final state and error. */
 function completed(families: Families, job: Job, item: TimelineItem): TimelineItem {
   const { kind, name } = item
   const { family, failedStep } = job.details
@@ -138,8 +142,8 @@ function completed(families: Families, job: Job, item: TimelineItem): TimelineIt
 }
 
 /**
- * Yields the failures of steps without their own `attempts`, which only the job's history records. Failures before the
- * last wait do not count, because the job has since started over or taken another path.
+ * Yields the step failures that only the job's history records: those of steps without their own `attempts` option.
+ * Failures before the job's last wait do not count, because the job has since started over or taken another path.
  */
 function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
   const counts = new Map<string, number>()
@@ -160,14 +164,15 @@ function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
   }
 }
 
+/** Yields a timeline item for each step that has recorded how many child jobs it adds. */
 function* announcedChildren(job: Job): Generator<TimelineItem, void, undefined> {
-  for (const [name, { ms, count }] of recordsOf(job, 'childList'))
+  for (const [name, { ms, count }] of parseMetaRecords(job, 'childList'))
     yield { kind: 'children', name, state: 'waiting', ...timesOf(ms), children: { total: countOf(count), open: 0 } }
 }
 
 function* failedSteps(job: Job): Generator<TimelineItem, void, undefined> {
   for (const kind of ['tries', 'failure'] as const) {
-    for (const [name, { ms, attempts, error }] of recordsOf(job, kind)) {
+    for (const [name, { ms, attempts, error }] of parseMetaRecords(job, kind)) {
       const { message, stack } = fieldsOf<StepError>(error)
       const state = kind === 'tries' ? 'retrying' : 'failed'
       yield { kind: 'step', name, state, ...timesOf(ms), attempts: countOf(attempts), ...textsOf(message, stack) }
@@ -180,38 +185,40 @@ function* openWaits(job: Job): Generator<TimelineItem, void, undefined> {
     const { kind, name, startedMs, untilMs } = wait
     const until = timeOf(untilMs)
     const open = { name, startedAt: timeText(startedMs), endedAt: null, ...(until !== null && { until }) }
-    if (kind !== 'backoff') yield { ...open, kind, state: 'waiting', ...anyFieldsOf(wait) }
+    if (kind !== 'backoff') yield { ...open, kind, state: 'waiting', ...waitForAnyFields(wait) }
     else if (job.details.meta?.entries.has(prefixes.tries + name)) yield { ...open, kind: 'step', state: 'retrying' }
   }
 }
 
+/** Yields a timeline item for each saved outcome: of a successful step, a sleep, or a wait for messages or children. */
 function* outcomes(job: Job): Generator<TimelineItem, void, undefined> {
-  for (const [name, { n, ms, until, attempts }] of recordsOf(job, 'success')) {
+  for (const [name, { n, ms, until, attempts }] of parseMetaRecords(job, 'success')) {
     if (until === undefined) {
       yield { kind: 'step', name, state: 'done', ...timesOf(ms), attempts: countOf(attempts) || 1 }
       continue
     }
-    // Release 0.5 has saved a sleep when it began.
+    // Release 0.5 saved a sleep's record when the sleep began, so that sleep may still be in progress.
     const end = n === undefined && typeof until === 'string' ? timeOf(Date.parse(until)) : null
     const isOpen = end !== null && job.state === 'delayed' && Math.abs(Date.parse(end) - job.atMs) < 60_000
     if (isOpen) yield { kind: 'sleep', name, state: 'waiting', ...timesOf(ms), until: timeText(job.atMs) }
     else yield { kind: 'sleep', name, state: 'done', ...timesOf(ms) }
   }
-  for (const [name, { ms, received }] of recordsOf(job, 'waitEnd'))
+  for (const [name, { ms, received }] of parseMetaRecords(job, 'waitEnd'))
     yield { kind: 'message', name, state: received ? 'done' : 'timed-out', ...timesOf(ms) }
-  for (const [name, { ms, message }] of recordsOf(job, 'anyEnd')) {
+  for (const [name, { ms, message }] of parseMetaRecords(job, 'anyEnd')) {
     const end = typeof message === 'string' ? ({ state: 'done', message } as const) : ({ state: 'timed-out' } as const)
     yield { kind: 'message', name, ...end, ...timesOf(ms), messages: [] }
   }
-  for (const [name, { ms }] of recordsOf(job, 'childrenEnd'))
+  for (const [name, { ms }] of parseMetaRecords(job, 'childrenEnd'))
     yield { kind: 'children', name, state: 'done', ...timesOf(ms) }
 }
 
+/** Returns the job's open waits. Without `nextOutcome`, it leaves out sleeps that a worker of release 0.5 has saved. */
 function openWaitsOf({ details: { waits, meta } }: Job): readonly Wait[] {
   return waits?.open.filter((wait) => !wasSleptByWorker(wait, meta) || waits.nextOutcome !== undefined) ?? []
 }
 
-function anyFieldsOf(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
+function waitForAnyFields(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
   const { anyOf, winner } = wait
   return {
     ...(anyOf !== undefined && { messages: [...awaitedNamesOf(wait)] }),
@@ -219,24 +226,28 @@ function anyFieldsOf(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
   }
 }
 
-function* recordsOf<Kind extends keyof Records>(job: Job, kind: Kind) {
+function* parseMetaRecords<Kind extends keyof Records>(job: Job, kind: Kind) {
   for (const [name, json] of ofKind(job.details.meta, kind))
     yield [name, fieldsOf<Records[Kind]>(parseJson(json))] as const
 }
 
+/** Converts a record's `[startMs, endMs]` to time texts. An invalid time becomes null. */
 function timesOf(ms: unknown): Pick<TimelineItem, 'startedAt' | 'endedAt'> {
   const [startMs, endMs] = Array.isArray(ms) ? ms : []
   return { startedAt: timeOf(startMs), endedAt: timeOf(endMs) }
 }
 
+/** Returns a Unix time in ms as text, or null for any other value. */
 function timeOf(ms: unknown): string | null {
   return unixMs(ms) ? timeText(ms) : null
 }
 
+/** Returns the value if it is a non-negative integer, otherwise 0. */
 function countOf(count: unknown): number {
   return Number.isSafeInteger(count) ? Math.max(count as number, 0) : 0
 }
 
+/** Returns the fields `error` and `stack`, each only if its value is a string. */
 function textsOf(error: unknown, stack: unknown): Pick<TimelineItem, 'error' | 'stack'> {
   return { ...(typeof error === 'string' && { error }), ...(typeof stack === 'string' && { stack }) }
 }

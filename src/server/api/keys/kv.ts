@@ -91,6 +91,7 @@ export type KvDeletePrefixResponse = Static<typeof KvDeletePrefixResponse>
 /** The router has decoded the key, which is the rest of the path and may hold slashes, plain or as %2F. */
 const params = { '*': 'May hold slashes, plain or as %2F; at most 1,024 bytes as UTF-8' } as const
 
+/** Adds the routes that set, delete, read, list and watch keys. */
 export function addKv(route: AddRoute, context: ApiContext): void {
   const { node, errors } = context
 
@@ -315,6 +316,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Returns the key in the request's path. Throws Refusal if it is invalid. */
 function keyOf({ params }: { readonly params: { readonly '*': string } }): string {
   const key = params['*']
   const problem = keyProblem(key)
@@ -323,12 +325,13 @@ function keyOf({ params }: { readonly params: { readonly '*': string } }): strin
 }
 
 /**
- * The answer's field that warns that the value was stored as a string. Such a body cannot be stored as JSON, because
- * programs rely on reading the string back.
+ * JSON text of the answer's `warning` field, for a body that looks like JSON but was not sent as JSON. Such a body
+ * stays a string, because programs rely on reading the string back.
  */
 const stringWarning =
   ',"warning":"The value is stored as a string. To store JSON, send the header content-type: application/json."'
 
+/** Proposes a store command, and resolves once it is applied. Rejects a payload above MAX_COMMAND_BYTES. */
 async function write(context: ApiContext, request: FastifyRequest, payload: Buffer): Promise<AppliedCommand> {
   const { maxCommandBytes } = context
   if (payload.length > maxCommandBytes) {
@@ -338,7 +341,10 @@ async function write(context: ApiContext, request: FastifyRequest, payload: Buff
   return await writeStore(context, request, payload)
 }
 
-/** `written` is the key or the prefix of the request. Throws Refusal when the write changed nothing. */
+/**
+ * Sends the answer to a write of keys. `written` is the request's key or prefix. Throws Refusal if the store refused
+ * the write.
+ */
 function answerResult(
   context: ApiContext,
   reply: FastifyReply,
@@ -347,7 +353,7 @@ function answerResult(
   moreFields = '',
 ): void {
   const result = applied.result as StoreResult
-  // The most frequent answer: a template prints the index once, and copies no object.
+  // Setting a key is the most frequent write, so its answer comes from a template, which copies no object.
   if ('createdIndex' in result && 'key' in written) {
     const { createdIndex, modifiedIndex } = result
     const body = `{"key":${JSON.stringify(written.key)},"createdIndex":${createdIndex},"modifiedIndex":${modifiedIndex}${moreFields}`

@@ -96,7 +96,7 @@ export const SessionEvents = Type.Object({
 })
 export type SessionEvents = Static<typeof SessionEvents>
 
-/** For every request that opens a stream. */
+/** Query parameters of every request that opens a session's stream. */
 export const streamFields = {
   timeout: Timeout,
   label: Type.Optional(Type.String({ description: 'Describes the process in listings, such as its host and its pid' })),
@@ -115,7 +115,7 @@ export function randomId(): string {
 /** Limit on the characters of one write. The next write also waits while the connection buffers this many bytes. */
 const writeLength = 4 * portionBytes
 
-/** Events wait until `begin`, so that the request can still be refused. */
+/** Sends a session's events to its client. Events wait until `begin`, so that the request can still be refused. */
 export class SessionStream {
   readonly #context: ApiContext
   readonly #request: FastifyRequest
@@ -138,7 +138,10 @@ export class SessionStream {
   #isFlushPlanned = false
   #hasFailed = false
   #stopPinging = () => {}
-  /** Answers with `internal-error`, or breaks off a stream that has begun. Its client then continues the session. */
+  /**
+   * Handles a bug: answers with `internal-error`, or breaks off a stream that has begun. The client can then continue
+   * its session on a new stream.
+   */
   readonly #fail = (error: unknown): void => {
     this.#hasFailed = true
     if (this.#hasBegun || this.#reply.sent) {
@@ -171,7 +174,7 @@ export class SessionStream {
     return this.#request.query as Static<typeof StreamQuery>
   }
 
-  /** Opens a new session, or continues this one. */
+  /** Opens a new session, or continues the session whose id is `continued`. */
   async open(continued?: string): Promise<void> {
     const { node, sessionStreams, closing } = this.#context
     const { label } = this.#query
@@ -190,9 +193,9 @@ export class SessionStream {
     const closed = () => {
       closing.removeEventListener('abort', stop)
       this.#stopPinging()
-      // A client that never learned the id holds nothing that it knows of, so its session need not wait for pings.
+      // A client that never learned the session's id cannot use it. So expect no pings: `detach` then ends the session.
       if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this.#listener, false)
-      // After a revoked token or a bug, the client may not know yet. Its locks last as if its pings had stopped.
+      // After a revoked token or a bug, the client may still use its locks. So they last as if its pings had stopped.
       else if ((wasRevoked(this.#response) || this.#hasFailed) && !this.#isOver)
         node.sessions.attach(this.#id, this.#listener, true)
       // A restart of the sidecar ends no session.
@@ -215,10 +218,11 @@ export class SessionStream {
 
   /** Sends the headers, and the events so far. */
   begin(): void {
-    // Fastify ignores what a handler throws after it has taken over the reply.
+    // Catch errors here, because Fastify ignores what a handler throws after `#begin` has hijacked the reply.
     if (!this.#hasFailed) guarded(() => this.#begin(), this.#fail)()
   }
 
+  /** Takes the reply over from Fastify, and sends the headers, the `session` event and the waiting events. */
   #begin(): void {
     this.#stopPinging()
     addRaftHeaders(this.#reply, this.#context)
@@ -233,6 +237,7 @@ export class SessionStream {
     this.#flush()
   }
 
+  /** Queues a session event for the client. `ended` and `replaced` also end the stream. */
   event(event: SessionEvent): void {
     if (this.#isOver || (event.type === 'pong' && !this.#hasBegun)) return
     if (event.type !== 'synced' && !this.#isBehind && this.#hasRoom)
@@ -240,7 +245,7 @@ export class SessionStream {
     else this.#backlog.add(event)
     if (event.type === 'ended' || event.type === 'replaced') this.end()
     else if (!this.#isFlushPlanned) {
-      // The events of one turn share one write.
+      // Flush in a microtask, so that events that arrive together share one write.
       this.#isFlushPlanned = true
       queueMicrotask(this.#guardedFlush)
     }
@@ -252,10 +257,12 @@ export class SessionStream {
     this.#flush()
   }
 
+  /** Whether earlier events still wait to be turned into text. */
   get #isBehind(): boolean {
     return this.#pieces !== null || !this.#backlog.isEmpty
   }
 
+  /** Whether both the next write and the connection's buffer are below `writeLength`. */
   get #hasRoom(): boolean {
     return this.#text.length < writeLength && this.#response.writableLength < writeLength
   }
@@ -303,14 +310,15 @@ function* piecesOf(event: SessionEvent, clockOffsetMs: number): Generator<string
   yield '}\n\n'
 }
 
+/** Returns the JSON for the `data:` line of a server-sent event. */
 function dataOf(event: SessionEvent, clockOffsetMs: number): string {
   if (event.type === 'alive') return `{"untilMs":${Math.floor(event.untilMs + clockOffsetMs)}}`
   if (event.type !== 'job') return JSON.stringify({ ...event, type: undefined })
   const { queue, id, token, attempt, group, dataJson } = event
-  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${detailsText(event)},"data":${dataJson}}`
+  return `{"queue":"${queue}","id":${stringJson(id)},"token":${token},"attempt":${attempt},"group":${group && stringJson(group)}${optionalJobFieldsJson(event)},"data":${dataJson}}`
 }
 
-function detailsText(event: Extract<SessionEvent, { readonly type: 'job' }>): string {
+function optionalJobFieldsJson(event: Extract<SessionEvent, { readonly type: 'job' }>): string {
   const { details, addedMs, runLeftMs, taken, waits } = event
   const { name, parent, meta } = details
   let text = name === undefined ? '' : `,"name":${stringJson(name)}`

@@ -26,11 +26,12 @@ function optionalText(description: string) {
   return Type.Optional(Type.String({ description }))
 }
 
+/** Returns the schema of an optional flag whose only allowed value is `true`. */
 function yes(description: string) {
   return Type.Optional(Type.Literal(true, { description }))
 }
 
-/** Schema of a job's `meta`. It cannot demand an object, because `parseExact` replaces the value with a number. */
+/** Schema of a job's `meta`. It allows any type, because `parseExact` replaces the value with an index into `texts`. */
 const Meta = Type.Optional(
   Type.Unknown({
     description:
@@ -184,6 +185,7 @@ export const PublishChange = Type.Object(
 
 type Texts = readonly string[]
 
+/** Validates a request's condition on a job, and converts it for the store. `what` names it in error messages. */
 export function jobConditionOf(value: unknown, what: string): JobCondition {
   const { job, queue, token, state, version, lacksMeta, hasMeta, awaits, missing } = checked(JobCheck, value, what)
   if (missing && (token ?? state ?? version ?? lacksMeta ?? hasMeta ?? awaits) !== undefined)
@@ -201,10 +203,12 @@ export function jobConditionOf(value: unknown, what: string): JobCondition {
   }
 }
 
+/** Validates a queue name and a job id, and returns both. */
 export function jobNameOf(queue: string, id: string): { readonly queue: string; readonly id: string } {
   return { queue: queueNameOf(queue), id: nameOf('id', id) }
 }
 
+/** Validates the options of a new job, and returns the store's `add` change. `json` is the job's data. */
 export function additionOf(
   queue: string,
   json: string,
@@ -251,6 +255,7 @@ export function additionOf(
   } satisfies Record<keyof AddJob, unknown>
 }
 
+/** Validates the reported outcome of a job's attempt, and returns the store's `finish` change. */
 export function finishOf(
   id: string,
   fields: Omit<Static<typeof FinishChange>, 'finishJob'>,
@@ -306,12 +311,14 @@ export function finishOf(
   }
 }
 
+/** Validates a request to start jobs in a session, and returns the store's `take` change. */
 export function takeOf(value: unknown, what: string): TakeJobs {
   const { takeJobs, session, count, wait, lock } = checked(TakeChange, value, what)
   const lockMs = lock === undefined ? undefined : durationOf('lock', lock, 0)
   return { op: 'take', queue: queueNameOf(takeJobs), session: nameOf('session', session), count, waits: wait, lockMs }
 }
 
+/** Validates a request to update a job, and returns the store's `update-job` change. */
 export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob {
   const change = checked(UpdateChange, value, what)
   const { updateJob, queue, data, priority, retry, unblock, keepState, delay, at } = change
@@ -336,16 +343,19 @@ export function updateOf(value: unknown, texts: Texts, what: string): UpdateJob 
   }
 }
 
+/** Converts `delay` and `at` to milliseconds. Throws if both are given. */
 function dueTimeOf({ delay, at }: { readonly delay?: string; readonly at?: string }) {
   if (delay !== undefined && at !== undefined) throw wrong('`delay` and `at` exclude each other: give one of them.')
   return { delayMs: given('delay', delay, durationOf), atMs: given('at', at, timeOf) }
 }
 
+/** Returns the flags that move a job to the front or the back of its queue. Throws if both are set. */
 function placeOf({ toFront, toBack }: { readonly toFront?: true; readonly toBack?: true }) {
   if (toFront && toBack) throw wrong('`toFront` and `toBack` exclude each other: give one of them.')
   return { toFront, toBack }
 }
 
+/** Returns the meta entries to set or delete as pairs of name and JSON. A null value deletes the entry. */
 function patchOf(
   { meta, deleteMeta }: { readonly meta?: unknown; readonly deleteMeta?: readonly string[] },
   texts: Texts,
@@ -366,6 +376,7 @@ function patchOf(
   )
 }
 
+/** Converts an optional field with `read`. A missing field stays undefined. */
 function given<Value>(name: string, text: string | undefined, read: (name: string, text: string) => Value) {
   return text === undefined ? undefined : read(name, text)
 }
@@ -374,6 +385,7 @@ function shortened(text: string | undefined, maxLength: number): string | undefi
   return text?.slice(0, maxLength).replace(/\p{Surrogate}/gu, '\uFFFD')
 }
 
+/** Returns an `invalid-parameter` refusal with this message. */
 function wrong(detail: string): Refusal {
   return new Refusal('invalid-parameter', detail)
 }

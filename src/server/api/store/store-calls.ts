@@ -180,6 +180,7 @@ export interface Transacted {
   readonly result: TransactionResult
 }
 
+/** Proposes one transaction, and resolves with its result once it is applied. */
 export async function transactOne(
   context: ApiContext,
   request: FastifyRequest,
@@ -227,7 +228,10 @@ export async function transactMany(
   return all
 }
 
-/** Returns the cluster version that these transactions need. A cluster on the newest version skips the check. */
+/**
+ * Returns the cluster version that these transactions need. For speed, it returns the newest version without looking at
+ * them if the cluster already has that version.
+ */
 function versionFor({ node }: ApiContext, list: readonly Transaction[]): number {
   if (node.store.version >= newestVersion) return newestVersion
   let version: number = needsJobTransactions({ op: 'transactions', list }) ? since.jobTransactions : since.tables
@@ -235,7 +239,7 @@ function versionFor({ node }: ApiContext, list: readonly Transaction[]): number 
   return version
 }
 
-function lengthOf(change: TransactionChange): number {
+function estimateChangeLength(change: TransactionChange): number {
   const patch = 'meta' in change ? change.meta : undefined
   const metaLength = patch?.reduce((sum, [name, json]) => sum + name.length + (json?.length ?? 0), 0) ?? 0
   const stackLength = change.op === 'finish' ? (change.stack?.length ?? 0) : 0
@@ -252,8 +256,8 @@ function lengthOf(change: TransactionChange): number {
 const entryLength = 256 * 1024
 
 /**
- * Splits transactions into lists, one for each log entry. An entry changes each key and job only once, so that its
- * index names one version.
+ * Splits transactions into lists, one for each log entry. An entry changes each key and job at most once, because the
+ * entry's index must identify one version of that key or job.
  */
 function intoEntries(transactions: readonly Transaction[]): readonly (readonly Transaction[])[] {
   const lists: Transaction[][] = []
@@ -264,7 +268,7 @@ function intoEntries(transactions: readonly Transaction[]): readonly (readonly T
   for (const transaction of transactions) {
     const { conditions = [], changes } = transaction
     const subjects = subjectsOf(transaction)
-    const ownLength = changes.reduce((sum, change) => sum + lengthOf(change), 0)
+    const ownLength = changes.reduce((sum, change) => sum + estimateChangeLength(change), 0)
     const ownCount = Math.max(changes.length, conditions.length, 1)
     const isFull = length + ownLength > entryLength || count + ownCount > limits.transactionsPerEntry
     if (list.length === 0 || isFull || subjects.some((subject) => changed.has(subject))) {
@@ -292,6 +296,7 @@ export function subjectsOf({ changes }: Transaction): readonly string[] {
   return subjects
 }
 
+/** Returns the result of each transaction in `list`. Throws if the results belong to another request. */
 function resultsOf({ result, duplicate }: AppliedCommand, list: readonly Transaction[]): readonly TransactionResult[] {
   const { transactions } = Object(result) as { readonly transactions?: readonly TransactionResult[] }
   if (transactions?.length !== list.length) throw keyReused()
@@ -307,6 +312,7 @@ const resultFields: Partial<Record<TransactionChange['op'], string>> = {
   delete: 'existed',
 }
 
+/** Whether a stored result has the fields that this transaction's changes would give. A refusal always fits. */
 function fits({ changes }: Transaction, result: TransactionResult): boolean {
   if ('code' in result) return true
   return changes.every(({ op }, at) => {
@@ -316,8 +322,8 @@ function fits({ changes }: Transaction, result: TransactionResult): boolean {
 }
 
 /**
- * The refusal for a stored result that belongs to another request. That happens with numbered keys from before
- * `since.comparedMeanings`.
+ * Returns the refusal for an idempotency key whose stored result belongs to another request. That happens with numbered
+ * keys (client id and request number) from before the cluster version `since.comparedMeanings`.
  */
 export function keyReused(): Refusal {
   return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')
@@ -367,6 +373,7 @@ const reasons: Readonly<Record<RefusalCode, string>> = {
   'job-ambiguous': 'jobs of several queues have this id and token: name the `queue`',
 }
 
+/** Returns the API error for a change that the store has refused with this code. Throws for an unknown code. */
 export function refusalOf(code: RefusalCode, applied: CommittedCommand | null): Refusal {
   if (!Object.hasOwn(reasons, code))
     throw applied?.duplicate ? keyReused() : new Error(`The store refused a change with ${code}`)

@@ -79,6 +79,7 @@ export const SendChange = Type.Object(
   { ...closed, description: 'The job keeps the message until it waits for it. The first message of a name counts' },
 )
 
+/** Validates one wait that a workflow asks for, and converts it for the store. */
 export function askedWaitOf({ kind, name, for: duration, messages }: Static<typeof Wait>): AskedWait {
   const what = `The wait ${quoted(name)}`
   if (kind === 'children' && duration !== undefined)
@@ -102,6 +103,7 @@ export function askedWaitOf({ kind, name, for: duration, messages }: Static<type
   }
 }
 
+/** Validates the names, and returns the store's change that sends a message to a job. */
 export function jobMessageOf(
   to: { readonly queue: string; readonly id: string },
   name: string,
@@ -110,6 +112,7 @@ export function jobMessageOf(
   return { op: 'send', queue: queueNameOf(to.queue), id: nameOf('id', to.id), name: stepNameOf(name), json }
 }
 
+/** Validates and returns the name of a step, wait or message. `field` names the field in error messages. */
 export function stepNameOf(name: string, field = 'name'): string {
   if (name.length > 0 && name.length <= maxStepNameLength) return nameOf(field, name)
   throw new Refusal('invalid-parameter', `\`${field}\` is ${quoted(name)}: give 1 to ${maxStepNameLength} characters.`)

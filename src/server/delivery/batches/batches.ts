@@ -31,6 +31,7 @@ interface Rejection {
   readonly retryAtMs: number
 }
 
+/** Holds the log entries that wait for delivery, and cuts them into batches for the application. */
 export class Batches {
   /** Entries after the applied index, without gaps. */
   #entries: readonly Entry[] = []
@@ -46,6 +47,7 @@ export class Batches {
     return this.#entries.length === 0
   }
 
+  /** The command that the application has rejected, with the reason and the time of its retry. Otherwise null. */
   get rejection(): Rejection | null {
     return this.#rejection
   }
@@ -85,7 +87,7 @@ export class Batches {
     return { type: 'batch', commands, lastIndex }
   }
 
-  /** Commands through this index that the application may have applied without an acknowledgement. */
+  /** Returns the pending commands through this index, which the application may have applied without acknowledging. */
   unacknowledged(through: number, isSkipped: (index: number) => boolean): readonly Entry[] {
     return this.#entries.filter((entry) => entry.index <= through && isCommand(entry) && !isSkipped(entry.index))
   }
@@ -121,20 +123,24 @@ export class Batches {
     this.#rejection &&= { ...this.#rejection, retryAtMs: Number.NEGATIVE_INFINITY }
   }
 
+  /** Records that the application has rejected this command. Delivery stops before it until a retry is due. */
   reject(index: number, reason: string, nowMs: number): void {
     this.#rejection = { index, reason, retryAtMs: nowMs + slowRetryMs }
   }
 }
 
+/** Returns the indexes of the batch's first and last command. Both are 0 for a batch without commands. */
 export function rangeOf({ commands }: Batch): Range {
   return { first: commands[0]?.index ?? 0, last: commands.at(-1)?.index ?? 0 }
 }
 
+/** Returns the stop of delivery before a command whose skip is being decided. */
 export function held(index: number): Stop {
   const reason = `Delivery waits before command ${index} until the cluster has decided whether to skip it`
   return { type: 'stop', kind: 'held', reason }
 }
 
+/** Returns the stop of delivery before a command that the application rejects. */
 function rejected({ index, reason }: Rejection): Stop {
   return {
     type: 'stop',
@@ -143,6 +149,7 @@ function rejected({ index, reason }: Rejection): Stop {
   }
 }
 
+/** Returns the advice to the operator about a command on which the application fails: fix it or skip the command. */
 export function waysOut(index: number): string {
   return `Fix the application, or run "raft-sidecar skip ${index}" to skip the command on every node`
 }

@@ -18,7 +18,7 @@ export const maxRetryAfterMs = 60 * 60 * 1000
 export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[], unixMs: number): ApplyOutcome {
   const { status } = answer
   if (status >= 200 && status < 300) return judgeApplied(answer, commands)
-  if (status === 409) return judgeElsewhere(answer)
+  if (status === 409) return readPositionIn409(answer)
   if (status === 422) return judgeRejected(answer, commands)
   if (isTransient(status)) return unavailable(answer, unixMs)
   const sentence = `${describe(answer)}, ${remedy(status, 'an apply hook')}`
@@ -49,8 +49,8 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
 const timestampForm = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)$/i
 
 function judgeNamedPosition(answer: HookAnswer): NamedPosition | HookFailure {
-  const outcome = judgeElsewhere(answer)
-  const text = fieldsIn(answer).positionTimestamp ?? ''
+  const outcome = readPositionIn409(answer)
+  const text = parseBodyFields(answer).positionTimestamp ?? ''
   if (outcome.type === 'failed' || outcome.position === 0 || text === '') return outcome
   const [, day, time, hours = '+00', minutes = '00'] = (typeof text === 'string' && timestampForm.exec(text)) || []
   const timestampMs = day === undefined ? Number.NaN : Date.parse(`${day}T${time}${hours}:${minutes}`)
@@ -79,21 +79,21 @@ export function judgePositionAnswer(answer: HookAnswer): number | null {
   const asked = `${describe(answer)} when asked for its position`
   if (isTransient(status)) throw new Error(asked)
   if (status < 200 || status >= 300) throw new Error(`${asked}, ${remedy(status, 'a position hook')}`)
-  const { position } = fieldsIn(answer)
+  const { position } = parseBodyFields(answer)
   if (status === 200 && isIndex(position)) return position
   throw new Error(`${asked}: answer 200 {"position":N}`)
 }
 
 /** Returns the application's description of itself (`machine`) from a valid answer to GET {APP_URL}/position. */
 export function descriptionIn(answer: HookAnswer): Description {
-  return judgeCapabilities(fieldsIn(answer).machine)
+  return judgeCapabilities(parseBodyFields(answer).machine)
 }
 
 const maxDigestLength = 256
 
 /** Judges the answer to GET {APP_URL}/digest. Throws when it has no digest. The message leaves out the body. */
 export function judgeDigestAnswer(answer: HookAnswer): { readonly position: number; readonly digest: string } {
-  const { position, digest } = fieldsIn(answer)
+  const { position, digest } = parseBodyFields(answer)
   const isDigest = typeof digest === 'string' && digest !== '' && digest.length <= maxDigestLength
   if (answer.status === 200 && isIndex(position) && isDigest) return { position, digest }
   const wanted = `answer 200 {"position":N,"digest":"…"} with a text of 1 to ${maxDigestLength} characters`
@@ -112,7 +112,7 @@ export function judgeSnapshotAnswer(
   const { status } = answer
   if (isNotOffered(status)) return null
   // The hooks libraries use the field `error` to say why the state cannot be saved, and how to fix that.
-  const { error } = fieldsIn(answer)
+  const { error } = parseBodyFields(answer)
   if (status === 500 && typeof error === 'string' && error.startsWith('Cannot '))
     throw new Error(`The application answered 500 ${clipped(error.replace(/^Cannot [^:]*snapshot[^:]*: /, ''), 500)}`)
   if (isTransient(status)) throw new Error(`${describe(answer)} when asked for a snapshot`)
@@ -193,7 +193,7 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
   return { type: 'applied', results }
 }
 
-/** Returns the failure for an answer whose body is not JSON, or nests too deep. */
+/** Returns the failure for an application's answer whose body is not JSON, or is nested too deeply. */
 function unreadable(answer: HookAnswer, body: string): HookFailure {
   try {
     JSON.parse(body)
@@ -206,8 +206,8 @@ function unreadable(answer: HookAnswer, body: string): HookFailure {
   return unfit(answer, `its body ${depthProblem(Buffer.from(body), maxAnswerDepth)}`)
 }
 
-function judgeElsewhere(answer: HookAnswer): Extract<ApplyOutcome, { type: 'elsewhere' | 'failed' }> {
-  const { position } = fieldsIn(answer)
+function readPositionIn409(answer: HookAnswer): Extract<ApplyOutcome, { type: 'elsewhere' | 'failed' }> {
+  const { position } = parseBodyFields(answer)
   if (isIndex(position)) return { type: 'elsewhere', position }
   return unfit(
     answer,
@@ -216,7 +216,7 @@ function judgeElsewhere(answer: HookAnswer): Extract<ApplyOutcome, { type: 'else
 }
 
 function judgeRejected(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
-  const { index, reason } = fieldsIn(answer)
+  const { index, reason } = parseBodyFields(answer)
   if (!commands.some((command) => command.index === index)) {
     return unfit(answer, 'answer 422 {"index":N,"reason":"…"} with the index of a command in the batch')
   }
@@ -243,6 +243,7 @@ function isTransient(status: number): boolean {
   return status >= 500 || status === 429 || status === 408 || status === 425
 }
 
+/** Returns a failure that is retried, after the answer's `Retry-After` if given. `asked` is appended to the reason. */
 function unavailable(answer: HookAnswer, unixMs: number, asked = ''): HookFailure {
   const waitMs = parseRetryAfter(answer.retryAfter, unixMs)
   const retryAfterMs = waitMs === null ? null : Math.max(waitMs, firstBackoffMs)
@@ -256,14 +257,17 @@ function unavailable(answer: HookAnswer, unixMs: number, asked = ''): HookFailur
   return answer.status === 504 ? { ...failure, cause: 'timeout' } : failure
 }
 
+/** Returns the failure for an answer that breaks the protocol. It is retried with the usual backoff. */
 function malformed(reason: string): HookFailure {
   return { type: 'failed', kind: 'malformed', reason, retryAfterMs: null }
 }
 
+/** Returns the failure for an answer that points to a wrong setup. It is retried slowly. */
 function misconfigured(reason: string): HookFailure {
   return { type: 'failed', kind: 'misconfigured', reason, retryAfterMs: slowRetryMs }
 }
 
+/** Returns a clause for an error message: what this HTTP status means, and how to fix it. `wanted` names the route. */
 function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
   if (status >= 300 && status < 400)
     return `and redirects are not followed: set ${setting} to the address of the application itself`
@@ -276,6 +280,7 @@ function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
   return 'which the contract does not define: check APP_URL and the application'
 }
 
+/** Returns the failure for an answer that breaks the protocol, with the quoted answer and `why` in its reason. */
 function unfit(answer: HookAnswer, why: string): HookFailure {
   return malformed(`${describe(answer)}, which does not fit the contract: ${why}`)
 }
@@ -303,7 +308,7 @@ function clipped(text: string, limit = 200): string {
   return JSON.stringify(text.length > limit ? `${text.slice(0, limit)}…` : text)
 }
 
-function fieldsIn({ body }: HookAnswer) {
+function parseBodyFields({ body }: HookAnswer) {
   const value = body === null ? undefined : parseJson(body, maxAnswerDepth)
   return fieldsOf<
     Record<'results' | 'position' | 'positionTimestamp' | 'index' | 'reason' | 'machine' | 'digest' | 'error', unknown>

@@ -1,5 +1,6 @@
-// Posts the committed commands to a listener, in order and at least once. Only `wait=delivered` waits for it.
-// Invariant: a command is left out only if the cluster skips it, or if the next request says `missed`.
+// Posts the committed commands to a listener (an application with one webhook), in order and at least once. Only calls
+// with `wait=delivered` wait for the listener. Invariant: a command is left out only if the cluster skips it, or if the
+// next request says `missed`.
 
 import { FatalError } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
@@ -70,7 +71,7 @@ export class ListenerDelivery implements Listener {
   #state: 'delivering' | 'paused' | 'closed' = 'delivering'
   #source: ListenerSource | null = null
   #commitIndex = 0
-  /** Number of batches in a row that the listener answered with another position. */
+  /** Number of 409 answers that have set delivery back since the listener last acknowledged a command. */
   #moves = 0
   #running = Promise.resolve()
   /** The request in progress. It stays set until its answer has been processed. */
@@ -78,7 +79,7 @@ export class ListenerDelivery implements Listener {
   /** Whether it is unclear how far the listener is, for example after it has named an unusable position. */
   #isAstray = false
   #lastAnswer: ListenerProgress['lastAnswer'] = null
-  /** The position in the listener's last 409, until it acknowledges a command. */
+  /** The position that the listener named in its last 409. Null once the listener acknowledges a command. */
   #named: number | null = null
   #isDown = false
 
@@ -111,14 +112,17 @@ export class ListenerDelivery implements Listener {
     }
   }
 
+  /** Why delivery to the listener does not continue, as a sentence. Null when it does. */
   get blocked(): string | null {
     return this.#whyUnhealthy ?? this.#obstacle.sentence
   }
 
+  /** The request that the listener has not answered yet: its first command, and when it was sent. Otherwise null. */
   get unanswered(): Listener['unanswered'] {
     return this.#requests.unanswered
   }
 
+  /** Index of the command whose request has failed or hung when it was sent alone. Otherwise null. */
   get stopsAt(): number | null {
     return this.#batches.suspects.stopsAt
   }
@@ -157,6 +161,7 @@ export class ListenerDelivery implements Listener {
     })
   }
 
+  /** Allows delivery of the commands through this index. */
   commit(index: number): void {
     this.#commitIndex = index
     if (this.#state === 'delivering') this.#sleeper.wake()
@@ -193,13 +198,14 @@ export class ListenerDelivery implements Listener {
   }
 
   /**
-   * Moves delivery back to the last commit that this node has saved, if a crash has left delivery ahead of it. A fork
-   * could replace the later entries unnoticed, and the listener would never get the new ones.
+   * Moves delivery back to this node's saved commit index, if a crash has left delivery ahead of it. Otherwise a forked
+   * log could replace the later entries unnoticed, and the listener would never get the new entries.
    */
   async #returnToSavedCommit(source: ListenerSource): Promise<void> {
     const { index, position, renumberedAfter, renumberedThrough } = this.#place.now
     const recovered = source.beginning.index + renumberedThrough - renumberedAfter
-    // Index 0 would stand for a first delivery, whose gap causes no warning. Entry 1 is never a command.
+    // Go back no further than index 1, which is never a command. Index 0 would mean a first delivery, and a gap in a
+    // first delivery causes no warning.
     const known = Math.max(source.savedCommitIndex, recovered, 1)
     if (index <= known) return
     this.#isAstray = true
@@ -216,6 +222,7 @@ export class ListenerDelivery implements Listener {
     return this.#sleeper.sleep()
   }
 
+  /** Begins the queued redelivery, and drops the entries that were read for the old position. */
   async #goBack(source: ListenerSource): Promise<void> {
     if (!(await this.#redelivery.begin(source, this.#commitIndex))) return
     this.#batches.clear()
@@ -237,10 +244,11 @@ export class ListenerDelivery implements Listener {
     if (start === null) return await this.#sleeper.sleep(pollMs)
     this.#batches.advance(start.index)
     const isWhole = beginning.isEmpty && start.index === beginning.index
-    // Equal positions prove no gap only above 0: the store does not know the commands from before release 0.7.
+    // No command is missing if the last delivered command is also the last one before `start`. Position 0 proves
+    // nothing, because the store does not know the commands from before release 0.7.
     if (isWhole || (start.position === position && position > 0)) return this.#place.move(start)
-    // A saved index from before this cluster began counts as a first delivery, unless a restore or a recovery has kept
-    // commands. After a recovery, that index records real deliveries to this listener.
+    // A saved index from before this cluster began counts as a first delivery, so the gap causes no warning. That does
+    // not apply if a restore or a recovery has kept the old commands: the index may record real deliveries.
     const isFirstDelivery = index === 0 || (index < beginning.index && kept === null)
     if (isFirstDelivery || start.position === position) return this.#place.move({ ...start, missed: 1 })
     this.#place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
@@ -253,9 +261,9 @@ export class ListenerDelivery implements Listener {
   async #readKept(kept: KeptCommands, source: ListenerSource): Promise<void> {
     const { maxBatchBytes, maxBatchCommands } = this.#options
     const commands = (await kept.read(this.#place.now.index + 1, maxBatchBytes)).slice(0, maxBatchCommands)
-    // Save the delivery progress before sending the first command whose index may mean another command elsewhere. Such
-    // a position is accepted only if the saved progress shows that the listener follows this history. Without the save,
-    // a crash would make this node refuse a position that it has delivered itself.
+    // An "unsure" index is at the end of a recovered log, and may mean another command on another machine. This node
+    // accepts such a position only if its saved progress shows that the listener follows this log. So save the progress
+    // first, or a crash would make this node refuse a position that it has delivered itself.
     const unsureAt = commands.findIndex(({ index }) => isUnsure(index, source))
     if (unsureAt === 0) await this.#place.flush()
     if (commands.length > 0) this.#batches.add(unsureAt > 0 ? commands.slice(0, unsureAt) : commands)
@@ -317,9 +325,11 @@ export class ListenerDelivery implements Listener {
     }
   }
 
+  /** Moves delivery past a batch that the listener has acknowledged, or that has no commands. */
   #advance({ commands, lastIndex: index }: Batch): void {
     const last = commands.at(-1)
-    // A listener that had a position of another history now has a new database, so forget what it may have had.
+    // If the listener's position was refused as part of another cluster history, the listener has a new database now.
+    // So forget which unacknowledged commands its old database may have had.
     const doubted = this.#place.now.foreign > 0 ? 0 : this.#place.now.doubted
     this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0, doubted })
     this.#batches.advance(index)
@@ -346,7 +356,7 @@ export class ListenerDelivery implements Listener {
     this.#isAstray = true
     const verdict = await judgePosition(named, { source, place: this.#place, commitIndex: () => this.#commitIndex })
     if (verdict.type === 'failed') {
-      // The position is the cause, so the status must not blame a command.
+      // The listener's position has caused this failure, so clear the suspects: the status must not blame a command.
       this.#batches.suspects.passed(Number.POSITIVE_INFINITY)
       this.#place.doubt(position)
       return verdict
@@ -367,8 +377,8 @@ export class ListenerDelivery implements Listener {
   }
 
   /**
-   * Moves delivery forward to a position that has left the log. It continues with the rest of the batch, or at the gap.
-   * Advice to the operator then never names a position before the listener's.
+   * Moves delivery forward to the listener's position, although that command has left the log. Delivery continues with
+   * the rest of the batch, or at the gap. So advice to the operator never names a position before the listener's.
    */
   #catchUp(position: number): void {
     const { index } = this.#place.now

@@ -10,8 +10,9 @@ const maxReadBytes = 1024 * 1024
 const entriesPerStep = 1000
 
 /**
- * The earliest place in the log whose previous command is known. That is the start of the log, or otherwise its first
- * command. Null when the log has changed meanwhile, or when that command is after `commitIndex`.
+ * Returns the earliest point from which delivery can continue, which needs the index of the previous command. That is
+ * the start of the log, or otherwise its first command. Null when the log has changed meanwhile, or when that command
+ * is after `commitIndex`.
  */
 export async function oldestStart(source: ListenerSource, commitIndex: number): Promise<Start | null> {
   const { firstIndex, commandBeforeLog, kept } = source
@@ -36,8 +37,8 @@ export async function entryAt(source: ListenerSource, index: number): Promise<En
 }
 
 /**
- * Whether commands may be missing before this start: its position is 0, although the log has advanced. The store does
- * not know the commands from before release 0.7.
+ * Whether a listener that begins at this start may miss commands: the log has advanced, but no earlier command is
+ * known. The store does not know the commands from before release 0.7.
  */
 export function mayHideGap({ index, position }: Start, { beginning }: ListenerSource): boolean {
   return position === 0 && index > beginning.index
@@ -49,7 +50,7 @@ export async function startAt(source: ListenerSource, index: number): Promise<St
     let position = 0
     for (let from = Math.max(through - entriesPerStep + 1, source.firstIndex); from <= through; ) {
       const entries = await source.read(from, through, maxReadBytes)
-      // An entry that has just left the log may have been a later command.
+      // The log was compacted meanwhile. A removed entry may have been a later command than the one found so far.
       if (entries.length === 0 && from < source.firstIndex) position = 0
       position = entries.findLast(isCommand)?.index ?? position
       from += Math.max(entries.length, 1)

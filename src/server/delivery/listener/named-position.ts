@@ -10,7 +10,7 @@ import type { Place, SavedPlace } from './place.ts'
 
 type Verdict =
   | { readonly type: 'in-log'; readonly start: Start }
-  /** The listener has a command that this node does not count as delivered, and that has left the log. */
+  /** The position is accepted, although that command has left the log and this node has not recorded its delivery. */
   | { readonly type: 'before-log' }
   | FailedAttempt
 
@@ -26,7 +26,7 @@ export async function judgePosition(
 ): Promise<Verdict> {
   const refuse = async (evidence = '') => {
     await place.refuse(position)
-    return failed('foreign', `${whyForeign(position, place.now, source)}${evidence}`)
+    return failed('foreign', `${explainPositionOfOtherHistory(position, place.now, source)}${evidence}`)
   }
   const wasRefused = position > 0 && position === place.now.foreign
   if (position > commitIndex() && !wasRefused) {
@@ -61,8 +61,8 @@ export async function judgePosition(
 }
 
 /**
- * Whether this position may mean another command on another machine. That is so for the end of a recovered log, which
- * may never have been committed.
+ * Whether this index may mean a different command on another machine. That is true at the end of a log that `recover`
+ * has kept, because those entries may never have been committed.
  */
 export function isUnsure(position: number, { kept }: ListenerSource): boolean {
   return (
@@ -87,21 +87,22 @@ function whyGone(position: number, next: number, source: ListenerSource): string
   return `The listener is at ${position}, and ${gone}. ${copy}. ${order}. ${giveUp}${isLeftOut ? byHand : ''}`
 }
 
+/** Returns the failure for a listener whose position is beyond what this node knows to be committed. */
 function unconfirmed(position: number): FailedAttempt {
   const unknown = 'this node does not know yet that the cluster has committed that much'
   return failed('ahead', `The listener is at ${position}, and ${unknown}`)
 }
 
 /**
- * Whether the listener may really have this position, although the saved place does not show it. The node forgets
- * deliveries in a crash, and the cluster may skip a command whose answer was lost.
+ * Whether the listener may really have this position, although the node's saved progress does not show it. The node
+ * forgets deliveries in a crash, and the cluster may skip a command whose answer was lost.
  */
 function hasTaken(position: number, place: SavedPlace, source: ListenerSource): boolean {
   if (position <= place.index) return position > place.position && source.isSkipped(position)
   return place.index < source.firstIndex - 1
 }
 
-function whyForeign(position: number, place: SavedPlace, source: ListenerSource): string {
+function explainPositionOfOtherHistory(position: number, place: SavedPlace, source: ListenerSource): string {
   const { beginning } = source
   const state = `The listener is at ${position}`
   if (position > place.renumberedAfter && position <= place.renumberedThrough) {

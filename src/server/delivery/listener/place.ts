@@ -19,7 +19,9 @@ export interface SavedPlace {
   /** Range of old indexes that `recover` of release 0.8 renumbered to begin this node's log. Otherwise both are 0. */
   readonly renumberedAfter: number
   readonly renumberedThrough: number
-  /** The newest command that the listener was known to have before this record last moved. A redelivery keeps it. */
+  /**
+   * The newest command that the listener was known to have before `index` last changed. A redelivery keeps this value.
+   */
   readonly taken: number
   /** The listener's position, if it was refused as part of another cluster history. Otherwise 0. */
   readonly foreign: number
@@ -42,6 +44,7 @@ interface PlaceOptions {
 /** Largest index that fits into the file of saved delivery progress. No log reaches it. */
 const maxIndex = 2 ** 48 - 1
 
+/** This node's record of how far it has delivered the log to its listener, in memory and on disk. */
 export class Place {
   readonly #saver: CursorSaver
   #now: SavedPlace
@@ -59,6 +62,7 @@ export class Place {
     this.#saver = new CursorSaver({ load: () => this.#now.index, save }, clock, logger)
   }
 
+  /** The current delivery progress, which may not be on disk yet. */
   get now(): SavedPlace {
     return this.#now
   }
@@ -74,6 +78,7 @@ export class Place {
     return missed === 1 ? taken : Math.max(taken, position)
   }
 
+  /** Updates the delivery progress in memory. It is saved later. */
   move(to: Pick<SavedPlace, 'index'> & Partial<SavedPlace>): void {
     this.#now = { ...this.#now, taken: this.takenIndex, ...to }
     this.#saver.note(to.index)

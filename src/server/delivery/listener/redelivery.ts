@@ -1,5 +1,5 @@
-// An operator's order to send earlier commands again. The listener's loop begins it between two requests, because the
-// answer to a request in progress would undo it. Invariant: an order that is refused has changed nothing.
+// Handles an operator's order to send earlier commands to the listener again. A redelivery begins between two requests,
+// because the answer to a request in progress would undo it. Invariant: a refused order changes nothing.
 
 import { RedeliveryError } from '../../base/errors.ts'
 import type { Clock, ListenerSource, Redelivered } from '../../node/ports.ts'
@@ -83,7 +83,7 @@ export class Redelivery {
   /** Returns where a redelivery after this position starts, or a sentence that says why it cannot. */
   async #startAfter(after: number, source: ListenerSource, commitIndex: number): Promise<Start | string> {
     const { position, foreign } = this.#place.now
-    // The listener would accept a request that follows its own position, and continue on data of another history.
+    // Refuse a position from another cluster history: the listener would accept the request, and continue on that data.
     if (after > 0 && after === foreign)
       return "the listener's database was refused at that position. Run `raft-sidecar why`"
     const notReady = 'this node has not caught up with the cluster yet. Try again in a moment'

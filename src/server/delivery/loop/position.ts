@@ -48,8 +48,8 @@ export class ApplicationPosition {
   }
 
   /**
-   * Returns the position to continue from: the reported one, if there is one. For null, it is the node's saved position
-   * at the start, and later the last acknowledged command.
+   * Returns the position to continue from, which is `position` if the application has reported one. Otherwise it is the
+   * node's saved position after a start, and later the last acknowledged command.
    */
   locate(position: number | null): number {
     this.#usesCursor = position === null
@@ -59,9 +59,9 @@ export class ApplicationPosition {
   }
 
   /**
-   * Moves to a committed position that the application reported. It is lower when the application lost commands. It is
-   * higher when acknowledgements were lost. Then `unacknowledged` has those commands, and their results are unknown.
-   * False when nothing changes.
+   * Moves to a committed position that the application reported, and returns whether anything changed. A lower position
+   * means that the application lost commands. A higher one means that acknowledgements were lost: `unacknowledged`
+   * lists those commands, whose results are unknown.
    */
   adopt(position: number, unacknowledged: readonly Entry[]): boolean {
     this.#isLocated = true
@@ -109,6 +109,7 @@ export class ApplicationPosition {
     this.#events.restored(appliedIndex)
   }
 
+  /** Sets both indexes. Also updates the node's saved cursor if the application reports no position. */
   #move(appliedIndex: number, position: number): void {
     this.#appliedIndex = appliedIndex
     this.#position = position

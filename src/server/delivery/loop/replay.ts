@@ -82,6 +82,7 @@ export class Replay {
     if (batch.length > 0) yield batch
   }
 
+  /** Whether this command must be sent alone, because it was rejected or was in the last failed batch. */
   #isSuspect({ index }: Entry): boolean {
     return index === this.#rejectedIndex || (index >= this.#suspects.first && index <= this.#suspects.last)
   }
@@ -102,6 +103,7 @@ export class Replay {
     return release.isOutdated ? outdated(release.machine, release.versionInForce) : null
   }
 
+  /** Returns the failure for a batch that was not applied, and records which commands may have caused it. */
   #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
     const { at } = this.#parts
     // A crash may leave the saved cursor too low. Without GET /position, only this answer reveals the true position.
@@ -129,10 +131,12 @@ export class Replay {
   }
 }
 
+/** Returns the failure that makes the replay wait while the skip of this command is being decided. */
 function waiting(index: number): FailedAttempt {
   return failed('held', held(index).reason, pollMs)
 }
 
+/** Returns the error message for a command, kept by a restore, on which the application fails. */
 function failsOn(index: number, reason: string): string {
   return `The application fails on command ${index}, which the restore has kept: ${reason}. ${waysOut(index)}`
 }

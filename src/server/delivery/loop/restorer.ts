@@ -30,6 +30,7 @@ export class Restorer {
     this.#replay = new Replay(parts)
   }
 
+  /** The restorer's fields of the instance's status: the repair's progress, and whether the last restore failed. */
   get view(): Pick<DeliveredInstance, 'repair' | 'refusesSnapshot'> {
     return { repair: this.#repair.progress, ...(this.#failure !== null && { refusesSnapshot: true }) }
   }
@@ -109,7 +110,8 @@ export class Restorer {
       return false
     }
     this.#failure = null
-    // The restore's own position request has used up the sign of a reconnect, so ask again which release runs.
+    // A reconnect may mean a new release of the application, but the restore's own position request has hidden any
+    // reconnect. So ask again which release runs.
     if (outcome.type === 'restored' && release.machine !== null) release.doubt()
     if (outcome.type !== 'replay') {
       // Everything in a snapshot is committed, even if this node does not know the commit index yet.
@@ -141,7 +143,7 @@ export class Restorer {
   async #saveState(repairIndex: number): Promise<void> {
     const { hooks, replacedStates, release } = this.#parts
     await this.#repair.save(repairIndex, hooks, replacedStates)
-    // Ask for the position again: delivery ignored the last answer, and the application may have lost commands.
+    // Ask for the position again: this repair step ignored the last answer, and the application may have lost commands.
     release.doubt()
   }
 

@@ -42,6 +42,7 @@ export class DeliveryState {
     return this.#commitIndex
   }
 
+  /** Raises the index through which commands may be delivered. */
   commit(index: number): void {
     this.#commitIndex = Math.max(this.#commitIndex, index)
   }
@@ -58,19 +59,21 @@ export class DeliveryState {
     // If the stage changed meanwhile, the application may have been restarted after it was asked.
     if (this.#stage !== before || !(isRewound || before.type === 'unlocated')) return
     const mayBeRestarted = isRewound || isDoubted(before)
-    this.#stage = isEmpty ? { type: 'empty', mayBeRestarted } : this.#delivering(mayBeRestarted)
+    this.#stage = isEmpty ? { type: 'empty', mayBeRestarted } : this.#stageForDelivery(mayBeRestarted)
   }
 
   /** Continues delivery from the log after a restore. `before` is the stage when the restore began. */
   restored(before: Stage): void {
-    if (this.#stage === before) this.#stage = this.#delivering(isDoubted(before))
+    if (this.#stage === before) this.#stage = this.#stageForDelivery(isDoubted(before))
   }
 
+  /** Records that an application that may have restarted has got all the commands that it lacked. */
   refilled(): void {
     this.#stage = { type: 'current' }
     this.#options.onRefilled()
   }
 
+  /** Stops delivery because the health check fails. The application must report its position again afterwards. */
   unhealthy(sentence: string): void {
     this.#stage = { type: 'unlocated', mayBeRestarted: true }
     this.#release.forget()
@@ -85,7 +88,8 @@ export class DeliveryState {
     this.#stage = { type: 'paused', mayBeRestarted: isFailure || isDoubted(this.#stage), untilCommitted }
     if (isFailure) this.#options.gate?.doubt()
     if (isFailure) this.#release.forget()
-    // The application still answers while a command is held or rejected, so a skip can still ask for its position.
+    // Fail the urgent requests for the application's position, unless a command is rejected or its skip is pending. In
+    // those cases the application still answers, and a skip needs its position.
     if (kind !== 'held' && kind !== 'rejected') this.#options.confirmations.refuse('urgent', reason)
     this.block(kind, reason)
     this.obstacle.retry(retryAfterMs, () => this.resume())
@@ -106,11 +110,12 @@ export class DeliveryState {
     this.obstacle.meet(kind, reason)
   }
 
-  #delivering(mayBeRestarted: boolean): Stage {
+  #stageForDelivery(mayBeRestarted: boolean): Stage {
     return mayBeRestarted ? { type: 'refilling', through: this.#commitIndex } : { type: 'current' }
   }
 }
 
+/** Whether the application may have been restarted, and has not caught up since. */
 function isDoubted(stage: Stage): boolean {
   return stage.type === 'refilling' || (stage.type !== 'current' && stage.mayBeRestarted)
 }

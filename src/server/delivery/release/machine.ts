@@ -38,7 +38,7 @@ export function judgeCapabilities(value: unknown): Description {
     return report === undefined ? description : { ...description, report: readReport(report, 'machine.report') }
   } catch (error) {
     if (!(error instanceof WrongField)) throw error
-    // An unreadable report may say that the new version is only being tried out, so ignore the version too.
+    // The unreadable `report` may have said that the new version is only being tried out. So ignore all of `machine`.
     return wrong(error.path, error.wanted)
   }
 }
@@ -59,6 +59,7 @@ export function differs(index: number): FailedAttempt {
   return failed('differs', reason, pollMs)
 }
 
+/** Returns an unusable description, whose problem says that `field` is not `wanted`. */
 function wrong(field: string, wanted: string): Description {
   const what = `In the application's answer to GET /position, \`${field}\` is not ${wanted}`
   return { machine: undefined, problem: `${what}, so all of \`machine\` is ignored. ${example}` }

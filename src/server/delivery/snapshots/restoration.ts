@@ -30,7 +30,8 @@ export interface RestorationOptions extends Pick<LoopOptions, 'trust'> {
   /** Called before the snapshot through this index is sent to the application. */
   readonly begun: (snapshotIndex: number) => void
   /**
-   * Saves the application's state before a disputed one replaces it. `index` is the entry of that copy. Never rejects.
+   * Saves the application's state before it is replaced by a copy that is known to differ from other instances. `index`
+   * is the log entry that records the copy. Never rejects.
    */
   readonly saveReplaced: (index: number) => Promise<void>
   /** Sends the commands that a restore has kept, after `position`. Resolves with the new position, or a failure. */
@@ -51,8 +52,8 @@ export type Restoration =
 export async function restoreNewest(options: RestorationOptions): Promise<Restoration> {
   const { beginning } = options.source
   const { position } = options.at
-  // This cluster did not begin with the data of that application, which may be the last copy. So a snapshot must not
-  // replace it.
+  // The application's position is from before this cluster, which began empty. Its state may be the last copy of
+  // another cluster's data, so no snapshot may replace it.
   if (beginning.isEmpty && position > 0 && position <= beginning.index) return foreign(position, true)
   try {
     const stored = await openNewest(options.source)
@@ -105,12 +106,12 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
     await trust(options)
     return { type: 'not-behind', appliedIndex }
   }
-  // There is no command between `position` and the end of the snapshot. An application that is there has the state of
-  // another cluster, or of this one before it was restored. It must not continue with that state.
+  // The snapshot covers no command, but the application has applied some. So its state is from another cluster, or from
+  // this cluster before a restore. The application must not continue with that state.
   if (position === 0 && !isRepair && !catchesUp) return foreign(at.position, false)
   const isBlank = later !== undefined && part.origin === 'empty'
   if (isBlank && !catchesUp && at.position > 0) return foreign(at.position, false)
-  // A snapshot of the leader may have raised the version while this one was being opened.
+  // While this snapshot was being opened, a newer one from the leader may have raised the application version.
   const version = source.rules.versionAt(appliedIndex)
   if (version > (machine?.version ?? 1)) return outdated(machine, version)
   let disputedAt: number | null
@@ -162,8 +163,8 @@ function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart 
   const trustedFrom = options.trust.load()
   if (trustedFrom > 0 && position >= trustedFrom) return false
   const sure = (part?.kept ?? source.kept)?.sure
-  // It is unknown which old indexes meant the same on all machines. A first snapshot without kept commands is a plain
-  // backup, so the position is safe. A later snapshot no longer records those indexes, so the position is in doubt.
+  // No record says which old indexes mean the same command on all machines. If this is the cluster's first snapshot, it
+  // is a plain backup, so the position is safe. A later snapshot has lost that record, so the position is in doubt.
   if (sure === undefined) return index > source.beginning.index
   return !sure.some(([first, last]) => first <= position && position <= last)
 }
@@ -173,7 +174,7 @@ async function trust({ source, trust: saved }: RestorationOptions): Promise<void
   if (!source.beginning.isEmpty && saved.load() !== 1) await saved.save(1).catch(() => {})
 }
 
-/** Whether the application can catch up from its position with the snapshot's kept commands alone. */
+/** Whether the application can catch up without a new state, by applying the old commands that a restore has kept. */
 async function canCatchUp(
   stored: StoredSnapshot,
   { kept, later, origin, state }: ApplicationPart,
@@ -218,6 +219,7 @@ function foreign(position: number, mayBeOnlyCopy: boolean): Restoration {
   return { type: 'failed', kind: 'unreadable', reason, retryAfterMs: checkEveryMs }
 }
 
+/** Returns the outcome when no snapshot can be used: continue from the log if possible, otherwise a failure. */
 function withoutSnapshot(options: RestorationOptions, why: string, retryAfterMs = checkEveryMs): Restoration {
   const { at, source, isRepair } = options
   if (isRepair)

@@ -32,6 +32,7 @@ export class SnapshotMarker {
     })
   }
 
+  /** Rejects the pending request for the application's state, if there is one. */
   refuse(why: string): void {
     this.#request?.reject(new Error(`Cannot take a snapshot of the application at ${this.#request.index}: ${why}`))
     this.#request = null

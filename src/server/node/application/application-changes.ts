@@ -50,6 +50,7 @@ export class ApplicationChanges {
     }
   }
 
+  /** Returns the command that updates the store's record of which instances differ. Null when it is current. */
   #changeOfFindings(
     members: readonly ReportedInstance[],
     clusterTimeMs: number,
@@ -126,8 +127,9 @@ export class ApplicationChanges {
   }
 
   /**
-   * Whether this instance's agreement is not independent evidence, because its state is a copy. When all voters agree,
-   * copies count too, unless they inherit a finding. Otherwise copies of one founder would never be confirmed.
+   * Whether this instance's agreement is not independent evidence, because its state is a copy of another instance.
+   * When all voters agree, copies count too, unless their source is known to differ. Otherwise copies of a single
+   * instance would never be confirmed.
    */
   #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {
     const { store, voters } = this.#core

@@ -14,7 +14,7 @@ const maxBehindMs = 10_000
 /** Another member's application counts as working only if no request has waited longer than this for its answer. */
 const maxAnswerMs = 1000
 /**
- * An application is current up to the first lag, and behind from the second. The gap keeps leadership from moving
+ * An application is current up to `currentLagMs`, and behind from `behindLagMs`. The gap keeps leadership from moving
  * between applications that are about equally slow.
  */
 const currentLagMs = 2000
@@ -87,6 +87,7 @@ export class ApplicationWatch {
     return isLong ? this.#trouble('keep up', this.#behind) : null
   }
 
+  /** Returns what the application fails to do, and the index that the next leader's application must have applied. */
   #trouble(failsTo: Trouble['failsTo'], { commitIndex }: Onset): Trouble {
     // If no caller waits for the listeners, a successor needs only to be healthy.
     if (this.#core.options.delivery === null && !this.#listeners.isStuck) return { failsTo, neededIndex: 0 }
@@ -94,6 +95,7 @@ export class ApplicationWatch {
     return { failsTo, neededIndex: Math.max(commitIndex, this.#core.options.delivery?.rejected?.index ?? 0) }
   }
 
+  /** Whether the application cannot take commands, or the listener is unhealthy or stuck. */
   #isBlocked(nowMs: number): boolean {
     const { delivery, listener } = this.#core.options
     if (delivery === null) return listener?.progress.isHealthy === false || this.#listeners.isStuck
@@ -124,6 +126,7 @@ export function reachedIndex({ application, listener }: MemberReport): number {
   return listener?.blocked === null && listener.ownPosition !== null ? listener.deliveredIndex : 0
 }
 
+/** Whether an application keeps up: it has applied `commitIndex`, or lags by at most `currentLagMs`. */
 export function isCurrent({ appliedIndex, lagMs }: ApplicationStatus, commitIndex: number): boolean {
   return appliedIndex >= commitIndex || (lagMs !== null && lagMs <= currentLagMs)
 }

@@ -37,7 +37,7 @@ export interface DigestVerdict {
 }
 
 interface Facts {
-  /** The last entry that any instance may have applied, and the cluster time now. */
+  /** Index of the last entry that any instance may have applied. */
   readonly index: number
   readonly clusterTimeMs: number
   readonly members: readonly ReportedInstance[]
@@ -53,9 +53,9 @@ interface Facts {
 export function judgeInstances(before: readonly AppInstance[], facts: Facts): readonly AppInstance[] {
   const records = new Records(before.filter(({ member }) => facts.knownIds.includes(member)))
   for (const { member, repair } of records.instances)
-    if (repair?.state === 'running') followRepair(records, member, repair, facts)
+    if (repair?.state === 'running') applyRepairProgress(records, member, repair, facts)
   for (const verdict of facts.verdicts) followDigests(records, verdict)
-  for (const { id, report } of facts.members) if (report !== null) followReport(records, id, report, facts)
+  for (const { id, report } of facts.members) if (report !== null) applyReportedDifference(records, id, report, facts)
   for (const { member } of records.instances) passOnToCopies(records, member)
   // Forget differences from an instance that is outvoted or gone: they do not show that the other side is wrong.
   records.dropOpponents((id) => !facts.knownIds.includes(id) || records.of(id).finding?.isOutvoted === true)
@@ -75,6 +75,7 @@ export function accepted(
   return records.instances
 }
 
+/** A working copy of the store's records about the application's instances, one for each member. */
 class Records {
   instances: readonly AppInstance[]
 
@@ -82,10 +83,12 @@ class Records {
     this.instances = instances
   }
 
+  /** Returns the record of this member's instance, or a default record if there is none. */
   of(id: NodeId): AppInstance {
     return instanceOf(this, id)
   }
 
+  /** Sets these fields in the record of this member's instance, and adds the record if it is missing. */
   change(id: NodeId, change: Partial<AppInstance>): void {
     const before = this.of(id)
     const others = this.instances.includes(before) ? this.instances : [...this.instances, before]
@@ -116,13 +119,13 @@ class Records {
   }
 }
 
-function followRepair(records: Records, member: NodeId, repair: RepairRecord, facts: Facts): void {
+function applyRepairProgress(records: Records, member: NodeId, repair: RepairRecord, facts: Facts): void {
   const reported = facts.members.find(({ id }) => id === member)?.report?.repair
   const step = reported?.index === repair.index ? reported.step : null
   const detail = reported?.detail.slice(0, maxDetailLength) ?? null
   const fail = (why: string | null) => records.change(member, { repair: { ...repair, state: 'failed', detail: why } })
   const { copy } = records.of(member)
-  // The member fell behind during the repair, and the snapshot that it got then is not that of the chosen source.
+  // Whether the member fell behind during the repair, and so got another snapshot than that of the repair's source.
   const isOvertaken = copy !== undefined && copy.index > repair.index && copy.snapshotIndex >= repair.index
   if (step === 'done' && isOvertaken && records.of(copy.from).finding !== null)
     fail(`it got the disputed state of ${nodeName(copy.from)} instead. Repeat the repair`)
@@ -143,6 +146,7 @@ function followRepair(records: Records, member: NodeId, repair: RepairRecord, fa
     fail(`it did not finish within ${maxRepairMs / 60_000} minutes`)
 }
 
+/** Updates the records from a comparison of digests: clears the agreeing instances, and marks those that differ. */
 function followDigests(records: Records, { index, agreeing, outliers, groups }: DigestVerdict): void {
   // A digest counts only if it was taken after the instance was last found to differ, or was repaired.
   const counts = (id: NodeId) => records.of(id).changedIndex < index
@@ -159,7 +163,7 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
   for (const group of groups) {
     const others = groups.flatMap((other) => (other === group ? [] : other.filter(counts)))
     for (const id of group) note(id, others, false)
-    // Digests do not tell when a difference began, so a copy may have inherited it from its source.
+    // Digests do not tell when a difference began, so a copied instance may have got the difference from its source.
     for (const id of group.filter(counts)) {
       const { copy, finding } = records.of(id)
       if (finding === null || finding.isOutvoted || copy?.isSettled !== false || !group.includes(copy.from)) continue
@@ -177,7 +181,7 @@ function passOnToCopies(records: Records, id: NodeId): void {
   if (source.finding === null) return
   for (const { member, copy, finding: before } of records.instances) {
     if (copy?.from !== id || copy.isSettled || source.clearedIndex >= copy.index) continue
-    // The source has become a copy itself since then, so this finding is about another state.
+    // The source has itself been replaced by a copy since this member copied it. So its finding is about another state.
     if (hasInheritedFinding(records, id) && (source.copy?.snapshotIndex ?? 0) > copy.snapshotIndex) continue
     if (source.finding.index > copy.snapshotIndex && before?.copiedFrom !== id) continue
     let finding = findingOfCopy(before, source)
@@ -189,7 +193,7 @@ function passOnToCopies(records: Records, id: NodeId): void {
   }
 }
 
-function followReport(records: Records, id: NodeId, { dissent }: InstanceReport, facts: Facts): void {
+function applyReportedDifference(records: Records, id: NodeId, { dissent }: InstanceReport, facts: Facts): void {
   const { finding: before, clearedIndex } = records.of(id)
   let finding = before
   // Ignore a reported difference from before the entry that has cleared this instance.
@@ -206,8 +210,8 @@ function followReport(records: Records, id: NodeId, { dissent }: InstanceReport,
 }
 
 /**
- * Records a difference for an instance whose majority relies on a copy of its own state. That instance reports none
- * itself, so the report of the dissenting member is used.
+ * Records a difference for an instance that is in the majority only because copies of its state agree with it. That
+ * instance reports no difference itself, so the report of the disagreeing member `by` is used.
  */
 function disputeMajority(records: Records, id: NodeId, by: { id: NodeId; dissent: Dissent }, facts: Facts): void {
   const before = records.of(id).finding
@@ -216,6 +220,7 @@ function disputeMajority(records: Records, id: NodeId, by: { id: NodeId; dissent
   record(records, id, merged(before, news), facts)
 }
 
+/** Saves the finding that this instance differs. A new finding may make the leader ask all instances for digests. */
 function record(records: Records, id: NodeId, finding: Finding, facts: Facts): void {
   const before = records.of(id).finding
   const machine = facts.members.find((member) => member.id === id)?.report?.machine
@@ -226,8 +231,8 @@ function record(records: Records, id: NodeId, finding: Finding, facts: Facts): v
 }
 
 /**
- * Whether the majority against this instance may need a copy that was made after the difference began. A member does
- * not always hear the whole majority: it also believes one voter that claims to have counted one.
+ * Whether the majority against this instance may depend on a copy that was made after the difference began. `others`
+ * may list only a part of that majority, because a member also believes one voter that claims to have counted it.
  */
 function restsOnCopies(
   records: Records,

@@ -72,6 +72,9 @@ export class Instances {
     }
   }
 
+  /**
+   * Returns the report's fields that tell whether this node still needs the application's rules from before an upgrade.
+   */
   #afterUpgrade(index: number, version: number): Pick<InstanceReport, 'snapshotVersion' | 'hasWholeLog'> {
     const { raft, beginning, options } = this.#core
     const { newestSnapshot, hasApplicationState } = options.storage
@@ -103,6 +106,7 @@ export class Instances {
     })
   }
 
+  /** Whether this member's last report is recent enough to count, whether it came directly or through a relay. */
   #isHeard(id: NodeId, nowMs: number): boolean {
     const { raft, members, voters } = this.#core
     const isDirect = raft.role.name === 'leader' || (voters.includes(id) && voters.includes(raft.id))
@@ -115,11 +119,11 @@ export class Instances {
   holders(version: number, nowMs: number): readonly VersionHolder[] {
     return this.all(nowMs).flatMap(({ id, report }) => {
       if (readyVersion(report) >= version) return []
-      return [{ id: nodeName(id), reason: report === null ? this.#whyUnknown(id, nowMs) : whyHeld(report, version) }]
+      return [{ id: nodeName(id), reason: report === null ? this.#whyNoReport(id, nowMs) : whyHeld(report, version) }]
     })
   }
 
-  #whyUnknown(id: NodeId, nowMs: number): VersionHolder['reason'] {
+  #whyNoReport(id: NodeId, nowMs: number): VersionHolder['reason'] {
     if (id === this.#core.options.id) return 'no-application'
     if (!this.#isHeard(id, nowMs)) return 'unreachable'
     return this.#reports.of(id)?.application === null ? 'no-application' : 'older-sidecar'
@@ -204,17 +208,20 @@ export function readyVersion(report: InstanceReport | null): number {
   return report?.rehearsal === undefined ? (report?.knownVersion ?? 0) : 0
 }
 
+/** Returns whether the application's code for versions before `version` may be deleted, and which members need it. */
 function oldRulesOf(all: readonly ReportedInstance[], version: number): OldRules {
   const neededBy = all.flatMap(({ id, report }) => ((report?.snapshotVersion ?? 1) < version ? [nodeName(id)] : []))
   return { mayBeDeleted: neededBy.length === 0 && !all.some(({ report }) => report?.hasWholeLog), neededBy }
 }
 
+/** Returns why this instance is not ready for the application version, and so holds back the upgrade. */
 function whyHeld({ knownVersion, rehearsal }: InstanceReport, version: number): VersionHolder['reason'] {
   if (knownVersion === null) return 'not-answering'
   if (knownVersion < version) return 'older'
   return rehearsal?.error === null ? 'rehearsing' : 'rehearsal-failed'
 }
 
+/** Returns the status of this instance's latest repair, or null if it has none. */
 export function repairOf({ member, repair }: AppInstance): RepairStatus | null {
   if (repair === null) return null
   const { from, index, state, detail } = repair

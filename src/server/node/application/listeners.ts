@@ -1,12 +1,13 @@
-// The listeners of all members, as this node sees them. Invariant: this node can bring each of them every command that
-// it may lack, unless the disk is nearly full.
+// Decides how much of the log this node keeps for the listeners (webhook receivers) of all members. Invariant: this
+// node can send each listener every command that it may lack, unless the disk is nearly full.
 //
-// The store lists the members that have a listener, and their reports say how far each is. For a member that has not
-// reported since this node started, the store has an older value. A listener gets its first command when it is listed.
+// The store lists the members that have a listener, and their reports say how far each listener is. For a member that
+// has not reported since this node started, the store has an older value. A listener gets commands only once it is
+// listed.
 //
 // A lull is a part of the log without commands, which no listener needs. Say that a member stops at entry 100, and the
 // next command is 950. Snapshots are taken at 500, 900 and 1300. The log may then begin after 900, but the snapshot at
-// 1300 would take the member past its command. So this node holds the snapshot at 900, and sends that one.
+// 1300 would make the member miss command 950. So this node keeps ("holds") the snapshot at 900, and sends that one.
 
 import { since } from '../../../common/cluster-version.ts'
 import { type Member, nodeName } from '../../raft/configuration.ts'
@@ -32,8 +33,8 @@ const warnOfGapMs = 24 * 60 * 60 * 1000
 /** Age at which a member's report is stale. It exceeds the pause between relayed reports in the largest cluster. */
 const maxReportAgeMs = 60_000
 /**
- * After this many entries without a command, the leader records the listeners' progress even if no member is absent.
- * All nodes may stop together.
+ * After this many entries without a command, the leader records the listeners' progress even if no member is absent. If
+ * all nodes stop together, only that record says how far the listeners are.
  */
 const longLullEntries = 1000
 
@@ -71,6 +72,7 @@ export class Listeners {
     this.#holdSnapshot()
   }
 
+  /** Lets this node's listener get the commands through this index, once the store lists the listener. */
   deliverThrough(index: number): void {
     const { store, options } = this.#core
     if (options.listener && store.listeners.members.includes(options.id)) options.listener.commit(index)
@@ -93,7 +95,7 @@ export class Listeners {
     return base <= lull.through || index >= this.#commandsEnd
   }
 
-  /** Holds the snapshot that a listener may need, and returns the first entry that must stay in the log. */
+  /** Keeps the older snapshot that a listener may need, and returns the index of the first entry that must stay. */
   retain(): number {
     this.#holdSnapshot()
     let index = Number.POSITIVE_INFINITY
@@ -124,7 +126,7 @@ export class Listeners {
     const nowMs = options.clock.monotonicMs()
     return members.flatMap((member) => {
       const { id } = member
-      // A listener can skip entries without commands only while the disk has room to hold a snapshot for it.
+      // Entries without commands may go only while the disk has room to keep an older snapshot for the listener.
       if ((this.#keepsLog ? this.#spareThrough(id) : this.#safeIndexOf(id)) >= index) return []
       const listener = id === options.id ? this.describe(nowMs) : this.#neighbours.reports.of(id)?.listener
       return [{ id, isStuck: this.#isAbsent(member, nowMs) || Boolean(listener?.blocked) }]
@@ -195,6 +197,7 @@ export class Listeners {
     }
   }
 
+  /** Whether a member has recently reported calls with `wait=delivered`, which wait for its listener. */
   #isAwaitedElsewhere(nowMs: number): boolean {
     const { reports } = this.#neighbours
     return this.#core.members.some(
@@ -202,12 +205,14 @@ export class Listeners {
     )
   }
 
+  /** Whether this node keeps log entries for listeners: some member has a listener, and the disk has room. */
   get #keepsLog(): boolean {
     const { store, options } = this.#core
     if (!options.listener && store.listeners.members.length === 0) return false
     return !options.storage.isFull && !isNearlyFull(this.#neighbours.diskWatch.status.room)
   }
 
+  /** Returns the index through which this member's listener needs no entry again. Infinity without a listener. */
   #safeIndexOf(id: NodeId): number {
     const { raft, options } = this.#core
     // Report at most the durable index. A node that loses later entries in a crash may get a snapshot that skips
@@ -218,6 +223,7 @@ export class Listeners {
     return reported ?? this.#recordedIndexOf(id)
   }
 
+  /** Returns the listener's progress as the store last recorded it. Infinity if the store lists no such listener. */
   #recordedIndexOf(id: NodeId): number {
     const { members, safeIndexes } = this.#core.store.listeners
     return members.includes(id) ? (safeIndexes?.[members.indexOf(id)] ?? 0) : Number.POSITIVE_INFINITY
@@ -231,12 +237,13 @@ export class Listeners {
     return Math.max(safeIndex, lull.isOver ? (this.#heldIndex ?? 0) : lull.through)
   }
 
+  /** The recorded stretch of the log without commands, or null. `isOver`: a command has followed it. */
   get #lull(): { readonly after: number; readonly through: number; readonly isOver: boolean } | null {
     const { store, beginning } = this.#core
     if (store.listeners.lull === undefined) return null
     const { after, nextCommand } = store.listeners.lull
     const isOver = nextCommand !== null
-    // An index from before a restore may be from another history.
+    // Begin no earlier than this cluster's log, because an index from before a restore may be from another history.
     return { after: Math.max(after, beginning.index), through: isOver ? nextCommand - 1 : store.appliedIndex, isOver }
   }
 
@@ -254,6 +261,7 @@ export class Listeners {
     return kept !== null || (Boolean(options.listener) && !beginning.isEmpty && firstIndex === beginning.index + 1)
   }
 
+  /** Keeps an older snapshot on disk while a lagging listener or a restored cluster needs it, or releases it. */
   #holdSnapshot(): void {
     const { members, firstIndex, beginning, options } = this.#core
     // On a full disk, release the first snapshot, unless it is the only copy of the application's state.
@@ -264,7 +272,10 @@ export class Listeners {
     this.#heldIndex = options.storage.holdSnapshot(isNeeded ? { from: firstIndex - 1, through } : null)
   }
 
-  /** Whether the store should learn how far these listeners are. Ordinary commands must not cause an entry each. */
+  /**
+   * Whether the leader should record these listeners' progress in the store. Each record costs a log entry, so it must
+   * not follow every command.
+   */
   #isRecordDue(ids: readonly NodeId[]): boolean {
     const { store, members, options } = this.#core
     if (ids.length === 0) return false

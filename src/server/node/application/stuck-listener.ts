@@ -1,5 +1,6 @@
-// Judges whether this node's listener is stuck: callers wait for it, and it cannot serve them. A cache for which no
-// caller waits is never stuck. A listener stays stuck without further calls, because a load balancer soon sends none.
+// Judges whether this node's listener is stuck: callers wait for it, and it cannot serve them. A listener for which no
+// caller waits, such as a cache, never becomes stuck. A stuck listener stays stuck when the calls stop, because a load
+// balancer soon sends it none.
 
 import type { Symptoms } from '../shared/symptoms.ts'
 
@@ -39,7 +40,8 @@ export class StuckListener {
   /** Updates `isStuck`. It runs each time this node builds a status report, and never for a single command. */
   observe({ behindMs, isHealthy, isRefused, isAwaited }: Observation, nowMs: number): void {
     const age = (sinceMs: number | null) => nowMs - (sinceMs ?? nowMs)
-    // The position was repaired, so forget the errors that advise a repair. Following them now would lose commands.
+    // The listener's position is usable again, so forget the errors that advise changing it. Following that advice now
+    // would lose commands.
     if (!isRefused && age(this.#refusedSinceMs) >= patienceMs)
       this.#symptoms.forget(['deliveries', 'commands', 'barriers'])
     this.#refusedSinceMs = isRefused ? (this.#refusedSinceMs ?? nowMs) : null

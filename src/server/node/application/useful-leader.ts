@@ -1,7 +1,6 @@
-// Gives leadership to a node whose application works when the application of the leader does not. Otherwise the clients
-// of the leader would get no results, although healthy nodes are there. A command that every application rejects moves
-// nothing, because the next leader must have applied what this one cannot. Leadership also leaves a zone that is
-// failing, before the leader fails with it.
+// Transfers leadership when the leader's application fails and another node's application works. Otherwise the leader's
+// clients would get no results. A command that every application rejects causes no transfer, because the next leader
+// must have applied that command. Leadership also leaves a failing zone, before the leader fails with it.
 
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
@@ -21,6 +20,7 @@ const patienceMs = 3000
 /** Minimum time between two handovers by one node, because a command may harm one application after another. */
 const restMs = 60_000
 
+/** Background work of the leader, which transfers leadership when the leader's application or zone fails. */
 export class UsefulLeader implements Duty {
   readonly runsOn = 'leader'
   readonly #core: Uses
@@ -55,11 +55,11 @@ export class UsefulLeader implements Duty {
     this.#zoneFailsSinceMs = this.#isFailing(options.zone) ? (this.#zoneFailsSinceMs ?? nowMs) : null
     if (trouble === null && nowMs - (this.#zoneFailsSinceMs ?? nowMs) < patienceMs) return
     const cause = trouble === null ? 'zone' : 'application'
-    // A node whose application is out of service may retry sooner. Leadership never moves to such a node, so it cannot
-    // loop.
+    // A leader whose application is out of service may retry the transfer sooner. Leadership never moves to such a
+    // node, so it cannot go back and forth.
     if (nowMs - this.#triedMs[cause] < (this.#core.gate.isClosed ? patienceMs : restMs)) return
     const to = trouble === null ? this.successor() : this.#currentSuccessor(trouble.neededIndex)
-    if (to === null || (trouble === null && !this.#isSafer(to))) return
+    if (to === null || (trouble === null && !this.#isInOtherWorkingZone(to))) return
     this.#triedMs[cause] = nowMs
     const reason =
       trouble === null
@@ -73,6 +73,7 @@ export class UsefulLeader implements Duty {
     return this.#currentSuccessor(0) ?? this.#successors(0)[0] ?? null
   }
 
+  /** Returns the best voter whose application works, keeps up and has applied this index. Null if there is none. */
   #currentSuccessor(appliedIndex: number): NodeId | null {
     return this.#successors(appliedIndex).find((id) => this.#isCurrent(id)) ?? null
   }
@@ -111,7 +112,7 @@ export class UsefulLeader implements Duty {
     return application === null || isCurrent(application, raft.commitIndex)
   }
 
-  #isSafer(id: NodeId): boolean {
+  #isInOtherWorkingZone(id: NodeId): boolean {
     const zone = this.#reports.of(id)?.zone
     return zone !== this.#core.options.zone && !this.#isFailing(zone)
   }

@@ -47,7 +47,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   /** The last index that was passed to delivery. */
   #deliverableIndex = 0
   #catchUp: 'due' | 'asking' | 'done' = 'due'
-  /** Counts the calls of `interrupt`. A barrier from before the last one cannot show that the store has caught up. */
+  /** Counts the calls of `interrupt`. A read barrier that began before the last call cannot end the catch-up. */
   #interruptions = 0
   #leader: NodeId | null = null
   #term = 0
@@ -94,7 +94,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     this.#commitIndex = index
   }
 
-  // The store
+  // Events from the store
 
   storeApplied(entries: readonly Entry[], results: readonly (StoreResult | null)[]): void {
     const { store, options } = this.#core
@@ -138,6 +138,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     if (this.#routing.isWaiting) this.#core.schedule()
   }
 
+  /** Lets the application or the listener get the commands through this index. */
   #deliverThrough(index: number): void {
     this.#deliverableIndex = index
     this.#core.options.delivery?.commit(index)
@@ -193,6 +194,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
 
   // The application: see DeliveryEvents and ListenerEvents.
 
+  /** Called when the application has applied these commands. Answers the writes and reads that wait for them. */
   applied(appliedIndex: number, entries: readonly Entry[], results: readonly string[] | null): void {
     const { options } = this.#core
     this.#core.guard(() => {
@@ -207,6 +209,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     })
   }
 
+  /** Called when the application has lost commands, which are then delivered again. */
   rewound(): void {
     const { options } = this.#core
     this.#core.guard(() => {
@@ -215,6 +218,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     })
   }
 
+  /** Called when a snapshot has restored the application. The results of the commands in the snapshot are unknown. */
   restored(appliedIndex: number): void {
     const { options } = this.#core
     this.#core.guard(() => {
@@ -225,11 +229,13 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     })
   }
 
+  /** Called when delivery has learned earlier results from a snapshot. Waiting proposals look for theirs again. */
   resultsLearned(): void {
     const { options } = this.#core
     this.#core.guard(() => this.#proposals.lookUp(options.clock.monotonicMs()))
   }
 
+  /** Called when the listener's progress or health may have changed. Continues the calls with `wait=delivered`. */
   listenerMoved(): void {
     this.#core.guard(() => {
       if (this.#proposals.hasLookups) this.#proposals.lookUp(this.#core.options.clock.monotonicMs())
@@ -237,6 +243,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     })
   }
 
+  /** Records an attempt to deliver commands, for the status and the metrics. */
   answered(attempt: DeliveryAttempt): void {
     const { clock, listener, observer } = this.#core.options
     const { outcome, durationMs, error, commands } = attempt
@@ -265,7 +272,8 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   /** Updates the connections after another configuration is committed. */
   #followCommittedMembers(): void {
     const { raft, options } = this.#core
-    // After a start, the commit index passes old configurations. A member of one must not be told that it was removed.
+    // After a start, the commit index passes old configurations. Connect their members at once, so that none of them is
+    // told that it was removed.
     if (raft.log.configuration.index > raft.commitIndex) options.transport.setMembers(this.#core.connectedMembers)
     // A removed member stays connected for a moment, so that it gets the answer to its request.
     options.clock.after(options.raft.heartbeatIntervalMs, () => {

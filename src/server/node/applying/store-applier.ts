@@ -160,6 +160,7 @@ export class StoreApplier {
     this.#become({ name: 'installing', loaded, hasOldRead: this.#hasRead })
   }
 
+  /** Changes the applier's state, and asserts that the transition is allowed. */
   #become(next: State): void {
     const { name } = this.#state
     assert(successors[name].includes(next.name), () => `The store's applier cannot go from ${name} to ${next.name}`)
@@ -187,6 +188,7 @@ export class StoreApplier {
     )
   }
 
+  /** Leaves the reading state after `#read` has ended, and reads again if the store is still behind. */
   #readEnded(): void {
     this.#become(this.#state.name === 'installing' ? { ...this.#state, hasOldRead: false } : { name: 'idle' })
     this.#readIfBehind()
@@ -279,11 +281,13 @@ function operationOf({ kind, payload }: Entry): string | null {
   }
 }
 
+/** Returns the fatal error for a release that does not support the cluster version. */
 function tooOld(needed: number, supported: number): FatalError {
   const problem = `the cluster uses version ${needed}, and this release supports versions up to ${supported}`
   return new FatalError(exitCodes.dataError, `Cannot run: ${problem}. Install the release of the other members.`)
 }
 
+/** Returns the fatal error for a snapshot from which the store cannot be loaded. */
 function unusable({ lastIncluded }: SnapshotMetadata, cause: InvalidSnapshotError): FatalError {
   const remedy = 'Let the node join again with `raft-sidecar reset`, or restore a backup with --replace.'
   const message = `Cannot use the snapshot at ${lastIncluded.index}: ${cause.message} ${remedy}`

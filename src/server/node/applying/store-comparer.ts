@@ -40,6 +40,7 @@ export class StoreComparer implements Duty {
     this.#tell(this.#status)
   }
 
+  /** Returns each member with the store digests that it has reported. Members on another release get an empty list. */
   #witnesses(): readonly Witness[] {
     const { members, options } = this.#core
     return members.map(({ id, role }) => {
@@ -50,6 +51,7 @@ export class StoreComparer implements Duty {
     })
   }
 
+  /** Logs an event when a difference between the stores begins, changes or ends. */
   #tell({ equalIndex, difference }: StoreComparison): void {
     const { observer } = this.#core.options
     const what = difference && describeDifference(difference, equalIndex)
