@@ -36,6 +36,7 @@ export function handleAppendEntries(s: RaftState, message: AppendEntries): void 
   if (!message.isNotice) acknowledge(s, message, Math.max(lastNew, commitIndex), leaseMs)
 }
 
+/** Makes this node a follower of the message's sender, and restarts its election timer. */
 export function followSender(s: RaftState, message: AppendEntries | InstallSnapshot): void {
   const { role } = s
   assert(role.name !== 'leader', () => `${message.from} leads term ${message.term}, and so does this node`)
@@ -86,6 +87,7 @@ export function handlePatience(s: RaftState, isPatient: boolean): void {
   s.outbox.sendAfterSave.push(success(s, role.leader, 0, commitIndex, 0))
 }
 
+/** Rejects an AppendEntries. The response waits until the current term is on disk. */
 function refuse(s: RaftState, message: AppendEntries, hint: EntryId, leaseMs: number): void {
   const answer = answerTo(s, message.from, message.round, leaseMs)
   const response = { ...answer, success: false, rejectedIndex: message.prev.index, hint } as const
@@ -107,11 +109,13 @@ function answerTo(s: RaftState, to: NodeId, round: number, leaseMs: number) {
   } as const
 }
 
-/** Last entry of this log that the leader's log can contain: not after its `prev`, and not of a later term. */
+/**
+ * Returns the last entry of this log that may match the leader's log: its index and term are at most those of `prev`.
+ */
 function conflictHint(s: RaftState, prev: EntryId): EntryId {
   const hint = s.log.lastAtMost(prev.index, prev.term)
-  // The base of this log is committed. So the leader's log contains it, and `prev` is not older. A hint therefore
-  // always exists.
+  // A hint always exists. The entry before this log's first one is committed, so the leader's log contains it, and
+  // `prev` is not older.
   assert(
     hint !== null,
     () => `Entry ${prev.term}/${prev.index} is refused, the log begins after ${s.log.base.term}/${s.log.base.index}`,

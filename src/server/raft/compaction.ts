@@ -10,12 +10,12 @@ import type { Input } from './work.ts'
 type Tick = Extract<Input, { type: 'tick' }>
 
 /**
- * The log keeps at most this many entries for a member that is catching up. It does not depend on MAX_LOG_ENTRIES: with
- * a low value there, the member would need a snapshot again and again.
+ * The log keeps at most this many entries for a member that is catching up. This limit does not depend on
+ * MAX_LOG_ENTRIES, because with a low setting the member would need a snapshot again and again.
  */
 export const maxKeptEntries = 1_000_000
 
-/** This node has taken a snapshot of its own state. */
+/** Records a snapshot that this node has taken of its own state, so that the log can be compacted up to it. */
 export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): void {
   const { index, term } = snapshot.lastIncluded
   // The leader may have sent a later snapshot meanwhile.
@@ -29,18 +29,18 @@ export function handleSnapshotTaken(s: RaftState, snapshot: SnapshotMetadata): v
 }
 
 /**
- * Drops log entries that the snapshot covers, but keeps those from `neededFrom` on. It runs at every tick, because
- * followers may no longer need old entries.
+ * Drops log entries that the snapshot covers, but keeps the entries from `neededFrom` on. Every tick calls this,
+ * because followers may no longer need old entries.
  */
 export function compact(s: RaftState, { neededFrom, erasureIndex = 0, excessThrough = 0 }: Tick): void {
   if (s.snapshot === null) return
   const { maxLogEntries } = s.options
   const erased = erasureIndex <= s.snapshot.lastIncluded.index ? erasureIndex : 0
-  // Cap `excessThrough` at the snapshot that Raft knows, because the storage may already have a newer snapshot.
+  // The byte limit may drop entries only up to the snapshot that Raft knows. The storage may already have a newer one.
   const excess = Math.min(excessThrough, s.snapshot.lastIncluded.index)
   const through = Math.min(
-    // Some entries before the snapshot stay for slow followers. On a full disk, such followers have to take the
-    // snapshot itself.
+    // Keep `maxLogEntries` entries before the snapshot for slow followers. If this node's disk is full, keep none, and
+    // send such followers the snapshot.
     Math.max(s.snapshot.lastIncluded.index - (s.storage.isFull ? 0 : maxLogEntries), erased, excess),
     s.log.durableIndex,
     neededFrom - 1,
@@ -64,8 +64,8 @@ function snapshotsInTransfer(s: RaftState): number[] {
 }
 
 /**
- * Last indexes of the followers that have received a snapshot, and now get the entries after it. Without these entries,
- * a follower whose transfer took long would need the next snapshot immediately.
+ * Returns the `matchIndex` of each follower that is catching up after a snapshot. The log must keep the later entries.
+ * Otherwise a follower whose transfer took long would need the next snapshot immediately.
  */
 function recoveringFollowers(s: RaftState): number[] {
   if (s.role.name !== 'leader' || s.storage.isFull) return []

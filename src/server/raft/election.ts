@@ -39,7 +39,7 @@ export function tickElection(s: RaftState, role: Follower | Precandidate | Candi
   )
 }
 
-/** Begins with a pre-vote, or waits until this node may vote for itself. */
+/** Starts a pre-vote, unless this node may not campaign now. In that case it sets the time of the next try. */
 function standForElection(s: RaftState, role: Follower | Precandidate | Candidate, reason: string): void {
   if (isBound(s)) {
     role.electionDeadlineMs = s.boundUntilMs + spreadMs(s.options)
@@ -52,7 +52,7 @@ function standForElection(s: RaftState, role: Follower | Precandidate | Candidat
     return
   }
   if (s.standsBack) forgetLeader(s, role)
-  // `tickElection` tries again as soon as the disk has completed the save, or this node may lead again.
+  // Leave the deadline expired, so that `tickElection` tries again once the disk is idle and this node may lead.
   if (isDiskBusy(s) || s.standsBack) role.electionDeadlineMs = s.nowMs
   else startPreVote(s, reason)
 }
@@ -117,6 +117,7 @@ export function askPreVoteAgain(s: RaftState, role: Precandidate, id: NodeId): v
   if (voters(s).includes(id) && !role.votes.has(id)) askPreVote(s, id)
 }
 
+/** Starts the election if the pre-vote is won. */
 function countPreVotes(s: RaftState, votes: ReadonlyMap<string, Vote>): void {
   const result = tally(s, votes)
   if (result === 'won') startElection(s, false, 'a majority would vote for this node')
@@ -157,13 +158,14 @@ function startElection(s: RaftState, leadershipTransfer: boolean, reason: string
 }
 
 /**
- * The term and vote are on disk after `tookMs`. Messages that depend on them leave only now, and a candidate's vote for
- * itself counts only now.
+ * Handles the completed save of the term and vote, which took `tookMs`. Restarts the election timer, because messages
+ * that depend on the save leave only now. A candidate's vote for itself also counts only now.
  */
 export function handleHardStateSaved(s: RaftState, tookMs: number): void {
   const { role, options } = s
   if (role.name === 'leader' || leaderOf(s) !== null) return
-  // The other disks may be as slow. Without extra time, each candidate would give up before its votes arrive.
+  // Allow extra time in case the voters' disks are as slow as this one. Otherwise each candidate would give up before
+  // its votes arrive.
   const slowestMs = Math.min(tookMs, options.electionTimeoutMaxMs)
   role.electionDeadlineMs = s.nowMs + randomElectionTimeoutMs(options) + (writesOfElection - 1) * slowestMs
   if (role.name === 'candidate') countVote(s, role, options.id, ownVote(s))
@@ -176,6 +178,7 @@ function countVote(s: RaftState, role: Candidate, from: string, vote: Vote): voi
   if (result === 'lost') becomeFollower(s, s.currentTerm, null, 'a majority refused to vote for it')
 }
 
+/** Returns the outcome of an election or a pre-vote, given the votes so far. */
 function tally(s: RaftState, votes: ReadonlyMap<string, Vote>): 'won' | 'lost' | 'undecided' {
   const cast = voters(s).map((id) => votes.get(id))
   if (winsElection(cast)) return 'won'
@@ -184,8 +187,8 @@ function tally(s: RaftState, votes: ReadonlyMap<string, Vote>): 'won' | 'lost' |
 }
 
 /**
- * Whether a majority has granted the pre-vote, counting nodes whose disk may have lost writes. Such votes need one
- * extra vote (confirmation.ts).
+ * Whether a majority has granted the pre-vote, counting nodes whose disk may have lost writes. A majority that needs
+ * such nodes wins only with one extra vote (confirmation.ts).
  */
 function lacksOnlyExtraVote(s: RaftState): boolean {
   const { role } = s
@@ -194,11 +197,12 @@ function lacksOnlyExtraVote(s: RaftState): boolean {
   return ids.filter((id) => (role.votes.get(id) ?? 'refused') !== 'refused').length >= quorum(ids.length)
 }
 
+/** Returns this node's vote for itself, which is `unconfirmed` while its disk may have lost writes. */
 function ownVote(s: RaftState): Vote {
   return s.unconfirmed === null ? 'granted' : 'unconfirmed'
 }
 
-function voteIn({ voteGranted, isUnconfirmed }: RequestPreVoteResponse | RequestVoteResponse): Vote {
+function voteFromResponse({ voteGranted, isUnconfirmed }: RequestPreVoteResponse | RequestVoteResponse): Vote {
   if (!voteGranted) return 'refused'
   return isUnconfirmed ? 'unconfirmed' : 'granted'
 }
@@ -212,13 +216,14 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
   }
   if (s.role.name === 'follower') {
     if (!isFree) s.role.refusedPreVotes.set(message.from, message)
-    // The other node requests votes only after its own vote is on disk. This node defers its own election meanwhile, to
-    // avoid a split vote. It defers only once. The other node may never reach a majority and ask again and again, and
-    // this node may be the only one that can win.
+    // Postpone this node's own election, to avoid a split vote while the sender saves its vote and requests votes.
+    // Postpone it only once. The sender may never reach a majority and ask again and again, while this node may be the
+    // only one that can win.
     if (voteGranted && s.role.deferredFor === null) deferFor(s, s.role, message.from)
   }
-  // The sender has stopped waiting for this node's election. Ask it for a pre-vote again, so that it gives way.
-  // Otherwise both would win their pre-votes when the missing voter returns, and split the vote.
+  // This node's pre-vote lacks only one extra vote, and the sender has stopped waiting for this node's election. Ask
+  // the sender for a pre-vote again, so that it postpones its own election. Otherwise both nodes would win their
+  // pre-votes when the missing voter returns, and split the vote.
   if (voteGranted && lacksOnlyExtraVote(s)) askPreVote(s, message.from)
   s.outbox.send.push({
     type: 'RequestPreVoteResponse',
@@ -230,8 +235,8 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
     voteGranted,
     ...(s.unconfirmed !== null && { isUnconfirmed: true }),
   })
-  // The other node has a shorter log, and it asks for pre-votes because it has lost the leader too. It may have refused
-  // this node's pre-vote while it still heard that leader, so ask again.
+  // The sender's log is behind, and the sender has now lost the leader too. It may have refused this node's pre-vote
+  // while it still heard that leader, so ask again.
   if (!voteGranted && message.term > s.currentTerm && s.role.name === 'precandidate') {
     s.role.votes.delete(message.from)
     askPreVote(s, message.from)
@@ -247,6 +252,7 @@ function isPreferred(s: RaftState, { from, lastEntry }: RequestPreVote): boolean
   return from < s.options.id || !isUpToDate(s.log.lastEntry, lastEntry)
 }
 
+/** Postpones this node's own election by one timeout, so that `other` can win. */
 function deferFor(s: RaftState, role: Follower, other: NodeId): void {
   role.deferredFor = other
   role.electionDeadlineMs = s.nowMs + randomElectionTimeoutMs(s.options)
@@ -265,10 +271,10 @@ function answerAgain(s: RaftState, role: Follower): void {
 
 export function handleRequestPreVoteResponse(s: RaftState, message: RequestPreVoteResponse): void {
   if (s.role.name !== 'precandidate') return
-  // This is a late grant for an earlier pre-vote.
+  // Ignore a late grant that answers an earlier pre-vote.
   if (message.voteGranted && message.term !== s.currentTerm + 1) return
   // A grant replaces an earlier answer, but a refusal does not, because the refusal may belong to an older request.
-  if (message.voteGranted || !s.role.votes.has(message.from)) s.role.votes.set(message.from, voteIn(message))
+  if (message.voteGranted || !s.role.votes.has(message.from)) s.role.votes.set(message.from, voteFromResponse(message))
   countPreVotes(s, s.role.votes)
 }
 
@@ -277,8 +283,8 @@ export function handleRequestVote(s: RaftState, message: RequestVote): void {
   // This node votes even if it is a learner in its own configuration. The candidate's configuration may already contain
   // its promotion to voter.
   const mayVote = s.votedFor === message.from || (s.votedFor === null && leaderOf(s) === null)
-  // Another message may already have brought the candidate's term to this node. A lease guarantee still holds
-  // then.
+  // Check the lease guarantee (not to vote for a time) here too. It still applies if another message has already raised
+  // this node's term to the candidate's.
   const isFree = message.leadershipTransfer || !isBound(s)
   const isWanted = message.term === s.currentTerm && mayVote && isFree
   const voteGranted = isWanted && isUpToDate(message.lastEntry, s.log.lastEntry)
@@ -301,7 +307,7 @@ export function handleRequestVote(s: RaftState, message: RequestVote): void {
 }
 
 export function handleRequestVoteResponse(s: RaftState, message: RequestVoteResponse): void {
-  if (s.role.name === 'candidate') countVote(s, s.role, message.from, voteIn(message))
+  if (s.role.name === 'candidate') countVote(s, s.role, message.from, voteFromResponse(message))
 }
 
 /**

@@ -13,11 +13,12 @@ export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): v
   followSender(s, message)
   const { snapshot, from } = message
   adoptSnapshot(s, snapshot)
-  // The answer waits for the save of the snapshot, or of the entries that made the snapshot
-  // unnecessary. It does not confirm a round.
+  // The response waits until the snapshot is saved, or the entries that made the snapshot unnecessary. It has round 0,
+  // so the leader does not count it as the answer to a heartbeat.
   s.outbox.sendAfterSave.push(success(s, from, 0, s.commitIndex, 0))
 }
 
+/** Raises the commit index to a received snapshot, which replaces the log unless the log holds its last entry. */
 export function adoptSnapshot(s: RaftState, snapshot: SnapshotMetadata): void {
   const { lastIncluded } = snapshot
   if (lastIncluded.index > s.commitIndex) {

@@ -52,10 +52,10 @@ export function becomeLeader(s: RaftState): void {
   // If a disk is rolled back, two leaders can get the same term. A random id tells their entries apart (fork.ts).
   const termId = 1 + Math.floor(s.options.random() * (2 ** 48 - 1))
   const noop = { ...ownProposal('noop', new Uint8Array(0)), sequence: termId }
-  // §8: everything before an entry of the current term commits together with it.
+  // §8: append a no-op, because entries of earlier terms commit only together with an entry of the current term.
   const entries = appendToLog(s, role, [noop], s.log.lastTimes.timestampMs)
-  // Advance cluster time only after appending the no-op. The no-op must repeat both times of the last entry, because
-  // readers convert one time into the other.
+  // Add the time since the last entry to the cluster time only after appending the no-op. The no-op must repeat the
+  // last entry's timestamp and cluster time, because readers of the log convert one into the other.
   role.clusterTimeOffsetMs += quietMs
   trackMembers(s, role)
   tickLeader(s, role)
@@ -87,8 +87,8 @@ export function leaderDueMs(s: RaftState, role: Leading): number {
 export function tickLeader(s: RaftState, role: Leading): void {
   const { electionTimeoutMaxMs, heartbeatIntervalMs } = s.options
   const silenceMs = quorumSilenceMs(s, role)
-  // Check-quorum (§6.2 of Ongaro's thesis). With a shorter limit, lost packets would depose a leader that its followers
-  // still hear.
+  // Check-quorum (§6.2 of Ongaro's thesis): step down when no majority has answered for the longest election timeout.
+  // With a shorter limit, lost packets would depose a leader that its followers still hear.
   if (silenceMs > electionTimeoutMaxMs) {
     nameSuccessor(s, role)
     loseLeader(s, 'no-quorum')
@@ -140,7 +140,7 @@ export function handlePropose(
   role.isBatchOpen = true
 }
 
-/** Sends the proposals of all inputs since the last call together, whichever nodes have forwarded them. */
+/** Replicates all proposals that were appended since the last call as one batch, whichever nodes proposed them. */
 export function closeBatch(s: RaftState, role: Leading): void {
   if (!role.isBatchOpen) return
   role.isBatchOpen = false
@@ -149,7 +149,7 @@ export function closeBatch(s: RaftState, role: Leading): void {
 
 export function proposalRefusal({ role, storage, options }: RaftState): ProposalRefusal | null {
   if (role.name !== 'leader') return 'not-leader'
-  // A voter with free disk space may be about to take over, so this is a pause and not an error.
+  // Report a leadership transfer before a full disk, because a voter with free space may be about to take over.
   if (role.transfer !== null) return 'transferring'
   if (storage.isFull) return 'storage-full'
   return role.uncommittedBytes >= options.maxUncommittedBytes ? 'tail-full' : null
@@ -168,6 +168,7 @@ export function handleAppendEntriesResponse(s: RaftState, role: Leading, message
   continueTransfer(s, role)
 }
 
+/** Handles entries that have become durable on the leader: tells the followers, and advances the commit index. */
 export function handleSaved(s: RaftState, role: Leading): void {
   tellDurable(s, role)
   handleDurableEntries(s, role)

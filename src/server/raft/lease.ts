@@ -58,6 +58,7 @@ export function guaranteeLease(s: RaftState): number {
   return Math.floor(s.options.electionTimeoutMinMs)
 }
 
+/** Records until when a follower has guaranteed not to vote for another node, which extends the leader's lease. */
 export function countGuarantee(s: RaftState, role: Leading, progress: Progress, message: AppendEntriesResponse): void {
   if (message.leaseMs === 0) return
   const sent = role.rounds.findLast(({ round }) => round <= message.round)

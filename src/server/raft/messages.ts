@@ -54,11 +54,14 @@ export interface AppendEntries extends Envelope, Testified {
   /** The entries to append after `prev`. Empty in a heartbeat or a probe. */
   readonly entries: readonly Entry[]
   readonly leaderCommit: number
-  /** Number of the leader's confirmation round, which the answer repeats (reads, lease). */
+  /** Number of the leader's latest heartbeat round. The response repeats it, which confirms reads and the lease. */
   readonly round: number
-  /** The leader's log is durable through this index (early-commit.ts). Absent until all members know the field. */
+  /**
+   * The leader's log is durable through this index, so a follower may commit before the leader (early-commit.ts).
+   * Absent until all members know the field.
+   */
   readonly toldIndex?: number
-  /** The follower need not acknowledge this message (notices.ts). Present together with `toldIndex`. */
+  /** True if the follower need not acknowledge this message (notices.ts). Present together with `toldIndex`. */
   readonly isNotice?: boolean
 }
 
@@ -117,7 +120,7 @@ export interface CommittedEntries extends Envelope, Testified {
   readonly entries: readonly Entry[]
   /** The sender's log no longer holds the next entry, so it sends a snapshot. */
   readonly sendsSnapshot: boolean
-  /** The leader of the term. Null unless the sender hears it, and keeps up with it. */
+  /** The leader of the term. Null unless the sender is in contact with that leader, and keeps up with its log. */
   readonly leader: NodeId | null
   /** The highest commit index that the sender has heard of. */
   readonly leaderCommit: number

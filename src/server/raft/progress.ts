@@ -14,8 +14,8 @@ export class Progress {
   /** The follower's log is durable and equal to the leader's through this index. */
   matchIndex = 0
   /**
-   * Highest index that the follower may hold, even after `nextIndex` was lowered. Its acknowledgements may have been
-   * lost.
+   * Highest index that the follower may hold, even after `nextIndex` was lowered. The follower may have received
+   * entries whose acknowledgements were lost.
    */
   mayHoldIndex = 0
   /** The next entry to send. */
@@ -32,7 +32,7 @@ export class Progress {
   lastContactMs: number
   /** Whether the follower's connection was closed and no answer has arrived since. */
   lost = false
-  /** Whether, at the last heartbeat, the follower held everything that was committed at the heartbeat before. */
+  /** Whether the follower keeps up: at the last heartbeat, it held all that was committed one heartbeat earlier. */
   hasCaughtUp = false
   /** Whether the follower needed a snapshot, and has not reached the commit index since. */
   isRecovering = false
@@ -55,7 +55,7 @@ export class Progress {
   appendMs = Number.POSITIVE_INFINITY
   /** Whether entries for the follower are being read from storage. */
   loading = false
-  /** When the leader stops replicating to this member, which does not vote. Null: it does not stop. */
+  /** The time at which the leader stops replicating to this non-voter. Null when the replication has no time limit. */
   untilMs: number | null = null
   #probing = false
   #inFlight: InFlight[] = []
@@ -70,7 +70,7 @@ export class Progress {
     this.#maxBytes = window.maxBytes
   }
 
-  /** Whether the leader must wait for an answer, a heartbeat or a load before it sends more. */
+  /** Whether the leader must wait for an answer, a heartbeat or a read from storage before it sends more entries. */
   get paused(): boolean {
     if (this.loading) return true
     if (this.state === 'probe') return this.#probing
@@ -83,6 +83,7 @@ export class Progress {
     return this.#inFlight[0]?.sentMs ?? Number.POSITIVE_INFINITY
   }
 
+  /** Whether no sent entries wait for an acknowledgement. */
   get idle(): boolean {
     return this.#inFlight.length === 0
   }
@@ -99,7 +100,7 @@ export class Progress {
     this.#become('replicate', this.matchIndex + 1)
   }
 
-  /** The follower needs the snapshot through this index. Meanwhile, heartbeats ask whether it has arrived. */
+  /** Enters the state `snapshot`, for a snapshot through this index. Heartbeats then ask whether it has arrived. */
   becomeSnapshot(index: number): void {
     assert(
       index > this.matchIndex,
@@ -109,6 +110,7 @@ export class Progress {
     this.isRecovering = true
   }
 
+  /** Records that a probe is in flight, which pauses sending to this follower. */
   probeSent(): void {
     this.#probing = true
   }
@@ -120,7 +122,7 @@ export class Progress {
     this.#inFlightBytes += bytes
   }
 
-  /** The follower's log is durable through this index. Returns whether `matchIndex` has risen. */
+  /** Records that the follower's log is durable through this index. Returns whether `matchIndex` has risen. */
   matched(index: number, nowMs: number): boolean {
     let oldest = this.#inFlight[0]
     while (oldest !== undefined && oldest.lastIndex <= index) {
@@ -142,6 +144,7 @@ export class Progress {
     return this.state === 'replicate' || rejectedIndex === this.nextIndex - 1
   }
 
+  /** Enters a state, and forgets the messages in flight. */
   #become(state: Progress['state'], nextIndex: number): void {
     this.mayHoldIndex = Math.max(this.mayHoldIndex, this.nextIndex - 1)
     this.state = state

@@ -172,10 +172,10 @@ export class Raft {
         handlePatience(s, input.isPatient)
         return
       case 'peerDown':
-        this.#peerDown(input.id)
+        this.#handlePeerDown(input.id)
         return
       case 'peerUp':
-        this.#peerUp(input.id)
+        this.#handlePeerUp(input.id)
         return
       case 'transferLeadership':
         if (s.role.name === 'leader')
@@ -210,6 +210,7 @@ export class Raft {
     return handleChangeMembers(this.#s, request)
   }
 
+  /** Advances the algorithm's time to `nowMs`, which must never go back. */
   #moveTo(nowMs: number): void {
     assert(nowMs >= this.#s.nowMs, () => `Time went back from ${this.#s.nowMs} to ${nowMs}`)
     this.#s.nowMs = nowMs
@@ -277,6 +278,7 @@ export class Raft {
     return hardState
   }
 
+  /** Handles the completion of the save `id` and of all earlier saves. */
   #saved(id: number): void {
     const s = this.#s
     assert(
@@ -299,8 +301,8 @@ export class Raft {
     if (s.durable !== durable && isHardStateDurable(s)) handleHardStateSaved(s, tookMs)
     if (s.role.name === 'follower') commitEarly(s, s.role)
     if (s.role.name === 'leader') handleSaved(s, s.role)
-    // An election may have waited for the disk. With a leader, wait for the next tick, because messages of the leader
-    // may be waiting too.
+    // An election may have waited for this save, so check the election timer now. If a leader is known, wait for the
+    // next tick instead, because the leader's messages may still be queued.
     else if (this.leader === null) tickElection(s, s.role)
   }
 
@@ -369,7 +371,7 @@ export class Raft {
       const isOfLeader = message.type === 'AppendEntries' || (message.type === 'InstallSnapshot' && !message.isRelayed)
       const leader = isOfLeader ? message.from : null
       loseLeader(s, whyReplaced(s, message))
-      becomeFollower(s, message.term, leader, whyFollowed(s, message.from))
+      becomeFollower(s, message.term, leader, describeWhyFollower(s, message.from))
       return true
     }
     if (message.term === s.currentTerm) return true
@@ -378,7 +380,7 @@ export class Raft {
     return false
   }
 
-  #peerDown(id: NodeId): void {
+  #handlePeerDown(id: NodeId): void {
     const { role } = this.#s
     if (role.name === 'follower') handlePeerDown(this.#s, role, id)
     if (role.name !== 'leader') return
@@ -387,7 +389,7 @@ export class Raft {
     if (progress !== undefined) progress.lost = true
   }
 
-  #peerUp(id: NodeId): void {
+  #handlePeerUp(id: NodeId): void {
     const s = this.#s
     if (s.role.name === 'precandidate') askPreVoteAgain(s, s.role, id)
     if (s.role.name === 'follower') handlePeerUp(s, s.role)
@@ -447,13 +449,14 @@ export class Raft {
   }
 
   /**
-   * The latest time from which this node's vote counts fully after a reboot (confirmation.ts). Null when it already
-   * counts fully.
+   * The time at which this node's vote counts fully again, at the latest. After a reboot it counts less, because the
+   * disk may have lost writes (confirmation.ts). Null when the vote already counts fully.
    */
   get unconfirmedUntilMs(): number | null {
     return this.#s.unconfirmed?.untilMs ?? null
   }
 
+  /** Whether this follower can wait for the next heartbeat to learn of a commit. */
   get isPatient(): boolean {
     return this.#s.isPatient
   }
@@ -497,8 +500,8 @@ export class Raft {
 
   /**
    * Whether this node leads, and a quorum has answered messages that it sent less than an election timeout before
-   * `nowMs`. Use this for routing only, because another node may already lead. A voter may have voted for it after a
-   * restart, after a lost connection, or after a leadership transfer that this node gave up.
+   * `nowMs`. Use this for routing only, because another node may already lead. A voter may have voted for that node
+   * after a restart, after a lost connection, or after a leadership transfer that this node gave up.
    */
   holdsQuorum(nowMs: number): boolean {
     const { role } = this.#s
@@ -554,7 +557,7 @@ export class Raft {
   }
 }
 
-function whyFollowed({ role }: RaftState, from: NodeId): string {
+function describeWhyFollower({ role }: RaftState, from: NodeId): string {
   if (role.name !== 'leader' || role.transfer?.to !== from) return `${from} has the newer term`
   return `it transferred leadership to ${from}: ${role.transfer.reason}`
 }

@@ -48,8 +48,8 @@ export interface Leading {
   /** Maps each member that fetches the log to the follower from which it fetches, as far as the leader knows. */
   readonly sources: Map<NodeId, NodeId>
   /**
-   * The commit index at the last heartbeat, and at least the index of the no-op. A member that holds this entry at the
-   * next heartbeat has caught up.
+   * The index that a member must hold at the next heartbeat to count as caught up. It is the commit index at the last
+   * heartbeat, and at least the index of the no-op.
    */
   caughtUpIndex: number
   /** Index of the no-op that began the term. Reads wait until it is committed (§6.4 of Ongaro's thesis). */
@@ -60,15 +60,15 @@ export interface Leading {
   /** The latest confirmation round that was sent. */
   round: number
   /**
-   * Rounds that began within the last election timeout, oldest first. Of rounds in quick succession, only the first is
-   * listed. Its time is a safe answer for the others, because they began later.
+   * The heartbeat rounds that began within the last election timeout, oldest first. Of rounds in quick succession, only
+   * the first is listed. Its start time safely stands in for the others, because they began later.
    */
   readonly rounds: Round[]
   /** A quorum has answered a round that was sent at this time or later. */
   quorumConfirmedMs: number
   /**
-   * True for the rest of the term after the leader has asked another node to take over. Votes for that node do not
-   * break a lease guarantee.
+   * Whether the leader has given up its read lease for the rest of the term, by asking another node to take over.
+   * Voters may elect that node despite their lease guarantees.
    */
   isLeaseGivenUp: boolean
   reads: PendingRead[]

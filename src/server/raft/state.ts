@@ -1,4 +1,5 @@
-// The state of one node, as in Figure 2 of the paper, and the outbox that collects its work.
+// The Raft state of one node, as in Figure 2 of the paper. Its `outbox` collects the messages and other work that the
+// caller must carry out.
 
 import { isVoter, quorum, voterIds } from './configuration.ts'
 import type { EncodeEntry, EntryId, NodeId } from './entry.ts'
@@ -46,8 +47,8 @@ export interface RaftOptions {
    */
   readonly promisedMs: number | null
   /**
-   * A member can be replaced after the leader has not heard it for this long. So a cloned machine does not evict the
-   * original.
+   * How long the leader must have heard nothing from a member before another node may replace that member. The wait
+   * keeps a cloned machine from evicting the original.
    */
   readonly replaceAfterMs: number
   /** Maximum number of unacknowledged AppendEntries with entries, per follower. */
@@ -85,17 +86,19 @@ export interface RaftState {
   standsBack: boolean
   /** Until this time, this node does not help another node to become leader (lease.ts). */
   boundUntilMs: number
-  /** Entries from this index on should stay in memory, because members are about to fetch them. Set by each tick. */
+  /** The first entry that should stay in memory, because non-voters are about to fetch it. Set by each tick. */
   fetchedFrom: number
-  /** Whether all members know the rules of early-commit.ts. Set by a tick, and then stays true. */
+  /**
+   * Whether all members support commits on a follower before the leader (early-commit.ts). Once true, it stays true.
+   */
   mayCommitEarly: boolean
   /** Whether this follower can wait for the next heartbeat to learn of a commit. See AppendEntriesResponse. */
   isPatient: boolean
   /** The newest snapshot, taken or received. A received snapshot may not be durable yet. */
   snapshot: SnapshotMetadata | null
   /**
-   * `waitingSinceMs`: when the disk last completed a save, or was given one after a pause. Null when no save is in
-   * progress.
+   * The state of the disk. `waitingSinceMs` is when the disk last completed a save, or began one after being idle. It
+   * is null when no save is in progress.
    */
   readonly storage: { waitingSinceMs: number | null; isFull: boolean }
   /** The period in which the log has not grown beyond `index` under the leader of `term`. See quiet-time.ts. */
@@ -121,6 +124,7 @@ export interface PendingWork {
   install: SnapshotMetadata | null
 }
 
+/** Returns an empty collection of pending work: no messages, reads or snapshots. */
 export function emptyOutbox(): PendingWork {
   return {
     send: [],
@@ -134,12 +138,13 @@ export function emptyOutbox(): PendingWork {
   }
 }
 
+/** Changes this node's role, and asserts that the transition is legal. `reason` is a clause for log messages. */
 export function becomeRole(s: RaftState, role: Role, reason: string): void {
   assertLegalTransition(s.role.name, role.name)
   if (s.role.name === 'leader') {
     // A deposed leader answers no reads. The readers may ask another node.
     for (const read of s.role.reads) answerRead(s, read, null)
-    // Otherwise these snapshots would be sent as messages of the new term.
+    // Drop the snapshots that wait to be sent. Otherwise they would leave as messages of the new term.
     s.outbox.snapshots = []
   }
   s.role = role
@@ -180,8 +185,9 @@ export function randomElectionTimeoutMs(options: RaftOptions): number {
 }
 
 /**
- * How long a follower waits for the next message of its leader. Voters refuse to replace the leader for the shortest
- * election timeout. A longer wait would only prevent split votes, which the pre-vote does too (`isPreferred`).
+ * How long a follower waits for its leader's next message: slightly more than the shortest election timeout. Until
+ * then, voters refuse to replace the leader anyway. A longer wait would only prevent split votes, which the pre-vote
+ * does too (`isPreferred`).
  */
 export function leaderTimeoutMs(options: RaftOptions): number {
   return Math.min(options.electionTimeoutMinMs + spreadMs(options), options.electionTimeoutMaxMs)

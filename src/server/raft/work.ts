@@ -36,7 +36,9 @@ export type Input =
       readonly erasureIndex?: number
       /** This entry and all later ones should stay in memory, because members are about to fetch them. */
       readonly fetchedFrom?: number
-      /** Whether all members know the rules of early-commit.ts. It then stays true. */
+      /**
+       * Whether all members support commits on a follower before the leader (early-commit.ts). Raft remembers `true`.
+       */
       readonly mayCommitEarly?: boolean
     }
   | { readonly type: 'receive'; readonly message: Received }
@@ -62,12 +64,15 @@ export type Input =
   | { readonly type: 'readIndex'; readonly readId: number }
   /** The connection to this peer was closed or refused. This does not prove that the peer is down. */
   | { readonly type: 'peerDown'; readonly id: NodeId }
-  /** This follower should learn the commit index now, and not at the next tick. */
+  /** Asks the leader to send the commit index to the follower `to` now, and not at the next tick. */
   | { readonly type: 'announceCommit'; readonly to: NodeId }
   | { readonly type: 'peerUp'; readonly id: NodeId }
   /** Says whether this follower can wait for the next heartbeat to learn of a commit. */
   | { readonly type: 'patience'; readonly isPatient: boolean }
-  /** This member fetches the log from `source`, so `source` should learn of the commits that the member waits for. */
+  /**
+   * Tells the leader that member `id` fetches the log from the follower `source`. So `source` must promptly learn of
+   * the commits that `id` waits for.
+   */
   | { readonly type: 'fetchesFrom'; readonly id: NodeId; readonly source: NodeId }
   /** The leader should replicate to this member for a while, although the member does not vote. */
   | { readonly type: 'replicateTo'; readonly id: NodeId }
@@ -87,7 +92,7 @@ export type Input =
    * Otherwise a crash could leave a term that is older than the snapshot's.
    */
   | { readonly type: 'snapshotTaken'; readonly snapshot: SnapshotMetadata }
-  /** This follower gets the snapshot through `index` in place of the requested one. */
+  /** Tells the leader that the follower `to` gets an older snapshot than requested, which ends at `index`. */
   | { readonly type: 'olderSnapshotChosen'; readonly to: NodeId; readonly index: number }
   /** The snapshot could not be sent to this follower. The leader probes again what the follower needs. */
   | { readonly type: 'snapshotFailed'; readonly to: NodeId }
@@ -156,7 +161,7 @@ export interface Work {
    */
   readonly sendAfterSave: readonly Message[]
   readonly requiredSaveId: number
-  /** Everything up to here is committed. */
+  /** The commit index: all entries through this index are committed. */
   readonly commitIndex: number
   readonly reads: readonly ReadOutcome[]
   readonly loads: readonly Load[]

@@ -37,6 +37,7 @@ export async function checkContents(disk: ReadOnlyDisk, backup: CheckedBackup, n
   throw new InvalidSnapshotError(`Cannot restore ${backup.path}: ${problem}. Install the release that has written it.`)
 }
 
+/** Decodes the store in a backup. If the store is damaged, the error names the offset in the backup file. */
 async function load(disk: ReadOnlyDisk, { path, verified }: CheckedBackup, nextTurn: NextTurn): Promise<Tables> {
   const source = await OpenSnapshot.open(disk, path, verified)
   /** End offset of each chunk's content within the store. */

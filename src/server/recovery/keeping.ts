@@ -16,31 +16,32 @@ import type { Earlier, OldLog } from './old-log.ts'
 import { type OldWrites, type Replayed, type ReplayOptions, readOldLog } from './replay.ts'
 
 export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'> {
-  /** The snapshot with which the replay has begun. */
+  /** The snapshot from which the restore has replayed the old cluster's log. */
   readonly start: Earlier
-  /** The commands after this index are kept. It is at most the index of `start`. */
+  /** The new cluster keeps the old cluster's commands after this index, which is at most the index of `start`. */
   readonly from: number
-  /** The store's record of commands and listeners at the index `from`, if a snapshot has it. */
+  /** What the store knew at the index `from` about the last command and its skips, if a snapshot has that record. */
   readonly atFrom?: ListenerRecord | undefined
 }
 
 export interface Kept {
   readonly application: StoredSnapshot['application']
-  /** Whether the snapshot holds enough for an empty application with hooks to rebuild its whole state. */
+  /** Whether the snapshot holds enough to rebuild the whole state of an empty application that uses webhooks. */
   readonly hasState: boolean
   /** `kept` counts the kept commands, and `skipped` those that are left out because they were skipped. */
   readonly kept: number
   readonly skipped: number
-  /** The range of positions from which a listener can continue. Null when there is no such position. */
+  /** The range of applied indexes from which a listener can resume in the new cluster. Null when there is none. */
   readonly positions: { readonly first: number; readonly last: number } | null
 }
 
+/** Builds the application's part of a restored cluster's first snapshot: its state, and the commands after it. */
 export async function keepCommands(options: ReplayOptions, keeping: Keeping, replayed: Replayed): Promise<Kept> {
   const { log, lastIndex, without } = keeping
   const { store, copy, skips } = replayed
   const state = await stateOf(options, keeping)
   const from = Math.min(keeping.from, state?.index ?? keeping.from)
-  // If the log begins with the first snapshot of an earlier restore, that snapshot's commands come first.
+  // If the kept commands begin at the first snapshot of an earlier restore, the commands in that snapshot come first.
   const source = [keeping.start, log.first].find((each) => each?.index === from)
   const earlier = async () => (source ? (await decodePart(source.application()))?.kept : undefined)
   const isSkipped = (index: number) => skips.has(index) || store.skips.skipOf(index) !== null
@@ -54,12 +55,13 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   const before = await earlier()
   const skippedBefore = new Set(before?.skipped)
   const isLeftOut = ({ index }: Entry) => isSkipped(index) || skippedBefore.has(index)
-  // Keep skipped commands for a listener, which may have got one and report it as its position. Leave them out for
-  // hooks, because release 0.8 would apply them.
+  // Keep skipped commands for a listener, which may have received one and may report its index as the last applied.
+  // Leave them out for an application with webhooks, because release 0.8 would apply them.
   const isWritten = (command: Entry) => state === null || !isLeftOut(command)
   const found = { kept: 0, first: 0, through: 0, skipped: [] as number[] }
   const held = new Set(store.skips.held.map(({ index }) => index))
-  // An earlier restore may have left out a skipped command, and kept the hold that preceded the skip.
+  // A command is held back while its skip is undecided. If it is older than the log, it counts only if the loop below
+  // finds it. An earlier restore may have dropped a skipped command, but kept the record that holds it back.
   const undecided = [...held].filter((index) => index > log.baseIndex)
   for await (const command of commands('Counting the commands')) {
     if (command.index <= log.baseIndex && held.has(command.index)) undecided.push(command.index)
@@ -104,8 +106,8 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
 }
 
 /**
- * The newest state of an application with hooks. Without a snapshot hook, that is the empty state before the log.
- * Null when there is no such application, or when its state is not in these files.
+ * Returns the newest saved state of an application with webhooks. Without a snapshot hook, that is the empty state
+ * before the log. Null when there is no such application, or when its state is not in the old cluster's files.
  */
 async function stateOf({ nextTurn }: ReplayOptions, { log, start }: Keeping) {
   const empty = log.isWhole ? { index: log.baseIndex, application: emptyState(nextTurn).application } : null
@@ -117,8 +119,8 @@ async function stateOf({ nextTurn }: ReplayOptions, { log, start }: Keeping) {
 }
 
 /**
- * Whether this snapshot part shows that the cluster had an application with hooks. The empty state alone does not,
- * because every cluster is founded with it.
+ * Whether the application's part of a snapshot shows that the old cluster's application used webhooks. An empty state
+ * alone does not show that, because every cluster is founded with an empty state.
  */
 function hasHooks({ origin, later }: ApplicationPart, log: OldLog): boolean {
   return origin === 'instance' || (origin === 'empty' && (log.hadHooks || later !== undefined))
@@ -151,6 +153,7 @@ function rangesEqualOnAllMachines(
   return ranges.flatMap(([first, end]) => (first > last ? [] : [[first, Math.min(end, last)] as const]))
 }
 
+/** Merges two lists of command results, sorted by index. For an index in both, `own` wins. */
 function merged(own: readonly KeptResult[], later: readonly KeptResult[]): readonly KeptResult[] {
   const byIndex = new Map([...later, ...own].map((result) => [result.index, result]))
   return [...byIndex.values()].sort((a, b) => a.index - b.index)

@@ -1,7 +1,8 @@
-// `--keep-as` names the old directory of a command, so that one name undoes a restore on every machine.
+// `--keep-as` names the `old-…` directory in which `restore`, `recover` or `reset` keeps the replaced files. So one
+// name undoes a restore on every machine.
 //
-// A command runs only once with each name. A restored node accepts writes at once. If its runbook is interrupted and
-// pasted again, a second restore would lose those writes.
+// A command runs only once with each name, because a restored node accepts writes immediately. If the operator repeated
+// an interrupted runbook, a second restore would lose those writes.
 
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { isOldDirectoryName, replacingName } from '../storage/directory/judge-directory.ts'
@@ -21,14 +22,17 @@ export interface NamedCommand {
   readonly unixMs: number
 }
 
-/** Whether the current files are the result of this command. Rejects with FatalError when it cannot use the name. */
+/**
+ * Whether this command has already run with this `--keep-as` name, and has created the current files. Rejects with
+ * FatalError when the name is invalid, sorts before an existing name, or was used by another command.
+ */
 export async function hasRun(disk: ReadOnlyDisk, directory: string, named: NamedCommand): Promise<boolean> {
   const { command, name, unixMs } = named
   const refusal = (problem: string, example: string) => {
     const message = `Cannot keep the files as ${name}: ${problem}. Nothing was changed. Give a new name, such as ${example}.`
     return new FatalError(exitCodes.dataError, message)
   }
-  // Later names must sort after this one, so a year from 9000 on is refused.
+  // The names of later `old-…` directories must sort after this name, so a year from 9000 on is refused.
   if (!isOldDirectoryName(name) || oldNameAt(timeOfOldName(name)) !== name || name >= 'old-9')
     throw refusal('the name must be "old-" and a time in UTC', oldNameAt(unixMs))
   const names = (await disk.list(directory).catch(unlessMissing)) ?? []
@@ -56,6 +60,7 @@ export function saveCommandNote(
   return createDurably(disk, path, commandNoteName, (file) => file.write(Buffer.from(noteOf(named)), 0))
 }
 
+/** Returns the text of the file that records which command created a directory. */
 function noteOf({ command, choice = '' }: Pick<NamedCommand, 'command' | 'choice'>): string {
   return `${command} ${choice}\n`
 }

@@ -1,4 +1,5 @@
-// Carries out a plan: begins a new cluster whose only member is this node. The others join it with empty directories.
+// Carries out a restore or a recovery: begins a new cluster whose only member is this node. Other nodes join that
+// cluster with empty data directories.
 
 import { since } from '../../common/cluster-version.ts'
 import { beginningAfter, latestOf, spread } from '../founding/beginning.ts'
@@ -14,7 +15,7 @@ export interface NewCluster extends Pick<RestoreOptions, 'identity' | 'segmentBy
   readonly held: HeldDirectory
   /** Name of the subdirectory in which the current files are kept. If null, the data directory must be unused. */
   readonly oldName: string | null
-  /** Other data directories of this machine, whose indexes must not repeat either. */
+  /** Other data directories of this machine. The new cluster also begins above their highest index and term. */
   readonly sources?: readonly string[]
   /** The highest index and term that other nodes have reported. The new cluster begins after them (see others.ts). */
   readonly others: EntryId
@@ -32,7 +33,8 @@ export async function beginCluster(plan: ClusterPlan, options: NewCluster): Prom
   const { held, oldName, identity, segmentBytes } = options
   const { disk, mayGoOn } = held
   let known = latestOf(plan.known, options.others)
-  // Search the old directories too. After an undo, the abandoned cluster there has issued the highest fencing tokens.
+  // Search the `old-…` directories too. After a restore was undone, the abandoned cluster in such a directory has
+  // issued the highest fencing tokens.
   for (const directory of [held.directory, ...(options.sources ?? [])])
     known = await lastEntryIn(disk, directory, known)
   const after = spread(beginningAfter(known, options.unixMs), options.random)

@@ -90,7 +90,7 @@ export async function restoreDirectory(options: RestoreOptions): Promise<Snapsho
     mayGoOn()
     await saveDelivered(options)
     const { cluster, name, incarnation } = identity
-    const foundingConfiguration = aloneIn(identity)
+    const foundingConfiguration = singleVoterConfiguration(identity)
     const digest = foundingDigest(foundingConfiguration, snapshot)
     const origin = { founders: {}, foundingDigest: digest, after, joinedIndex: 0 }
     const own = { cluster, nodeId: memberId(name, incarnation), incarnation }
@@ -114,16 +114,16 @@ const notice = Buffer.from(
   'A node is being created here from earlier data, or this was interrupted. If it was interrupted, run the same command again.\n',
 )
 
-function aloneIn({ name, incarnation, peerAddress }: RestoreOptions['identity']): Configuration {
+function singleVoterConfiguration({ name, incarnation, peerAddress }: RestoreOptions['identity']): Configuration {
   return { members: [{ id: memberId(name, incarnation), peerAddress, role: 'voter' }] }
 }
 
-/** Copies the state, but with another index and another configuration. The new cluster begins its own history. */
+/** Writes the restored state as the new cluster's first snapshot, with a new index and this node as the only member. */
 function copyState({ disk, directory, state, after, identity, mayGoOn }: RestoreOptions): Promise<SnapshotFile> {
   const { index } = after
   const { timestampMs, clusterTimeMs } = state.metadata
   const lastIncluded = { index, term: state.metadata.lastIncluded.term }
-  const configuration = { index, configuration: aloneIn(identity) }
+  const configuration = { index, configuration: singleVoterConfiguration(identity) }
   async function* whileAllowed(part: AsyncIterable<Uint8Array>) {
     for await (const piece of part) {
       mayGoOn()
@@ -163,13 +163,14 @@ async function createLog(options: RestoreOptions, base: EntryId): Promise<void> 
   }
 }
 
+/** Saves in the new directory how far commands were already delivered to this machine's application or listener. */
 async function saveDelivered({ disk, directory, delivered }: RestoreOptions): Promise<void> {
   if (delivered?.place) {
     const file = await openListenerFile(disk, directory)
     await file.save(delivered.place)
     await file.close()
   }
-  // Create no cursor file without a reason, because its existence means that this node had hooks.
+  // Create the cursor file only if there is something to save. Its existence means that this node has had webhooks.
   if (!delivered?.position && !delivered?.trustedFrom) return
   const cursor = await Cursor.open(disk, directory)
   await cursor.trust.save(delivered.trustedFrom)

@@ -14,7 +14,7 @@ export type NodeFiles =
   | {
       readonly type: 'data'
       readonly cluster: string
-      /** The log of the cluster begins after this index, which tells clusters with the same name apart. */
+      /** The index after which the cluster's log begins. It tells clusters with the same name apart. */
       readonly after: number
       readonly hasStarted: boolean
       /** The last entry, committed or not, and its time. */

@@ -22,6 +22,7 @@ export async function nextOldName(disk: ReadOnlyDisk, directory: string, unixMs:
   return oldNameAt(Math.max(unixMs, timeOfOldName(newest) + 1000))
 }
 
+/** Returns the name of an `old-…` directory for this time, such as `old-20300101T125900Z`. */
 export function oldNameAt(unixMs: number): string {
   return `old-${new Date(unixMs).toISOString().replace(/[-:]|\.\d+/g, '')}`
 }
@@ -41,7 +42,7 @@ export async function lastUsedIn(disk: ReadOnlyDisk, directory: string): Promise
   return olds.at(-1) ?? null
 }
 
-/** Whether no node has been a member with the files in this directory. */
+/** Whether no node has ever run as a cluster member with the files in this directory. */
 export async function isUnused(disk: ReadOnlyDisk, path: string): Promise<boolean> {
   const names = await disk.list(path)
   if (names.includes(metafileName)) return (await metafileUnlessDamaged(disk, path))?.run === null
@@ -49,8 +50,9 @@ export async function isUnused(disk: ReadOnlyDisk, path: string): Promise<boolea
 }
 
 /**
- * Path of the newest files whose cluster began before this index: the data directory itself, or an old directory. After
- * a restore at 15:00, the log for 13:00 or 14:30 is in the old directory, and that for 15:30 is in the current files.
+ * Returns the directory with the newest cluster that began before this index: the data directory, or an `old-…`
+ * subdirectory. After a restore at 15:00, the log for 14:30 is in an `old-…` directory, and the log for 15:30 is in the
+ * data directory.
  */
 export async function logDirectoryFor(disk: ReadOnlyDisk, directory: string, index: number): Promise<string> {
   const olds = await oldDirectoriesIn(disk, directory)
@@ -65,6 +67,7 @@ export async function logDirectoryFor(disk: ReadOnlyDisk, directory: string, ind
   return chosen
 }
 
+/** Reads the metafile of a directory. Resolves to null when the metafile is damaged. */
 function metafileUnlessDamaged(disk: ReadOnlyDisk, path: string): Promise<MetafileContent | null> {
   return readMetafile(disk, path).catch((error: unknown) => {
     if (error instanceof DamageError) return null

@@ -1,4 +1,4 @@
-// The log of a member of the old cluster, as the replay reads it.
+// Reads the log of one member of the cluster that a restore or a recovery replaces.
 
 import { crc32 } from 'node:zlib'
 import { exitCodes, FatalError } from '../base/errors.ts'
@@ -18,7 +18,7 @@ export interface Earlier {
 }
 
 export interface OldLog extends Pick<Survivor, 'hadHooks' | 'place' | 'results' | 'close'> {
-  /** The log holds the entries after this one. */
+  /** Index of the entry before the first entry of the log. */
   readonly baseIndex: number
   /** Whether the log has every command since the cluster was founded without data. */
   readonly isWhole: boolean
@@ -50,11 +50,13 @@ export async function openOldLog(disk: ReadOnlyDisk, directory: string): Promise
   return oldLogOf(survivor)
 }
 
+/** Returns the log in the files of a surviving member, in the form in which a restore or a recovery replays it. */
 export function oldLogOf(survivor: Survivor): OldLog {
   const { identity, recovered, commitIndex, first, hadHooks, place, results, close } = survivor
   const { base, termRuns, snapshot, lastIndex, hardState } = recovered
   const beginning = beginningOf(identity)
-  // Include the snapshot's history, because a term's id is in its first entry, which the log may no longer hold.
+  // Each term has a random id, which its first entry holds. The log may have dropped that entry, so also use the
+  // snapshot's list of terms.
   const terms = [...termRuns, ...(snapshot?.history ?? [])]
   return {
     baseIndex: base.index,

@@ -12,7 +12,7 @@ export type Asked = Heard | { readonly type: 'unclear'; readonly why: string }
 export interface Others {
   /** Why no new cluster should begin, as sentences. Empty when nothing speaks against it. */
   readonly objections: readonly string[]
-  /** The last entry that any cluster is known to have, including `last`. A new cluster must begin after it. */
+  /** The highest index and term in the data to restore and in other nodes' answers. A new cluster begins after them. */
   readonly last: EntryId
 }
 
@@ -32,6 +32,7 @@ export function considerOthers(last: EntryId, asked: ReadonlyMap<string, Asked>)
   return { objections, last: latest }
 }
 
+/** Returns why one node's answer speaks against beginning a new cluster, or null. */
 function objectionOf(own: EntryId, address: string, answer: Asked): string | null {
   switch (answer.type) {
     case 'silent':

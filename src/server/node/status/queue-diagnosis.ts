@@ -67,6 +67,7 @@ const reasonsOfWaits = { sleep: 'sleeping', message: 'message', backoff: 'backof
 const maxWaitsNamed = 3
 const maxErrorLength = 200
 
+/** Returns the status of one queue, and its problems. */
 export function diagnoseQueue(
   { sessions, queues }: StoreView,
   queue: Queue,
@@ -124,6 +125,7 @@ function waitSentence(families: Pick<Families, 'openAt'>, job: Job, wait: Wait):
   return error === null ? failed : `${failed} The error is ${JSON.stringify(error.slice(0, maxErrorLength))}.`
 }
 
+/** Returns a sentence that says which signals a blocked job waits for. */
 function signalsSentence(meta: Meta | null): string {
   for (const name of namesOf(meta?.entries)) {
     if (!name.startsWith(signalPrefix)) continue
@@ -133,7 +135,7 @@ function signalsSentence(meta: Meta | null): string {
   return 'It waits for signals.'
 }
 
-/** Why the group stands still because of one of its own jobs. Null when it does not. */
+/** Returns why a group's first waiting job is blocked by other jobs of the same group. Null when it is not. */
 export function blockOfGroup({ sessions }: StoreView, queue: Queue, group: string, unixMs: number): WaitReason | null {
   const job = queue.jobs.groups.firstWaitingOf(group)
   if (job === undefined) return null

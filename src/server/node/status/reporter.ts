@@ -1,6 +1,7 @@
-// Sends this node's status reports. Voters report to each other twice per second. Non-voters report less often, to the
-// leader and to their source (the node from which they fetch the log). A source relays their reports to the other
-// followers, and relays all reports to them. So every node can describe every member without extra work for the leader.
+// Sends this node's status reports. Voters report to each other twice per second. A non-voter reports less often, to
+// the leader and to its source (the follower from which it fetches the log). A source relays its non-voters' reports to
+// the other followers, and all reports to its non-voters. So every node can describe every member, without extra work
+// for the leader.
 
 import { isVoter } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
@@ -23,6 +24,7 @@ const tellEveryMs = 500
  */
 const relayMsPerMember = 150
 
+/** Sends this node's status report to other members, and relays reports to and from non-voters. */
 export class Reporter implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
@@ -39,12 +41,13 @@ export class Reporter implements Duty {
     this.#status = status
   }
 
-  /** Regular reports also reveal an unreachable member soon, because the transport waits for their answers. */
+  /** Sends the reports that are due. Regular traffic also lets the transport notice an unreachable member soon. */
   tick(nowMs: number): void {
     this.#reportIfDue(nowMs)
     if (this.#core.isManaged) this.#relayIfDue(nowMs)
   }
 
+  /** Sends this node's status report to these members now. */
   tell(ids: readonly NodeId[]): void {
     const { raft, options } = this.#core
     const { id: from, clock, transport } = options

@@ -115,6 +115,7 @@ interface Neighbours {
   readonly symptoms: Symptoms
 }
 
+/** Builds this node's status for clients, and its status report for the other members. */
 export class Status implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
@@ -206,8 +207,8 @@ export class Status implements Duty {
   }
 
   /**
-   * A fingerprint of the log source, the leader and the committed term. When it changes, a member that fetches the log
-   * reports immediately.
+   * A text that changes with the leader, the term of the last commit, or the node from which this node fetches the log.
+   * When the text changes, a non-voter sends its status report immediately.
    */
   get fetchingNews(): string {
     const { raft } = this.#core
@@ -215,8 +216,8 @@ export class Status implements Duty {
   }
 
   /**
-   * A fingerprint of the application's and the snapshot's state. When it changes, this node reports to the other
-   * members immediately.
+   * A text that changes with the application's status, and when a snapshot begins or ends. When the text changes, this
+   * node sends its status report immediately.
    */
   get instanceNews(): string {
     const { instances, snapshotTaker } = this.#neighbours
@@ -236,6 +237,7 @@ export class Status implements Duty {
     return unmet
   }
 
+  /** Returns the store's section of the status: its size, sessions, locks, schedules, backups and queues. */
   #store(nowMs: number): StoreStatus {
     const { store, beginning, brokenParts } = this.#core
     const { size, sizeBytes, maxBytes, now, sessions, locks, schedules, queues } = store
@@ -335,6 +337,7 @@ export class Status implements Duty {
     }
   }
 
+  /** Returns how far and how well commands are delivered to the application's webhooks. Null without webhooks. */
   #application(nowMs: number): ApplicationStatus | null {
     const { options } = this.#core
     const { delivery } = options
@@ -345,12 +348,13 @@ export class Status implements Duty {
     const warning = delivery.warning ?? this.#neighbours.snapshotTaker.lack
     const { starvedMs } = this.#neighbours.proposals
     if (lagMs === null && this.#neighbours.lags.hasRewound) this.#replayingMs = nowMs
-    // Ignore timeouts during a replay. Its large batches are slow even when the application's worker pool is not full.
+    // Ignore timeouts during a replay, whose large batches are slow even if the application's worker pool is not full.
     const isStarving = nowMs - starvedMs < starvingForMs && starvedMs > this.#replayingMs + afterReplayMs
     const signs = { ...(stopsAt !== null && { stopsAt }), ...(isStarving && { isStarving }) }
     return { appliedIndex, lagMs, unanswered, blocked, warning, rejected, ...signs }
   }
 
+  /** Returns the status of one member, from the configuration, the connection and the member's last report. */
   #member(member: Member, peer: Peer | undefined, nowMs: number): MemberStatus {
     const { reports, contacts } = this.#neighbours
     const { raft, clocks, voters, options } = this.#core
@@ -399,8 +403,8 @@ export class Status implements Duty {
   }
 
   /**
-   * Whether this node should be connected to the member, and is not. Connections of members that do not vote come and
-   * go, so they get some time.
+   * Whether the lack of a connection to this member is a fault. When the leader chooses the voters, connections with
+   * non-voters come and go. Such a connection counts as missing only after an election timeout.
    */
   #isMissed(id: NodeId, nowMs: number): boolean {
     const { contacts } = this.#neighbours
@@ -413,8 +417,8 @@ export class Status implements Duty {
   }
 
   /**
-   * Whether this leader hears nothing from a member, and must say so. Voters notice the silence of another voter
-   * themselves. As soon as there is a member without a vote, some nodes learn of a silence only from the leader.
+   * Whether this node leads, hears nothing from the member, and must list it as unreachable in its status report.
+   * Voters notice each other's silence themselves, but non-voters learn of it only from the leader.
    */
   #isMute(id: NodeId, nowMs: number): boolean {
     const { raft, members, voters, isManaged } = this.#core
@@ -423,8 +427,9 @@ export class Status implements Duty {
   }
 
   /**
-   * The members that this leader has just marked as lost. Its report can reach a node before that entry of the log
-   * does. If the report left them out, that node would take them for reachable.
+   * Returns the members that this leader has recently marked as lost (silent for a long time). The leader's report can
+   * reach a node before the log entry with that mark. If the report left these members out, that node would take them
+   * for reachable.
    */
   #justLost(nowMs: number): readonly Pick<Peer, 'id' | 'refusal'>[] {
     return this.#core.members.flatMap(({ id, lostAtMs }) => {
@@ -435,7 +440,7 @@ export class Status implements Duty {
 
   /**
    * Whether the leader reaches this member, as far as this node knows. The leader connects to every member, and reports
-   * those that it misses.
+   * the members that it cannot reach.
    */
   #reachesLeader({ id, lostAtMs }: Member, nowMs: number): boolean {
     const { reports, fetcher } = this.#neighbours
@@ -484,9 +489,10 @@ export class Status implements Duty {
   }
 }
 
+/** Returns how long idempotency keys are remembered while a full key table shortens their lifetime. Otherwise null. */
 function shortKeyWindowMs({ crowdedKeysSinceMs, now }: Store, unixMs: number): number | null {
   if (crowdedKeysSinceMs === null) return null
-  // The store learns the time only from entries, and keys also grow older while none arrives.
+  // Add the time since the last entry. The store's clock advances only with entries, but idempotency keys keep ageing.
   const idleMs = now.timestampMs === 0 ? 0 : Math.max(unixMs - now.timestampMs, 0)
   const windowMs = Math.round(now.clusterTimeMs - crowdedKeysSinceMs + idleMs)
   return windowMs < keyLifetimeMs ? windowMs : null

@@ -1,4 +1,5 @@
-// What delivery and a listener read from the node.
+// Gives the code that delivers commands to the application (by hooks or to a listener) access to the node's log, store
+// and snapshots.
 
 import { lastUnskipped } from '../../store/listeners.ts'
 import { instanceRules } from '../application/rules.ts'
@@ -6,6 +7,7 @@ import type { DeliverySource, ListenerSource } from '../ports.ts'
 import type { Core } from '../shared/core.ts'
 import type { Parts } from './parts.ts'
 
+/** Returns the view of this node from which commands and snapshots are delivered to the application. */
 export function deliverySource(core: Core, parts: Parts): DeliverySource & ListenerSource {
   const { reads, storeApplier, listeners } = parts
   return {
@@ -33,7 +35,7 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
       await storeApplier.loaded()
       if (core.state === 'stopped') return null
       const { storage } = core.options
-      // Without a snapshot hook, only the first snapshot has the commands from before the log.
+      // Without a snapshot hook, the commands from before a restore exist only in the cluster's first snapshot.
       return (!storage.hasApplicationState && (await core.kept?.openSnapshot())) || (await storage.openSnapshot())
     },
     isSkipped: (index) => core.store.skips.skipOf(index) !== null || core.loadedKept?.skipped.has(index) === true,

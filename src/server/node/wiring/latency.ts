@@ -6,6 +6,7 @@ import type { Core } from '../shared/core.ts'
 import type { Parts } from './parts.ts'
 import type { Ticks } from './ticks.ts'
 
+/** Decides when a follower may save CPU time by applying entries, or learning of commits, a little later. */
 export class Latency {
   readonly #core: Core
   readonly #parts: Parts
@@ -18,8 +19,9 @@ export class Latency {
   }
 
   /**
-   * Whether the store must apply its postponed entries in this turn. On a busy follower that no client uses, they wait
-   * for the next tick. Applying a whole tick's entries together takes less time, and delays fewer acknowledgements.
+   * Whether the store must now apply the committed entries that it has postponed. On a busy follower that no client
+   * uses, these entries wait for the next tick. Applying them together takes less time, and delays fewer
+   * acknowledgements.
    */
   get isStoreDue(): boolean {
     const { storeApplier } = this.#parts
@@ -37,13 +39,14 @@ export class Latency {
   }
 
   /**
-   * Whether this follower can wait for the next heartbeat to hear of a commit. It can when nothing here waits for the
-   * writes of other nodes. Any such write may give a session a job or a lock.
+   * Whether this follower can wait for the next heartbeat to learn of a commit. That is so when nothing on this node
+   * waits for other nodes' writes. An open session always waits, because any write may give it a job or a lock.
    */
   isPatient(nowMs: number): boolean {
     const { proposals, reads, relay, jobs, sessions } = this.#parts
     if (this.#core.receiver !== null || sessions.needsNotices) return false
-    // Members fetch the log in batches, so the leader's next tick is soon enough. Release 0.7 plans no such tick.
+    // A follower that relays the log to non-voters can wait too, because the leader's next tick announces the commit. A
+    // leader of release 0.7 plans no such tick.
     if (relay.hasMembers && this.#core.store.version < since.patientSources) return false
     if (!this.#core.voters.includes(this.#core.options.id)) return false
     return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)

@@ -12,6 +12,7 @@ import { createParts, type Parts } from './parts.ts'
 import { PeerEvents } from './peer-events.ts'
 import { Ticks } from './ticks.ts'
 
+/** The main loop of a node: passes inputs to Raft, and does the work that Raft returns. */
 export class Loop implements Turns {
   readonly core: Core
   readonly parts: Parts
@@ -31,6 +32,7 @@ export class Loop implements Turns {
     return this.ticks.nextMs
   }
 
+  /** Asks for a tick soon, even if no background task is due. */
   hurry(): void {
     this.ticks.hurry()
     this.core.schedule()
@@ -62,6 +64,7 @@ export class Loop implements Turns {
     this.core.schedule()
   }
 
+  /** Runs one iteration of the loop: passes all waiting inputs to Raft, then sends, saves and applies the results. */
   turn(): void {
     const { raft } = this.core
     if (this.#latency.isStoreDue) this.parts.storeApplier.applyPostponed()
@@ -160,21 +163,22 @@ export class Loop implements Turns {
     }
   }
 
-  /** Passes newly committed entries to the store, and gives each confirmed read its index. */
+  /** Passes newly committed entries to the store, and gives each linearizable read the index that it must wait for. */
   #passToReaders(work: Work, nowMs: number): void {
     const { readers, storeApplier, reads } = this.parts
     const committed = readers.takeCommitted(work.commitIndex, nowMs)
     if (committed !== null) {
       storeApplier.postpone(work.commitIndex, committed)
-      // Apply the entries in a later turn, so that this turn's saves and messages start first: the next commit depends
-      // on them. If no client waits here, the end of the save or a tick triggers that turn.
+      // If this iteration of the loop saves entries, apply the committed ones in a later iteration. Saves and messages
+      // must start first, because the next commit depends on them. If no client waits on this node, the end of the save
+      // or a tick triggers that iteration.
       if (work.saves.length === 0) storeApplier.applyPostponed()
       else if (this.#latency.isStoreUsed(nowMs)) this.core.schedule()
     }
     for (const { readId, index } of work.reads) reads.answered(readId, index)
   }
 
-  /** Lets the parts that follow the algorithm's state react to this turn. */
+  /** Lets the components that watch Raft's state, such as log fetching and snapshot transfers, react to its changes. */
   #updateParts(nowMs: number): void {
     const { fetcher, relay, snapshots, events } = this.parts
     fetcher.ask(nowMs)
@@ -201,8 +205,8 @@ export class Loop implements Turns {
   }
 
   /**
-   * Resolves when every client has its answer and another node leads, or none can lead without a quorum. Also resolves
-   * when the time is over.
+   * Resolves when every proposal has its answer, and this node has handed over its leadership or has no quorum.
+   * Resolves after `graceMs` at the latest.
    */
   async #settled(graceMs: number): Promise<void> {
     const { clock, id: own } = this.#options

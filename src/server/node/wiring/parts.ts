@@ -1,4 +1,4 @@
-// Creates the parts of a node. Only this folder and node.ts see all of them.
+// Creates the components ("parts") of a node. Only this folder and node.ts see all of them.
 
 import { isVoter } from '../../raft/configuration.ts'
 import { ApplicationChanges } from '../application/application-changes.ts'
@@ -51,7 +51,7 @@ import { Skipping } from '../writes/skipping.ts'
 
 export type Parts = Readonly<ReturnType<typeof createParts>>
 
-/** Creates the parts of a node in dependency order: each part comes after the parts that it calls. */
+/** Creates the components of a node in dependency order: each component comes after the components that it calls. */
 export function createParts(core: Core) {
   const { id, clock } = core.options
   const lags = new Lags()

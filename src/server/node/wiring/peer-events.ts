@@ -1,5 +1,5 @@
-// Passes each message of another node to the part that handles it. Refuses impossible terms, and members that have lost
-// their data.
+// Passes each message of another node to the component that handles it. Refuses peers that claim an impossible term,
+// and members that have lost their data.
 
 import { exitCodes, FatalError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -127,6 +127,7 @@ export class PeerEvents implements TransportEvents {
     })
   }
 
+  /** Notes the address of a non-member that has connected. It may belong to another cluster with the same name. */
   called(peerAddress: string): void {
     this.#neighbours.rivals.called(peerAddress)
   }
@@ -143,22 +144,27 @@ export class PeerEvents implements TransportEvents {
     return { incarnation, run, currentTerm, lastIndex: Math.max(raft.log.heldIndex, durable.lastIndex) }
   }
 
+  /** Returns the membership configurations that this node knows, for the checks in a handshake. */
   configurations(): KnownConfigurations {
     return this.#core.configurations
   }
 
+  /** Returns this node's log history for a handshake, from which the peer can detect that the two logs have forked. */
   testimony(): Testimony | undefined {
     return testify(this.#core)
   }
 
+  /** Compares a peer's log history with this node's. Returns the fork if the logs have one, otherwise null. */
   testified(id: NodeId, testimony: Testimony | undefined): Fork | null {
     return this.#neighbours.forks.judge(id, testimony)
   }
 
+  /** Records that a peer refuses this node because their logs have forked. */
   refusedForFork(by: NodeId, fork: Fork): void {
     this.#neighbours.forks.refused(by, fork)
   }
 
+  /** Checks a member's handshake. Resolves to a sentence if the member has lost data, otherwise to null. */
   async greeted(id: NodeId, standing: Standing): Promise<string | null> {
     const { raft } = this.#core
     const wrongTerm = raft.whyImpossibleTerm(standing.currentTerm)
@@ -191,6 +197,7 @@ export class PeerEvents implements TransportEvents {
     this.#core.fail(new FatalError(exitCodes.removed, `${sentence}. ${remedy}`))
   }
 
+  /** Handles a peer's notice that this node is no longer a member. If this node is leaving, that confirms it. */
   departed(): void {
     if (this.#core.isLeaving) this.#core.advanceLife('confirm-leaving')
   }

@@ -6,16 +6,17 @@ import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 import type { Fetcher } from '../standby/fetcher.ts'
 
-/** A node runs the duties of its own rank and of all lower ranks. */
+/** Orders the values of `runsOn`. A node runs a background task (duty) if the task's rank is at most the node's. */
 const ranks: Readonly<Record<Duty['runsOn'], number>> = { 'every node': 0, leader: 1, 'ready leader': 2 }
 
+/** Schedules the ticks of a node. Each tick runs the node's background tasks (duties). */
 export class Ticks {
   /** The shortest time between two ticks. Deadlines that are closer together share one tick. */
   readonly intervalMs: number
   readonly duties: readonly Duty[]
   /** When the next tick is planned. */
   nextMs = never
-  /** Whether the next turn has a tick. */
+  /** Whether the next iteration of the node's loop runs a tick. */
   isDue = false
   readonly #core: Core
   readonly #fetcher: Fetcher
@@ -47,17 +48,19 @@ export class Ticks {
     this.#cancelTimer()
   }
 
+  /** Whether the next tick is planned within `intervalMs` from now. */
   isNear(nowMs: number): boolean {
     return this.nextMs <= nowMs + this.intervalMs
   }
 
+  /** Makes `plan` schedule the next tick as early as possible. */
   hurry(): void {
     this.#isHurried = true
   }
 
   /**
-   * Brings the next tick forward when an input calls for it. A follower ticks when a heartbeat arrives, which saves a
-   * separate wake-up.
+   * Brings the next tick forward after a change of a connection, or after a snapshot. A follower also ticks when a
+   * heartbeat arrives, which saves a separate wake-up.
    */
   see(input: Input, nowMs: number): void {
     if (input.type === 'peerUp' || input.type === 'peerDown' || input.type === 'snapshotTaken') this.hurry()
@@ -68,6 +71,7 @@ export class Ticks {
     if (nowMs - this.#lastMs >= 5 * this.intervalMs) this.isDue = true
   }
 
+  /** Runs one tick: calls each background task (duty) that applies to this node's role. */
   run(nowMs: number): void {
     this.isDue = false
     this.#isHurried = false
@@ -84,9 +88,9 @@ export class Ticks {
   plan(nowMs: number): void {
     if (this.isNear(nowMs)) return
     const soonestMs = nowMs + this.intervalMs - ((nowMs - this.#lastMs) % this.intervalMs)
-    const dueMs = this.#isHurried ? nowMs : this.#earliestMs(nowMs)
+    const dueMs = this.#isHurried ? nowMs : this.#earliestDueMs(nowMs)
     if (dueMs >= this.nextMs - this.intervalMs / 2) return
-    // A timer may end a millisecond early, and the duty would then wait for another interval.
+    // Add 1 ms, because a timer may fire that much too early. The due task would then wait for another interval.
     this.nextMs = dueMs <= soonestMs ? soonestMs : dueMs + 1
     this.#cancelTimer()
     this.#cancelTimer = this.#core.options.clock.after(Math.round(this.nextMs - nowMs), () => {
@@ -97,7 +101,7 @@ export class Ticks {
     })
   }
 
-  #earliestMs(nowMs: number): number {
+  #earliestDueMs(nowMs: number): number {
     const { raft, options } = this.#core
     const { heartbeatIntervalMs, electionTimeoutMinMs } = options.raft
     let dueMs = this.nextMs
@@ -112,6 +116,7 @@ export class Ticks {
     return dueMs
   }
 
+  /** Returns this node's rank in `ranks`, which decides the background tasks that it runs. */
   #rank(nowMs: number): number {
     const { raft, store } = this.#core
     if (raft.role.name !== 'leader' || !raft.holdsQuorum(nowMs)) return ranks['every node']

@@ -1,12 +1,17 @@
-// Asks for frequent ticks while the cluster changes, and under load. After an election, a change of the members or a
-// finding, several duties on several nodes react to each other. A heartbeat between each two steps would add up.
+// Asks for frequent ticks under load, and while the cluster changes. After an election, a membership change or a
+// diverged application, background tasks on several nodes react to each other in turn. With one tick per heartbeat,
+// each of these steps would wait for a heartbeat.
 
 import type { Core } from '../shared/core.ts'
 import { type Duty, never } from '../shared/duty.ts'
 
-/** With this many entries between two ticks, frequent ticks cost less than a search for deadlines after each turn. */
+/**
+ * The node counts as busy when this many entries are committed between two ticks. Frequent ticks then cost less than
+ * searching for the next deadline after each iteration of the loop.
+ */
 const maxEntries = 32
 
+/** A background task that only keeps ticks frequent, while the node is busy or the cluster changes. */
 export class Unrest implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Core
@@ -29,10 +34,12 @@ export class Unrest implements Duty {
     this.#seen = { term: raft.currentTerm, configuration: raft.log.configuration, application: store.application }
   }
 
+  /** Whether many entries were committed since the last tick. */
   get #isBusy(): boolean {
     return this.#core.raft.commitIndex - this.#commitIndex >= maxEntries
   }
 
+  /** Whether the node starts, stops or has no leader, or the term, members or application record have just changed. */
   get #isChanging(): boolean {
     const { raft, store, state, isLeaving, hasAnnouncedStop } = this.#core
     const seen = this.#seen

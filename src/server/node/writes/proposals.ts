@@ -35,7 +35,7 @@ const maxSearched = 32
 
 export class Proposals implements Duty {
   readonly runsOn = 'every node'
-  /** When a command last timed out because the application left a request unanswered. */
+  /** The last time at which a command timed out because the application left a request unanswered. */
   starvedMs = Number.NEGATIVE_INFINITY
   readonly #core: Uses
   readonly #pending: PendingProposals
@@ -59,7 +59,7 @@ export class Proposals implements Duty {
     return this.#pending.queuedCount
   }
 
-  /** Whether a proposal waits for the entry or the result of another request. */
+  /** Whether a proposal must look up its outcome, such as a retry that waits for the first entry with its key. */
   get hasLookups(): boolean {
     return this.#pending.lookups.size > 0
   }
@@ -122,7 +122,7 @@ export class Proposals implements Duty {
     if (full !== null) return this.refusal('too-many-proposals', full)
     const { store } = this.#core
     if (first !== null && !store.isSame(command, first))
-      return this.refusal('idempotency-key-reused', reusedSentence(first))
+      return this.refusal('idempotency-key-reused', describeReusedKey(first))
     if (key !== null && first === null && store.fullOfKeysUntilMs(store.isNumbered(key)) !== null) {
       const sentence = `Cannot take another idempotency key: the keys of the last minute, or their long results, fill MAX_IDEMPOTENCY_KEYS (${store.maxKeys}). Try again later`
       return this.refusal('too-many-keys', sentence)
@@ -132,20 +132,20 @@ export class Proposals implements Duty {
 
   // Sending to the leader
 
-  /** Takes the queued proposals that may be sent, oldest first. This node appends them as the leader of this term. */
+  /** Takes the queued proposals that are ready, oldest first, for this node to append as the leader of `term`. */
   takeQueued(term: number): readonly Proposal[] {
     return this.#pending.takeQueued(term)
   }
 
-  /** Takes the oldest queued proposals for one message to the leader of this term. See PendingProposals. */
+  /** Takes the oldest queued proposals that fit into one message to the leader of `term`. */
   takeForwarded(term: number, maxWindowBytes: number, nowMs: number): readonly ForwardedProposal[] {
     this.#leaderSeenMs = nowMs
     return this.#pending.takeForwarded(term, maxWindowBytes)
   }
 
   /**
-   * This node leads, but its log accepts no more entries at the moment. So queued proposals do not time out for lack of
-   * a leader.
+   * Records that this node leads, although its log accepts no more entries at the moment. Queued proposals then do not
+   * time out for lack of a leader.
    */
   leaderIsBusy(nowMs: number): void {
     this.#leaderSeenMs = nowMs
@@ -167,7 +167,7 @@ export class Proposals implements Duty {
     }
   }
 
-  /** The leader of this term did not append the proposal. */
+  /** Handles the leader's refusal to append a forwarded proposal: fails the proposal, or queues it again. */
   refused(sequence: number, term: number, reason: ForwardRefused['reason'], nowMs: number): void {
     const pending = this.#sentIn(sequence, term)
     if (pending === null) return
@@ -211,8 +211,8 @@ export class Proposals implements Duty {
   // The log and its readers
 
   /**
-   * The next entries of the log are committed. Returns how many of them were proposed on this node, and when the oldest
-   * of those proposals arrived.
+   * Marks the proposals of these newly committed entries as committed. Returns how many of the entries were proposed on
+   * this node, and when the oldest of those proposals arrived.
    */
   markCommitted(
     entries: readonly Entry[],
@@ -232,14 +232,14 @@ export class Proposals implements Duty {
       if (pending === undefined || pending.stage.state === 'committed') continue
       count += 1
       oldestArrivalMs = Math.min(oldestArrivalMs, pending.arrivedMs)
-      this.#commit(pending, committedAs(entry), pending.wait === 'delivered')
+      this.#commit(pending, toCommittedCommand(entry), pending.wait === 'delivered')
     }
     return { count, oldestArrivalMs }
   }
 
   /**
-   * Answers proposals with the results of entries that the store or the application has applied. An undefined result
-   * means that the other of the two will supply it.
+   * Answers proposals with the results of entries that the store or the application has applied. When the store calls
+   * this, a result is undefined if the application will supply it, and vice versa.
    */
   giveResults(entries: readonly Entry[], results: readonly (CommandResult | undefined)[], nowMs: number): void {
     if (this.#pending.size === 0) return
@@ -249,7 +249,7 @@ export class Proposals implements Duty {
       const pending = result === undefined ? undefined : this.#pending.find(entry.origin, entry.sequence)
       if (result === undefined || pending === undefined) continue
       const { stage } = pending
-      const command = stage.state === 'committed' ? stage.command : committedAs(entry)
+      const command = stage.state === 'committed' ? stage.command : toCommittedCommand(entry)
       if (pending.wait !== 'delivered') this.#outcomes.answerResult(pending, command, result)
       else if (stage.state !== 'committed') this.#commit(pending, command, true)
     }
@@ -275,7 +275,7 @@ export class Proposals implements Duty {
     }
   }
 
-  /** The cluster skips the command at this index. */
+  /** Answers the proposals that wait for the command at this index, which an operator has skipped. */
   skipped(index: number): void {
     const reason = this.#core.store.skips.skipOf(index)?.reason ?? ''
     for (const pending of this.#pending) {
@@ -285,8 +285,9 @@ export class Proposals implements Duty {
   }
 
   /**
-   * A snapshot has replaced the next entries of the log, and its last entry has this term. This node does not know
-   * which of its proposals were committed among them.
+   * Handles an installed snapshot whose last entry has this term. This node cannot tell which of its sent proposals the
+   * snapshot includes. So proposals with an idempotency key are sent again, and the others fail with an unknown
+   * outcome.
    */
   installed(term: number, nowMs: number): void {
     this.#committedTerm = Math.max(this.#committedTerm, term)
@@ -305,7 +306,7 @@ export class Proposals implements Duty {
     }
   }
 
-  // Results that the reader does not report
+  // Results that must be looked up, because they do not arrive when an entry is applied
 
   /** Looks up results again, after a reader has applied more entries or more results are known. */
   lookUp(nowMs: number): void {
@@ -313,8 +314,8 @@ export class Proposals implements Duty {
   }
 
   /**
-   * Answers proposals with results that another member has sent. While this node's application is set aside, only such
-   * results are used.
+   * Answers proposals with results that another member has sent. While this node's application is out of service for
+   * having diverged, only such results are used.
    */
   learned(results: readonly KeptResult[], nowMs: number): void {
     if (this.#core.options.delivery?.learn(results)) this.lookUp(nowMs)
@@ -343,26 +344,27 @@ export class Proposals implements Duty {
       const { store } = this.#core
       if (stage.first.index > store.appliedIndex) return
       const first = firstWithKey(pending.key, stage.first, store)
-      // The first entry with this key was replaced. The leader decides again.
+      // A later leader has replaced the first entry with this idempotency key, so send the proposal again.
       if (first === null) this.#queue(pending, nowMs)
       else if (store.isSame(pending, first)) this.#commitAsRepeat(pending, first)
-      else this.#outcomes.refuse(pending, 'idempotency-key-reused', reusedSentence(first))
-    } else if (stage.state === 'committed') this.#answerAsKnown(pending, stage.command)
+      else this.#outcomes.refuse(pending, 'idempotency-key-reused', describeReusedKey(first))
+    } else if (stage.state === 'committed') this.#answerIfResultKnown(pending, stage.command)
   }
 
+  /** Marks a retried proposal as committed at the first entry with its idempotency key, and answers it if possible. */
   #commitAsRepeat(pending: Pending, { id, timestampMs }: { readonly id: EntryId; readonly timestampMs: number }): void {
     const command = { ...id, timestampMs, duplicate: true }
     this.#commit(pending, command, true)
-    if (pending.wait !== 'committed') this.#answerAsKnown(pending, command)
+    if (pending.wait !== 'committed') this.#answerIfResultKnown(pending, command)
   }
 
-  #answerAsKnown(pending: Pending, command: CommittedCommand): void {
+  #answerIfResultKnown(pending: Pending, command: CommittedCommand): void {
     const { store, options } = this.#core
     const isUndelivered = pending.wait === 'delivered' && command.index > (options.listener?.acknowledgedIndex ?? 0)
     if (isUndelivered && store.skips.skipOf(command.index) === null) return
     const known = knownResult(pending, command, store, options.delivery)
-    // While the application is set aside, its saved results may be wrong. Wait for another member's result instead (see
-    // `learned`).
+    // The gate is closed while the application has diverged, and its saved results may be wrong. Wait for another
+    // member's result instead (see `learned`).
     if (known.type === 'known' && pending.kind !== 'store' && this.#core.gate.isClosed) return
     if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
     else if (known.type === 'skipped') this.#outcomes.skipped(pending, command.index, known.reason)
@@ -374,7 +376,8 @@ export class Proposals implements Duty {
   dueMs(nowMs: number): number {
     const { size, queuedCount } = this.#pending
     if (size === 0) return never
-    // Ticks also forward a refused proposal again, and ask other nodes for a result.
+    // Tick immediately if there are many proposals, or if a tick must forward one again or ask other nodes for a
+    // result.
     if (size > maxSearched || queuedCount > 0 || this.hasLookups) return nowMs
     let dueMs = never
     for (const { deadlineMs } of this.#pending) dueMs = Math.min(dueMs, deadlineMs)
@@ -401,7 +404,7 @@ export class Proposals implements Duty {
         if (stage.state === 'committed' && pending.kind !== 'store' && silentMs >= minStarvedMs) this.starvedMs = nowMs
         this.#outcomes.late(pending, appliedIndex)
       } else if (this.#leaderSeenMs > sinceMs && nowMs - sinceMs >= (deadlineMs - sinceMs) / 2) {
-        // A proposal may wait in the queue for half of its time, so that the other half is left for the commit. A
+        // Refuse a proposal that has spent half of its timeout in the queue, because the commit needs the other half. A
         // client that is refused now knows that its command was not applied.
         const sentence = 'Cannot propose: the leader is still busy with earlier commands. Try again later'
         this.#outcomes.refuse(pending, 'too-many-proposals', sentence)
@@ -446,20 +449,22 @@ export class Proposals implements Duty {
     }
   }
 
+  /** Puts the proposal back into the queue, to be sent to the leader again. */
   #queue(pending: Pending, nowMs: number): void {
     this.#pending.become(pending, { state: 'queued', sinceMs: nowMs })
   }
 
+  /** Marks the proposal as committed, and answers a client that waits only for the commit. */
   #commit(pending: Pending, command: CommittedCommand, isLookedUp: boolean): void {
     this.#pending.become(pending, { state: 'committed', command, isLookedUp })
     this.#outcomes.answerCommit(pending, command)
   }
 }
 
-function reusedSentence({ key, id }: KeyedCommand): string {
+function describeReusedKey({ key, id }: KeyedCommand): string {
   return `Cannot propose under the key ${key}: it belongs to another command, at index ${id.index}. Use a new key`
 }
 
-function committedAs({ index, term, timestampMs }: Entry): CommittedCommand {
+function toCommittedCommand({ index, term, timestampMs }: Entry): CommittedCommand {
   return { index, term, timestampMs, duplicate: false }
 }

@@ -17,7 +17,7 @@ interface Uncommitted {
 export interface Separated {
   /** Proposals to append. */
   readonly fresh: readonly Proposal[]
-  /** Proposals whose key is also in `fresh`. Separate them again after `fresh` has been appended. */
+  /** Proposals whose idempotency key also occurs in `fresh`. Pass them to `separate` after appending `fresh`. */
   readonly again: readonly Proposal[]
   readonly repeats: readonly Repetition[]
 }
@@ -25,18 +25,20 @@ export interface Separated {
 export interface Repetition {
   readonly proposal: Proposal
   /**
-   * The first entry with the proposal's idempotency key. Null when the key belongs to another command, or is retired.
+   * The first entry with the proposal's idempotency key. Null when the key belongs to another command, or when its
+   * client has declared that it will not use the key again.
    */
   readonly first: EntryId | null
 }
 
 const nothing: readonly never[] = []
 
+/** Finds the proposals whose idempotency key is already in the leader's log. */
 export class RepeatedKeys {
   readonly #core: Uses
   #uncommitted = new Map<string, Uncommitted>()
   #term = 0
-  /** No entry in `#uncommitted` has a higher index. */
+  /** Index of the last proposal that this leader has appended. No entry in `#uncommitted` has a higher index. */
   #lastIndex = 0
 
   constructor(core: Uses) {
@@ -76,7 +78,7 @@ export class RepeatedKeys {
     }
   }
 
-  /** The store has applied these entries, so it knows their keys. */
+  /** Forgets the idempotency keys of entries that the store has applied, because the store now knows these keys. */
   forget(entries: readonly Entry[]): void {
     if (this.#uncommitted.size === 0) return
     if ((entries.at(-1)?.index ?? 0) >= this.#lastIndex) {
@@ -95,18 +97,19 @@ export class RepeatedKeys {
   #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
     const { store } = this.#core
     const committed = store.find(key)
-    // For a numbered key, the proposing node compares the commands itself. A refusal would not tell it whether the
-    // command differs or the key is only retired.
+    // For a numbered key (client id and request number), the proposing node compares the commands itself. A refusal
+    // would not tell that node whether the command differs, or the client has only finished with that number.
     if (committed !== null && store.version >= since.comparedMeanings && store.isNumbered(key)) return committed.id
     if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
     if (store.isRetired(key)) return null
     const uncommitted = this.#uncommitted.get(key)
     if (uncommitted === undefined) return undefined
-    // A refusal must wait for the commit, because a newer leader may have committed this very proposal.
+    // Do not refuse a differing command before the first entry is committed. A newer leader may have replaced that
+    // entry, and committed this very proposal.
     if (store.version >= since.comparedRepeats) return uncommitted.id
     const { kind, payload } = uncommitted.proposal
-    // At this cluster version, commands with a numbered key are not compared, here or in the store. Their retry may be
-    // encoded differently.
+    // At this older cluster version, commands whose key has a client id and request number are never compared, because
+    // a retry may be encoded differently.
     const commandOf = (bytes: Uint8Array) => (kind === 'store' ? unsigned(bytes) : bytes)
     const isSame = store.isNumbered(key) || Buffer.compare(commandOf(payload), commandOf(proposal.payload)) === 0
     return kind === proposal.kind && isSame ? uncommitted.id : null

@@ -24,7 +24,7 @@ type Uses = CoreWith<
   'clock' | 'delivery' | 'storage' | 'transport'
 >
 
-/** How many times a member is asked, if the decision does not depend on its answer. */
+/** How many times a member is asked about the command, if the decision to skip does not depend on its answer. */
 const briefRounds = 4
 
 interface Neighbours {
@@ -35,6 +35,7 @@ interface Neighbours {
   readonly reports: MemberReports
 }
 
+/** Carries out an operator's request to leave one command out of delivery, after asking the members about it. */
 export class Skipping {
   readonly #core: Uses
   readonly #neighbours: Neighbours
@@ -51,22 +52,22 @@ export class Skipping {
     const { clock } = options
     const deadlineMs = clock.monotonicMs() + timeoutMs
     const leftMs = () => Math.max(deadlineMs - clock.monotonicMs(), 1)
-    // Another node may know of the commit before this one, even if this one leads.
+    // Catch up first. Another node may learn of the command's commit before this node, even if this node leads.
     if (index > store.appliedIndex) await this.#neighbours.reads.barrier('store', leftMs(), 'read-index')
     await this.#mustBeSkippable(index)
     if (mode === 'strict') this.#mustBeNext(index)
     const after = await unskippedBefore(this.#core, index)
     const hold = await this.#propose({ op: 'hold', index }, leftMs())
-    if (!isDone(hold)) throw notSkippable(index, 'it is skipped already')
-    // Leave half of the time for the decision.
+    if (!isDone(hold)) throw notSkippableError(index, 'it is skipped already')
+    // Spend only half of the remaining time on asking the members. The rest is for committing the skip or its refusal.
     const states = await this.#ask({ index, heldAt: hold.index }, mode, leftMs() / 2)
     const listeners = this.#core.store.listeners.members.map(nodeName)
     const ofHooks = new Map([...states].filter(([name]) => !listeners.includes(name)))
     const ofListeners = mode === 'strict' ? problemOf(index, states, 'listener') : null
     const problem = mode === 'forced' ? null : (problemOf(index, ofHooks, 'application') ?? ofListeners)
     if (problem !== null) {
-      // Ignore a failed release, so that the operator sees why the skip was refused. The leader ends a leftover hold
-      // later.
+      // Let delivery of the command resume. Ignore a failure of this release, so that the operator sees why the skip
+      // was refused. The leader releases the command later.
       await this.#propose({ op: 'release', index }, leftMs()).catch((error: unknown) => {
         if (!(error instanceof ProposalError)) throw error
       })
@@ -82,8 +83,8 @@ export class Skipping {
   }
 
   /**
-   * Another member asks what this node's application has done with the command. No answer is sent before this node's
-   * store has applied the hold. The other member then asks again.
+   * Tells another member whether this node's application has applied the command. Sends no answer until this node's
+   * store has applied the entry that holds the command back from delivery. The other member repeats its request.
    */
   requested({ from, index, heldAt }: CommandStateRequest): void {
     const { raft, store, options } = this.#core
@@ -94,6 +95,7 @@ export class Skipping {
     })
   }
 
+  /** Records a member's answer to whether its application has applied the command. */
   answered({ from, heldAt, state }: CommandStateResponse): void {
     // Release 0.7 answers `no-application` for a listener, even if the listener got the command. Treat that answer as
     // unknown.
@@ -118,18 +120,19 @@ export class Skipping {
     return `its delivery failed on ${some(stopped.map(({ id }) => nodeName(id)))}`
   }
 
+  /** Throws SkipError unless the entry at this index is a committed command that is not skipped yet. */
   async #mustBeSkippable(index: number): Promise<void> {
     const { store, kept } = this.#core
     if (store.skips.skipOf(index) !== null || kept?.skipped.has(index))
-      throw notSkippable(index, 'it is skipped already')
-    if (index > store.appliedIndex) throw notSkippable(index, 'no such command is committed')
+      throw notSkippableError(index, 'it is skipped already')
+    if (index > store.appliedIndex) throw notSkippableError(index, 'no such command is committed')
     const isKept = kept !== null && index > kept.from && index <= kept.through
     const [entry] = await (isKept ? kept.read(index, 0) : this.#core.readLog(index, index, Number.POSITIVE_INFINITY))
     if (entry === undefined) {
       throw new SkipError('already-applied', `Cannot skip command ${index}: the log begins after that index`)
     }
     if (entry.index !== index || !isCommand(entry))
-      throw notSkippable(index, 'the entry at this index is not a command of the application')
+      throw notSkippableError(index, 'the entry at this index is not a command of the application')
   }
 
   /**
@@ -140,12 +143,12 @@ export class Skipping {
     const { receiver, store } = this.#core
     const stopsAt = receiver?.stopsAt ?? index
     if (stopsAt < index && store.skips.skipOf(stopsAt) === null)
-      throw notSkippable(index, `delivery stops at the earlier command ${stopsAt}. Fix or skip that one first`)
+      throw notSkippableError(index, `delivery stops at the earlier command ${stopsAt}. Fix or skip that one first`)
   }
 
   /**
-   * What each member's application has done with the command, by the member's name. `unknown` for members that do not
-   * answer in time.
+   * Asks all members whether their application has applied the command, and returns the answers by member name. A
+   * member that does not answer in time has `unknown`.
    */
   async #ask(
     { index, heldAt }: Pick<CommandStateRequest, 'index' | 'heldAt'>,
@@ -179,10 +182,10 @@ export class Skipping {
     if (receiver === null) return 'no-application'
     const state = await receiver.stateOfCommand(index).catch((): CommandState => 'unknown')
     if (state === 'applied' || delivery === null) return state
-    // An application that has restarted without its state gets it back from the newest snapshot, with this command.
+    // A command in the newest snapshot counts as applied, because a restarted application may be restored from it.
     await this.#neighbours.snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
-    // The first snapshot of a restored cluster may hold kept commands that its state does not include yet.
+    // A restored cluster's first snapshot may hold commands of the old cluster that its state does not include yet.
     const { kept, beginning } = this.#core
     const stateIndex = kept !== null && snapshotIndex === beginning.index ? (kept.statePosition ?? 0) : snapshotIndex
     return index <= stateIndex ? 'applied' : state
@@ -194,11 +197,12 @@ export class Skipping {
   }
 }
 
+/** Whether the store has accepted the operation. */
 function isDone({ result }: AppliedCommand): boolean {
   return (result as StoreResult).ok
 }
 
-function notSkippable(index: number, why: string): SkipError {
+function notSkippableError(index: number, why: string): SkipError {
   return new SkipError('not-skippable', `Cannot skip command ${index}: ${why}`)
 }
 

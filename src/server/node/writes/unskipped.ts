@@ -1,5 +1,5 @@
-// Finds the last unskipped command before a command that is being skipped, which is the position where listeners stay.
-// The store records that position, because a backup has no log in which to look it up.
+// Finds the last unskipped command before a command that is being skipped. A listener still reports that earlier
+// command as its position. The store records the position, because a backup has no log in which to look it up.
 
 import { since } from '../../../common/cluster-version.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
@@ -11,8 +11,8 @@ const entriesPerStep = 1000
 const maxReadBytes = 1024 * 1024
 
 /**
- * Returns the index of the last unskipped command before `index`, as `after`. Empty when no listener needs it, or when
- * the log no longer shows it.
+ * Returns the index of the last unskipped command before `index`, as `after`. Returns `{}` when no listener needs that
+ * index, or when the log no longer holds that command.
  */
 export async function unskippedBefore(core: Uses, index: number): Promise<{ readonly after?: number }> {
   const { store, kept, beginning } = core

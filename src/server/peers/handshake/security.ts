@@ -17,7 +17,7 @@ import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import { SharedSecrets } from './shared-secret.ts'
 
-/** One secret, or two while the first one replaces the second. */
+/** The cluster's shared secret. During a rotation there are two secrets: the new one, then the old one. */
 export interface Secrets {
   readonly kind: 'secret'
   readonly secrets: readonly string[]
@@ -40,19 +40,22 @@ export type Credentials =
 export interface SecurityOptions {
   /** The shared secret or certificate for TLS between nodes. Null when the links are not protected. */
   readonly credentials: Credentials | null
-  /** Whether nodes without TLS may connect. They are also dialled without TLS after they did not answer in TLS. */
+  /** Whether peers without TLS may connect. If so, a peer that fails the TLS handshake is also dialled without TLS. */
   readonly allowsPlain: boolean
 }
 
 /** First byte of a TLS handshake. The frame of a greeting begins with a zero. */
 const tlsHandshake = 0x16
 
-/** Resumed sessions would outlive credentials. Renegotiation would let one connection request many handshakes. */
+/**
+ * Turns off session tickets, because a resumed session would outlive its credentials. Also turns off renegotiation,
+ * with which one connection could request many handshakes.
+ */
 const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
 
 /**
- * No other suite for a shared secret has forward secrecy and authenticated encryption without Diffie-Hellman
- * parameters.
+ * The TLS cipher suite for a shared secret. No other such suite has forward secrecy and authenticated encryption
+ * without needing Diffie-Hellman parameters.
  */
 const secretSuite = 'ECDHE-PSK-CHACHA20-POLY1305'
 
@@ -81,11 +84,13 @@ export class Security {
    * credentials.
    */
   use(credentials: Credentials): void {
-    const { server, clients } = optionsFor(credentials, this.#cluster)
+    const { server, clients } = tlsOptionsFor(credentials, this.#cluster)
     const next = createServer(server)
     this.#ways = this.#allowsPlain ? [...clients, null] : clients
-    next.on('secureConnection', (socket) => this.#handshakes.get(remoteOf(socket))?.(doubtAbout(socket) ?? socket))
-    next.on('tlsClientError', (error, socket) => this.#handshakes.get(remoteOf(socket))?.(error))
+    next.on('secureConnection', (socket) =>
+      this.#handshakes.get(remoteEndpointOf(socket))?.(doubtAbout(socket) ?? socket),
+    )
+    next.on('tlsClientError', (error, socket) => this.#handshakes.get(remoteEndpointOf(socket))?.(error))
     this.#server = next
   }
 
@@ -103,7 +108,7 @@ export class Security {
    * Calls `onSecure` once, with the secured connection or an error. A connection that closes earlier reports nothing.
    */
   secure(socket: Socket, onSecure: OnSecure): void {
-    const remote = remoteOf(socket)
+    const remote = remoteEndpointOf(socket)
     this.#handshakes.set(remote, onSecure)
     socket.once('close', () => {
       if (this.#handshakes.get(remote) === onSecure) this.#handshakes.delete(remote)
@@ -120,6 +125,7 @@ export class Security {
   }
 }
 
+/** Opens connections to one peer. After a failed TLS handshake, the next connection tries the next TLS options. */
 export class Opener {
   readonly #peer: NodeId | null
   readonly #ways: () => readonly Way[]
@@ -172,13 +178,15 @@ export class Opener {
 }
 
 /**
- * Whether the other end may use this id. A certificate proves it. A shared secret cannot, so then every id is accepted.
+ * Whether the peer on this socket may use the node id: its certificate must have that name. Without a certificate, as
+ * with a shared secret, every id is accepted.
  */
 export function isNamed(socket: Socket, id: NodeId): boolean {
   const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
   return certificate === undefined || isCertificateOf(certificate, id)
 }
 
+/** Whether the certificate is issued for this node's name. Wildcards do not count. */
 export function isCertificateOf(certificate: X509Certificate, id: NodeId): boolean {
   const name = nodeName(id)
   // checkHost throws when the name contains a NUL character.
@@ -224,7 +232,7 @@ export function describeError(error: NodeJS.ErrnoException & { readonly reason?:
  */
 export async function flawOf(credentials: Credentials): Promise<string | null> {
   if (credentials.kind === 'secret') return null
-  const { server, clients } = optionsFor(credentials.kind === 'both' ? credentials.certificate : credentials, '')
+  const { server, clients } = tlsOptionsFor(credentials.kind === 'both' ? credentials.certificate : credentials, '')
   const [near, far] = duplexPair()
   try {
     return await new Promise((resolve) => {
@@ -250,23 +258,26 @@ export async function flawOf(credentials: Credentials): Promise<string | null> {
   }
 }
 
-/** Returns an error unless the connecting peer has proved the shared secret or has a valid certificate. */
+/** Returns null if the connecting peer has proved the shared secret or has a valid certificate, otherwise an error. */
 function doubtAbout(caller: TLSSocket): Error | null {
   if (caller.getCipher().name === secretSuite) return null
   if (caller.authorized && caller.getPeerCertificate().raw !== undefined) return null
   return new Error(`it has no valid certificate (${caller.authorizationError})`)
 }
 
-function optionsFor(credentials: Credentials, cluster: string): { server: TlsOptions; clients: ConnectionOptions[] } {
+function tlsOptionsFor(
+  credentials: Credentials,
+  cluster: string,
+): { server: TlsOptions; clients: ConnectionOptions[] } {
   if (credentials.kind === 'both') {
-    const secret = optionsFor(credentials.secret, cluster)
-    const certificate = optionsFor(credentials.certificate, cluster)
-    // The caller's version of TLS chooses the proof: the only suite of TLS 1.2 needs the secret.
+    const secret = tlsOptionsFor(credentials.secret, cluster)
+    const certificate = tlsOptionsFor(credentials.certificate, cluster)
+    // The connecting peer's TLS version selects its proof: TLS 1.3 needs a certificate, and TLS 1.2 needs the secret.
     const ciphers = `TLS_AES_256_GCM_SHA384:${secret.server.ciphers}`
     return {
       // Node 26 would reject every caller without a certificate, also one with the secret. So `doubtAbout` decides.
       server: { ...certificate.server, ...secret.server, ciphers, maxVersion: 'TLSv1.3', rejectUnauthorized: false },
-      // The secret comes first. Wrong certificates then cut off only the first node that gives up its secret.
+      // Dial with the secret first. Wrong certificates then cut off only the first node whose secret is removed.
       clients: [...secret.clients, ...certificate.clients],
     }
   }
@@ -296,6 +307,6 @@ function optionsFor(credentials: Credentials, cluster: string): { server: TlsOpt
   }
 }
 
-function remoteOf({ remoteAddress, remotePort }: Socket): string {
+function remoteEndpointOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`
 }

@@ -22,6 +22,7 @@ export class DiallerJournal {
     this.#subject = `${this.#bulk}to ${id}`
   }
 
+  /** Logs that a connection to the peer is established. */
   connected(address: string): void {
     const { journal } = this.#settings
     // The bulk connection opens right after the consensus connection. It is worth a line only when it fails.
@@ -52,7 +53,7 @@ export class DiallerJournal {
     this.#warn(address, state, `${what} at ${address}: ${end.sentence}; retrying until it answers`)
   }
 
-  /** Returns the sentence that it logged. */
+  /** Logs that this node or the peer has refused the connection. Returns the logged sentence. */
   refused(address: string, end: LinkEnd): string {
     const sentence = refusalSentence(`${this.#id} at ${address}`, end)
     const state = `${end.cause} ${end.code}`
@@ -72,6 +73,7 @@ export class DiallerJournal {
     this.#settings.journal.warn(this.#subject, `${state} ${address}`, this.#fields(address), sentence)
   }
 
+  /** Returns the structured fields of a log line about this peer. */
   #fields(address: string): object {
     return { peer: this.#id, address }
   }

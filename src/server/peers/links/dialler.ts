@@ -47,7 +47,7 @@ export interface DiallerEvents {
    * attempt.
    */
   isWanted(): boolean
-  /** Whether this node dials only because the peer wants it. */
+  /** Whether this node dials only because the peer needs the connection, and does not need the connection itself. */
   isCallingBack(): boolean
   /**
    * A connection is established. It may replace a stalled one, whose last messages may be lost. Both nodes support
@@ -58,7 +58,7 @@ export interface DiallerEvents {
   down(): void
   /** This node refused the peer, or the peer refused this node. `isWaiting`: the peer has no cluster yet. */
   refused(sentence: string, isWaiting?: boolean): void
-  /** The peer says that this node has lost data. `standing` is that of the peer. */
+  /** Called when the peer says that this node has lost data. `standing` has the peer's own term and last index. */
   accusedOfLostData(standing: Standing, sentence: string, address: string): void
   /** The newest committed configuration of the peer has this index, and does not hold this node. */
   notAMember(committedIndex: number, mayReturn: boolean): void
@@ -70,8 +70,8 @@ const parallelAttemptMs = 400
 /** Limits the parallel attempts to a peer that is only slow to answer. */
 const maxAttempts = 4
 /**
- * A connection that ends sooner counts as a failed attempt. Otherwise a peer that accepts and drops connections would
- * be dialled without pause.
+ * A connection that ends within this time counts as a failed attempt. Otherwise a peer that accepts and drops
+ * connections would be dialled without pause.
  */
 const provenMs = 1000
 /**
@@ -81,7 +81,7 @@ const provenMs = 1000
 const stalledTicks = 3
 
 const ping = frame(packHeader([controlTypes.ping]))
-/** The ping for a connection that only the peer wants. Earlier releases ignore its extra field. */
+/** The ping that says that only the peer needs this connection. Earlier releases ignore the extra field. */
 const pingOfCallBack = frame(packHeader([controlTypes.ping, false]))
 
 export class Dialler {
@@ -112,8 +112,8 @@ export class Dialler {
   /** Connections that are not established yet. The first one to be established ends the others. */
   readonly #attempts = new Set<Link>()
   /**
-   * Stalled connections that were replaced. They stay open, because a command without a key is sent only once and may
-   * still arrive.
+   * Stalled connections that were replaced. They stay open, because a command without an idempotency key is sent only
+   * once, and may still arrive over such a connection.
    */
   readonly #replaced = new Set<Link>()
   #next: NodeJS.Timeout | null = null
@@ -160,7 +160,7 @@ export class Dialler {
     return new Promise((resolve) => this.#asking.push(resolve))
   }
 
-  #tellAsking(hasAnswered: boolean): void {
+  #resolvePingWaiters(hasAnswered: boolean): void {
     while (this.#asking.length > 0) this.#asking.pop()?.(hasAnswered)
   }
 
@@ -173,8 +173,8 @@ export class Dialler {
   }
 
   /**
-   * The peer has told its address. A working connection stays, because the known address may work better in this
-   * network.
+   * Records the address that the peer has announced, for later attempts. A working connection stays open, because the
+   * known address may work better in this network.
    */
   announced(address: string): void {
     this.#announced = address === this.#address ? null : address
@@ -187,6 +187,7 @@ export class Dialler {
     if (this.#events.isWanted()) this.dial()
   }
 
+  /** Changes the peer's address, and closes the connections unless the current one already uses the new address. */
   moveTo(address: string): void {
     if (address === this.#address) return
     this.#address = address
@@ -218,13 +219,14 @@ export class Dialler {
     this.#link?.end({ cause: 'own', code: null, sentence: 'closed here' })
   }
 
-  /** Messages sent before this call still leave if the peer reads them promptly. */
+  /** Stops dialling and closes the connections. Messages sent earlier still leave if the peer reads them promptly. */
   close(): void {
     this.#closed = true
     this.#cancelAttempts()
     this.#closeLinks()
   }
 
+  /** Starts one connection attempt, and schedules the next attempt in case this one hangs. */
   #attempt(): void {
     this.#attemptAfter(parallelAttemptMs)
     if (this.#attempts.size >= maxAttempts) return
@@ -281,10 +283,11 @@ export class Dialler {
     const links = [...this.#replaced, ...(this.#link === null ? [] : [this.#link])]
     this.#replaced.clear()
     this.#link = null
-    this.#tellAsking(false)
+    this.#resolvePingWaiters(false)
     for (const link of links) link.closeGracefully()
   }
 
+  /** Handles the peer's answer to this node's greeting: refuses the peer, checks it further, or ends the link. */
   #greeted(link: Link, address: string, greeting: Greeting): void {
     const refusal = this.#judge(greeting)
     if (refusal !== null) link.refuse(refusal)
@@ -293,6 +296,7 @@ export class Dialler {
     else throw new ProtocolError('it did not answer the greeting')
   }
 
+  /** Returns why this node refuses the peer's greeting, such as a wrong version or identity. Otherwise null. */
   #judge(greeting: Greeting): PeerRefusal | null {
     if (greeting.type === 'otherVersion') return refuseVersion(greeting.versions)
     if (greeting.type !== 'hello') return null
@@ -316,6 +320,7 @@ export class Dialler {
     else this.#established(link, address, hello)
   }
 
+  /** Makes a link that has passed all checks the current connection, and cancels the other attempts. */
   #established(link: Link, address: string, hello: Hello): void {
     this.#attempts.delete(link)
     this.#cancelAttempts()
@@ -326,7 +331,7 @@ export class Dialler {
     this.#linkAddress = address
     this.#linkRunId = hello.standing.run.id
     this.#wasClosed = false
-    this.#tellAsking(false)
+    this.#resolvePingWaiters(false)
     this.#isAnnouncedNext = address === this.#announced
     this.#upSinceMs = performance.now()
     this.#writer = new SocketWriter(link.socket, this.#limits, {
@@ -343,9 +348,10 @@ export class Dialler {
     this.#events.up(hello, address, link.version)
   }
 
+  /** Records that the peer has answered on this link, if that is the current connection. */
   #answered(link: Link): void {
     if (link !== this.#link) return
-    this.#tellAsking(true)
+    this.#resolvePingWaiters(true)
     this.#awaitsAnswer = false
     this.#unansweredTicks = 0
     // The connection was not stalled, or has recovered.
@@ -366,11 +372,12 @@ export class Dialler {
     this.#awaitsAnswer = true
   }
 
+  /** Handles the end of a connection or of an attempt, and reports what a refusal by the peer has revealed. */
   #ended(link: Link, address: string, end: LinkEnd): void {
     if (link === this.#link) {
       this.#link = null
       this.#wasClosed = end.cause === 'closed' || end.cause === 'error'
-      this.#tellAsking(false)
+      this.#resolvePingWaiters(false)
       this.#writer?.stop()
       this.#writer = null
       this.#failures = performance.now() - this.#upSinceMs < provenMs ? this.#failures + 1 : 0
@@ -391,23 +398,25 @@ export class Dialler {
   }
 
   /**
-   * Handles a refusal by a peer that is still founding or joining the cluster: retries soon. The peer itself logs what
-   * it waits for.
+   * Handles a refusal by a peer that is still founding or joining the cluster, and retries soon. Logs nothing, because
+   * the peer itself logs what it waits for.
    */
   #founds({ sentence }: LinkEnd): void {
     this.#events.refused(sentence, true)
     if (!this.#closed) this.#attemptAfter(redialMs(this.#failures, this.#settings.random))
   }
 
+  /** Handles a refused connection, or an answer that is not the peer protocol: logs it, and retries after a pause. */
   #refused(address: string, end: LinkEnd): void {
     const sentence = this.#journal.refused(address, end)
     if (end.cause !== 'garbage' || end.code === apiCode) this.#events.refused(sentence)
     if (!this.#closed) this.#attemptAfter(refusedBackoffMs(this.#settings.random))
   }
 
+  /** Handles a connection that ended without a refusal: logs the loss, and schedules another attempt. */
   #lost(link: Link, address: string, end: LinkEnd): void {
-    // While a stalled connection exists, failed attempts are not logged, only its end. The consensus link logs a peer
-    // that is gone.
+    // Log the end of a connection, or a failed attempt at the known address, only if no other connection exists.
+    // `isWanted` keeps the bulk connection from also logging a peer that is gone.
     const isNews = link.wasEstablished || address === this.#address
     if (isNews && this.#link === null && this.#events.isWanted()) this.#journal.lost(address, link.wasEstablished, end)
     if (isCredentialError(end.code)) this.#events.refused(`${this.#id} at ${address} is not trusted: ${end.sentence}`)

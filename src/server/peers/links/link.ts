@@ -60,8 +60,8 @@ export class Link {
   /** Whether anything has arrived since the last tick. */
   #hasHeard = false
   /**
-   * How long the peer has been silent, summed over ticks. With a clock, a pause of this process would look like the
-   * peer's silence.
+   * How long the peer has been silent, summed over ticks. If a clock measured it, a pause of this process would look
+   * like the peer's silence.
    */
   #silentMs = 0
 
@@ -99,7 +99,7 @@ export class Link {
     return this.#version
   }
 
-  /** Ends the link unless the next step comes in time. Replaces the previous deadline. */
+  /** Ends the link unless the handshake advances within `timeoutMs`. Replaces the previous deadline. */
   expectWithin(timeoutMs: number, what: string): void {
     if (this.#deadline !== null) clearTimeout(this.#deadline)
     const sentence = `${what} within ${timeoutMs} ms`
@@ -128,7 +128,7 @@ export class Link {
     }
   }
 
-  /** Call it when the other end has passed all checks. Frames may arrive from now on. */
+  /** Marks the link as established, once the peer has passed all checks. Frames may arrive from now on. */
   establish(maxFrameBytes: number): void {
     if (this.#phase !== 'judging') throw new Error(`A link was established while ${this.#phase}`)
     this.#phase = 'established'
@@ -138,6 +138,7 @@ export class Link {
     this.#stopTicks = this.#settings.ticker.add((elapsedMs) => this.#tick(elapsedMs))
   }
 
+  /** Records that the peer is alive although nothing has arrived, which restarts the timeout for silence. */
   signOfLife(): void {
     this.#hasHeard = true
   }
@@ -145,12 +146,12 @@ export class Link {
   /** Sends the reason to the other end, then closes. */
   refuse(refusal: PeerRefusal): void {
     const { code, sentence } = refusal
-    this.#sayLast(encodeRefusal(refusal), { cause: 'refusedByUs', code, sentence })
+    this.#sendLastFrame(encodeRefusal(refusal), { cause: 'refusedByUs', code, sentence })
   }
 
   /** Sends the only frame of this link, then closes. */
   answer(frame: Frame): void {
-    this.#sayLast(frame, { cause: 'own', code: null, sentence: 'answered' })
+    this.#sendLastFrame(frame, { cause: 'own', code: null, sentence: 'answered' })
   }
 
   /** Closes after written frames have left, or after half a second. */
@@ -168,12 +169,13 @@ export class Link {
     if (this.#finish(end)) this.socket.destroy()
   }
 
-  #sayLast(frame: Frame, end: LinkEnd): void {
+  #sendLastFrame(frame: Frame, end: LinkEnd): void {
     if (!this.#finish(end)) return
     this.socket.end(frameBytes(frame))
     this.#destroyLater()
   }
 
+  /** Marks the link as ended, without closing the socket. Returns false if the link had already ended. */
   #finish(end: LinkEnd): boolean {
     if (this.#phase === 'ended') return false
     this.#phase = 'ended'
@@ -187,6 +189,7 @@ export class Link {
     this.#deadline = setTimeout(() => this.socket.destroy(), closeTimeoutMs)
   }
 
+  /** Handles the closing of the socket, and tells the handlers why the link has ended. */
   #closed(): void {
     this.#finish({ cause: 'closed', code: null, sentence: 'the connection was closed' })
     this.#stopTimers()
@@ -206,6 +209,7 @@ export class Link {
     }
   }
 
+  /** Handles a received frame. The first frame is the peer's greeting. */
   #frame(header: Uint8Array, body: Uint8Array): void {
     const fields = unpackHeader(header)
     if (this.#phase === 'established') {

@@ -8,6 +8,7 @@ import { alsoFor, critical, type FoundProblem, sentence, some, warning } from '.
 
 const showAnswers = '`raft-sidecar why` shows the command and the answers.'
 
+/** Returns the problems of application instances whose results or state differ, and of repairs in progress. */
 export function differingInstances(status: NodeStatus, { findings, repairs }: MachineStatus): readonly FoundProblem[] {
   const setAside = findings.filter(({ isSetAside }) => isSetAside)
   const own = setAside.filter(({ member }) => member === status.id)
@@ -42,16 +43,16 @@ export function differingInstances(status: NodeStatus, { findings, repairs }: Ma
     .concat(
       stopped.flatMap((each) =>
         each.member === status.id
-          ? [critical('replay-differs', describePast(each), howToResume(each), ['application'])]
+          ? [critical('replay-differs', describeReplayDifference(each), howToResume(each), ['application'])]
           : [],
       ),
       together(
         stopped.filter(({ member }) => member !== status.id),
-        (first) => warning('replay-differs', describePast(first), howToResume(first)),
+        (first) => warning('replay-differs', describeReplayDifference(first), howToResume(first)),
       ),
       mayDiffer(findings, pastDifferences),
-      changedDigests(status),
-      failedComparison(status),
+      changedDigestProblems(status),
+      failedComparisonProblems(status),
       together(
         status.members.flatMap(({ id, report }) =>
           report?.instance?.comparison === 'skipped' ? [{ member: id }] : [],
@@ -68,7 +69,7 @@ export function differingInstances(status: NodeStatus, { findings, repairs }: Ma
     )
 }
 
-function changedDigests({ members }: NodeStatus): readonly FoundProblem[] {
+function changedDigestProblems({ members }: NodeStatus): readonly FoundProblem[] {
   const changed = members.flatMap(({ id: member, report }) => {
     const index = report?.instance?.digestDiffersAt
     return index === undefined ? [] : [{ member, index }]
@@ -80,7 +81,7 @@ function changedDigests({ members }: NodeStatus): readonly FoundProblem[] {
   })
 }
 
-function failedComparison({ members }: NodeStatus): readonly FoundProblem[] {
+function failedComparisonProblems({ members }: NodeStatus): readonly FoundProblem[] {
   if (members.find(({ self }) => self)?.report?.instance?.comparison !== 'failed') return []
   const what = "This node no longer compares its application's results, because of a bug. Commands are still delivered."
   return [warning('comparison-failed', what, "Report the error in this node's log, and restart the sidecar.")]
@@ -89,21 +90,21 @@ function failedComparison({ members }: NodeStatus): readonly FoundProblem[] {
 type PastOfMember = PastDifference & { readonly member: string }
 
 /**
- * Returns a mere warning for differing results of an application that is not declared deterministic. Its results may
- * rightly contain a time or a host name.
+ * Returns only a warning when an application that is not declared deterministic gives differing results. Such results
+ * may rightly contain a time or a host name.
  */
 function mayDiffer(findings: readonly FindingStatus[], pasts: readonly PastOfMember[]): readonly FoundProblem[] {
   const next = `${showAnswers} If the results may differ, set COMPARE_APPLICATIONS=false. Otherwise fix the application, and run \`raft-sidecar repair NODE\`.`
   const all = [
     ...findings.flatMap((each) => (each.isDeterministic ? [] : [{ member: each.member, what: describeFinding(each) }])),
-    ...pasts.flatMap((each) => (each.isStopped ? [] : [{ member: each.member, what: describePast(each) }])),
+    ...pasts.flatMap((each) => (each.isStopped ? [] : [{ member: each.member, what: describeReplayDifference(each) }])),
   ]
   return together(all, ({ what }) => warning('results-differ', what, next))
 }
 
 /**
- * Merges the findings into one problem. Members that only inherited a finding through a snapshot are named in a
- * separate sentence.
+ * Merges findings (records that an application instance has diverged) into one problem. A separate sentence names the
+ * members that only received a diverged state through a snapshot.
  */
 function bySource(
   findings: readonly FindingStatus[],
@@ -119,7 +120,7 @@ function bySource(
   }))
 }
 
-/** One problem for all these members. It describes the first of them, because there may be 200. */
+/** Merges the items into one problem, which describes the first member and names some others. There may be 200. */
 function together<Item extends { readonly member: string }>(
   items: readonly Item[],
   problemOf: (first: Item) => FoundProblem,
@@ -131,7 +132,10 @@ function together<Item extends { readonly member: string }>(
   return [others.length === 0 ? problem : { ...problem, others, what: `${problem.what} ${alsoFor(some(others))}` }]
 }
 
-/** A restart comes last, because its replay may replace the state that clients have seen. */
+/**
+ * Returns advice on repairing a diverged instance. The repair comes before any restart, because the replay after a
+ * restart may replace the state that clients have seen.
+ */
 function howToRepair({ member, by, isOutvoted }: FindingStatus): string {
   const first = by === 'results' ? `${showAnswers} ` : ''
   const last = `Then fix the cause. If the states are equal again, run \`raft-sidecar compare\`, or without digests \`raft-sidecar repair ${member} --accept\`.`
@@ -148,7 +152,7 @@ function howToUndoSkip(member: string): string {
   return `Run \`raft-sidecar repair ${member} --from NODE\`, where NODE has skipped the command. If the command has changed nothing, run \`raft-sidecar repair ${member} --accept\`.`
 }
 
-function describePast({ member, index, isStopped }: PastOfMember): string {
+function describeReplayDifference({ member, index, isStopped }: PastOfMember): string {
   const what = `On a replay, the application of ${member} answered command ${index} differently than before.`
   return isStopped ? `${what} So it gets no more commands.` : what
 }

@@ -1,11 +1,11 @@
-// Calls that keep failing, although no other problem explains it.
+// Warns about API calls and webhook deliveries that keep failing, although no other problem explains the failures.
 
 import { ofApplication } from '../../../status/outage.ts'
 import type { CallKind, MemberStatus, NodeStatus } from '../../contract.ts'
 import { type FoundProblem, list, type ProblemName, sentence, warning } from '../../shared/problem.ts'
 import { oneOfEachKind } from './members.ts'
 
-/** Cluster-wide problems. While one of them is critical, it explains the failing calls of every member. */
+/** Cluster-wide problems. While any of these problems is critical, it explains the failing calls of every member. */
 const ofCluster: readonly ProblemName[] = ['history-forked', 'other-cluster', 'no-leader', 'no-quorum', 'disk-full']
 const ofNode: readonly ProblemName[] = [
   'disk-stalled',
@@ -29,8 +29,8 @@ const kinds: Readonly<Record<CallKind, { readonly words: string; readonly causes
 }
 
 /**
- * Returns warnings for failing calls that no problem in `known` explains. The other members share one warning, because
- * there may be 200.
+ * Returns warnings for failing calls that no problem in `known` explains. This node gets its own warning. All other
+ * members share one warning, because there may be 200.
  */
 export function failingCalls({ members }: NodeStatus, known: readonly FoundProblem[]): readonly FoundProblem[] {
   if (known.some(({ name, severity }) => severity === 'critical' && ofCluster.includes(name))) return []
@@ -52,7 +52,7 @@ function unexplainedFailuresOf(
   )
   const failing = Object.entries(kinds).flatMap(([kind, { words, causes }]) => {
     const lastError = report.failing?.[kind as CallKind]
-    // With a stuck listener, these errors name the commands that wait behind the failing one, which would mislead.
+    // A stuck listener has its own problem. Its call errors name commands behind the failing one, and would mislead.
     if (report.listener?.isStuck && kind !== 'writes' && kind !== 'reads') return []
     return lastError === undefined || own.some(({ name }) => causes.includes(name)) ? [] : [{ words, lastError }]
   })

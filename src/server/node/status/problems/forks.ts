@@ -8,7 +8,7 @@ import { critical, type FoundProblem, type ProblemName, some } from '../../share
 
 const next = `Keep every data directory, and choose the side that continues: see ${manualEntry('history-forked')}.`
 
-/** Problems whose usual advice gives up a member or its directory, which is unsafe after a fork. */
+/** Problems whose usual advice is to remove a member or its data directory, which is unsafe after logs have forked. */
 const overruled: readonly ProblemName[] = [
   'not-a-member',
   'other-cluster',

@@ -1,5 +1,5 @@
-// The limits that use can reach over time. Each row gives a warning and two series of metrics, from numbers that the
-// node has anyway. The disk, the heap and the size of the store have problems of their own.
+// Lists the limits that a growing workload can reach. Each limit gives a warning and two series of metrics, from
+// numbers that the node has anyway. The disk, the heap and the size of the store are checked elsewhere.
 
 import { type MachineUsage, machineLimits } from '../../../../common/machine-limits.ts'
 import { limits } from '../../../store/commands/limits.ts'
@@ -12,7 +12,7 @@ export interface Usage {
   readonly max: number
 }
 
-/** The requests that stay open on this node, and the connections that they take. */
+/** How many sessions, streams and connections for them are open on this node, each with its maximum. */
 export type ApiUsage = Readonly<Record<'sessions' | 'streams' | 'connections', Usage>>
 
 interface Limit {
@@ -21,7 +21,10 @@ interface Limit {
   readonly holder: string
   readonly unit: string
   readonly remedy: string
-  /** Undefined when the limit does not apply, or its usage is unknown. It may name the holder more exactly. */
+  /**
+   * Returns the current usage, or undefined when the limit does not apply or its usage is unknown. The result may
+   * replace `holder` with a more exact subject, such as one job.
+   */
   readonly read: (status: NodeStatus, api?: ApiUsage) => (Usage & { readonly holder?: string }) | undefined
 }
 
@@ -143,6 +146,7 @@ export const watchedLimits: readonly Limit[] = [
   },
 ]
 
+/** Returns a function that reads the size of the largest job meta, in entries or in bytes. */
 function ofJob(kind: 'entries' | 'bytes', max: number): Limit['read'] {
   return ({ store }) => {
     if (store.largestMeta === undefined) return undefined
@@ -152,6 +156,7 @@ function ofJob(kind: 'entries' | 'bytes', max: number): Limit['read'] {
   }
 }
 
+/** Returns a function that reads how much of one limit the application's state machine uses. */
 function ofMachine(kind: keyof MachineUsage): Limit['read'] {
   return ({ members }) => {
     const usage = members.find(({ self }) => self)?.report?.instance?.usage
@@ -175,6 +180,7 @@ export function limitProblems(status: NodeStatus, api?: ApiUsage): readonly Foun
   })
 }
 
+/** Returns a sentence that says how much of a limit is used. */
 function describe({ holder, unit, used, max }: Limit & Usage): string {
   return used < max
     ? `${holder} has ${used} of at most ${max} ${unit}.`

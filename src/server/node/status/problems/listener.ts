@@ -1,4 +1,5 @@
-// Whether the listener of a member gets its commands. That is only a warning, unless callers wait for it.
+// Reports problems with the delivery of commands to a member's listener. They are only warnings, unless callers wait
+// for that delivery.
 
 import { since } from '../../../../common/cluster-version.ts'
 import type { ListenerStatus, NodeStatus } from '../../contract.ts'
@@ -46,17 +47,18 @@ function escalateIfStuck(problem: FoundProblem, listener: ListenerStatus, { memb
   }
 }
 
+/** Returns the index of the newest command that the listener is known to have. */
 function takenBy({ takenIndex, position }: ListenerStatus): number {
   return takenIndex ?? position
 }
 
 /**
- * Adds the command at which delivery stops, and advice. It suggests `skip` only while no member is known to have
- * delivered that command, because skipping loses it.
+ * Adds to the problem the command at which delivery stops, and advice. The advice suggests `skip` only while no member
+ * is known to have delivered that command, because a skipped command is lost.
  */
 function withCause(problem: FoundProblem, listener: ListenerStatus, status: NodeStatus): FoundProblem {
   const { stopsAt, blocked, unansweredMs } = listener
-  // If the listener now fails quickly, a full worker pool is not the cause, so do not give that advice.
+  // Advise about a full worker pool only if the listener is still slow. A quick failure has another cause.
   const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
   const advice = (more: string | null) =>
     [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
@@ -91,8 +93,8 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   }
   if (unansweredMs !== null && unansweredMs >= maxLagMs)
     return { ...warning('listener-failing', `${whose} does not answer. ${kept}`, null), ageMs: unansweredMs }
-  // When the application's worker pool is full, each timeout frees a worker briefly. So the check above for an
-  // unanswered request misses this case.
+  // The check above for a long unanswered request misses a full worker pool in the application, because each timeout
+  // frees a worker briefly.
   if (listener.isStarving)
     return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)
   const keepsUp = (lagMs !== null && lagMs < maxLagMs) || deliveredIndex >= commitIndex || leader === null

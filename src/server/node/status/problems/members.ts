@@ -13,7 +13,10 @@ import { diskProblems } from './own-node.ts'
 /** Clocks that differ by more than this are not synchronized. */
 const maxClockErrorMs = 5_000
 
-/** Each voter has its own problems. Members without a vote share them, because there may be 200. */
+/**
+ * Returns the problems of all members. Each voter gets its own problems. Non-voters share one problem of each kind,
+ * because there may be 200.
+ */
 export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
   const { members, maxVoters } = status
   const isAbsent = ({ role, reachable, refusal }: MemberStatus) =>
@@ -53,7 +56,7 @@ export interface NamedMachines {
  */
 export function missingMembers({ members, leader }: NodeStatus, machines?: NamedMachines): readonly FoundProblem[] {
   if (machines === undefined || members.length >= 3 || leader === null) return []
-  // An absent founder was removed on purpose.
+  // Leave out the founding members. If such a node is no longer a member, it was removed on purpose.
   const expected = machines.named.filter((name) => !machines.founders.includes(name))
   const ids = expected.filter((name) => !members.some(({ id }) => id === name))
   if (ids.length === 0) return []
@@ -63,7 +66,7 @@ export function missingMembers({ members, leader }: NodeStatus, machines?: Named
   return [warning('members-missing', what, next)]
 }
 
-/** Describes the first member that has a problem, and names some of the others. */
+/** Merges problems with the same name. Each result describes the first affected member, and names some others. */
 export function oneOfEachKind(problems: readonly FoundProblem[]): readonly FoundProblem[] {
   return [...new Set(problems.map(({ name }) => name))].flatMap((kind) => {
     const [first, ...rest] = problems.filter(({ name }) => name === kind)
@@ -75,6 +78,7 @@ export function oneOfEachKind(problems: readonly FoundProblem[]): readonly Found
   })
 }
 
+/** Returns one warning for the non-voters that do not answer, but are not marked as lost yet. */
 function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
   const ids = absent.map(({ id }) => id)
   const isOne = ids.length === 1
@@ -83,7 +87,10 @@ function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
   return ofAll(ids, warning('member-unreachable', what, next))
 }
 
-/** The problem for lost members. They are normal with an autoscaler, so it has its own name and raises no alert. */
+/**
+ * Returns one warning for the non-voters that the leader has marked as lost after a long silence. That is normal with
+ * an autoscaler, so the problem has its own name and raises no alert.
+ */
 function lost({ members, departures }: NodeStatus, absent: readonly MemberStatus[]): readonly FoundProblem[] {
   const ids = absent.toSorted((a, b) => (a.lostAtMs ?? 0) - (b.lostAtMs ?? 0)).map(({ id }) => id)
   const isOne = ids.length === 1
@@ -127,10 +134,12 @@ function unprotected(members: readonly MemberStatus[]): readonly FoundProblem[] 
   return [warning('insecure-peers', what, next)]
 }
 
+/** Assigns one problem to all these members. Returns no problem when the list is empty. */
 function ofAll([member, ...others]: readonly string[], problem: FoundProblem): readonly FoundProblem[] {
   return member === undefined ? [] : [{ ...problem, member, ...(others.length > 0 && { others }) }]
 }
 
+/** Returns the problems of one member: with its connection, log, restarts, clock, disk and application. */
 function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundProblem[] {
   const { id: own } = status
   const { id, role, self, refusal, reachable, reachesBack, lag, lagMs, report } = member
@@ -180,10 +189,11 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
   return problems.map((problem) => ({ ...problem, member: id }))
 }
 
+/** Returns the warning for a member that this node does not reach. */
 function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: MemberStatus): FoundProblem {
   const { id } = member
   const check = `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
-  // In a managed cluster, a non-voter has no connection to most voters, so it only repeats what the leader reports.
+  // When the leader chooses the voters, a non-voter connects to few of them. So it only repeats the leader's report.
   if (role === 'learner' && maxVoters !== null)
     return warning('member-unreachable', `The voter ${id} does not answer. ${toleranceOf(members)}`, check)
   const witness = members.find(
@@ -195,8 +205,8 @@ function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: 
 }
 
 /**
- * What another member reports about itself. Writes through this node succeed nevertheless, unless the disk of the
- * leader is full.
+ * Returns the disk and application problems in another member's report. They do not make this node unready, because
+ * writes through this node still succeed unless the leader's disk is full.
  */
 function reported(
   { id, leader: leads }: MemberStatus,
@@ -208,7 +218,8 @@ function reported(
     application === null
       ? []
       : applicationProblems(`The application of ${id}`, application, { commitIndex, url: null, waitingProposals: 0 })
-  // Each node shows what its own application lacks. An application that has just started soon catches up.
+  // Leave out `application-incomplete`, which the member shows itself. Also leave out the lag of an application that
+  // has just started, because it soon catches up.
   const shown = ofApplication.filter(({ name, ageMs }) => {
     return name !== 'application-incomplete' && (name !== 'application-behind' || ageMs > 0)
   })
@@ -251,17 +262,17 @@ function brokenLinks({ id: own, role, members, maxVoters }: NodeStatus): readonl
   )
 }
 
-/** What `from` reports about its connection to `to`. Null when that works, or when `from` does not report it. */
+/** Returns the first member's report that it cannot reach the second member. Null when it reports no such failure. */
 function linkBetween({ report }: MemberStatus, { id }: MemberStatus): { readonly refusal: string | null } | null {
   return report?.unreached?.find((other) => other.id === id) ?? null
 }
 
-/** Whether `from` needs a connection to `to`, so that its report says whether it has one. */
+/** Whether `from` keeps a connection to `to`. Only then does the report of `from` tell whether `to` is reachable. */
 function isLinked(from: MemberStatus, to: MemberStatus): boolean {
   return from.leader || to.leader || from.report?.source === undefined
 }
 
-/** Whether the member says that it reaches the one with this id. */
+/** Whether this member is reachable, and reports no failure to reach the member `id`. */
 function reaches({ reachable, report }: MemberStatus, id: string): boolean {
   return reachable && report?.unreached !== undefined && !report.unreached.some((other) => other.id === id)
 }
@@ -272,12 +283,14 @@ function differences(members: readonly MemberStatus[]): readonly FoundProblem[] 
   const versions = valuesOf(members, (report) => report.version)
   if (versions.size > 1) {
     const next = 'Upgrade the older ones, one at a time. `raft-sidecar --version` shows the release on a machine.'
-    problems.push(warning('versions-differ', `The members run different releases: ${byValue(versions)}.`, next))
+    problems.push(
+      warning('versions-differ', `The members run different releases: ${listValuesWithMembers(versions)}.`, next),
+    )
   }
   const names = new Set(members.flatMap(({ report }) => Object.keys(report?.settings ?? {})))
   const differing = [...names].flatMap((name) => {
     const values = valuesOf(members, ({ settings }) => settings[name])
-    return values.size > 1 ? [`${name} is ${byValue(values)}`] : []
+    return values.size > 1 ? [`${name} is ${listValuesWithMembers(values)}`] : []
   })
   const withoutZone = members.flatMap(({ id, zone, report }) => (zone === null && report !== null ? [id] : []))
   if (differing.length === 0 && withoutZone.length > 0 && members.some(({ zone }) => zone !== null)) {
@@ -304,7 +317,7 @@ function valuesOf(
   return values
 }
 
-function byValue(values: ReadonlyMap<string, readonly string[]>): string {
+function listValuesWithMembers(values: ReadonlyMap<string, readonly string[]>): string {
   return [...values].map(([value, ids]) => `${value} on ${some(ids)}`).join(', ')
 }
 

@@ -69,13 +69,13 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
   const problems: FoundProblem[] = []
   const wait = 'To wait for it, run `raft-sidecar status --wait`.'
   const own = members.find((member) => member.self)
-  // Under load, the store of a follower is one turn behind the commit index most of the time.
+  // Judge the lag by time, not by index. Under load, a follower's store is nearly always a few entries behind.
   const isBehind = storeLagMs === null || storeLagMs > maxStoreLagMs
   if (isBehind && storeIndex < commitIndex) {
     const what = `The store is loading: it has applied ${storeIndex} of ${commitIndex} entries.`
     problems.push(warning('store-loading', what, wait, ['caught-up']))
   } else if (isBehind && leader !== null) {
-    const what = `${id} is catching up with ${leader.self ? 'the cluster' : leader.id}${missingPart(own)}.`
+    const what = `${id} is catching up with ${leader.self ? 'the cluster' : leader.id}${describeMissingData(own)}.`
     problems.push(warning('catching-up', what, wait, ['caught-up']))
   } else if (status.unmetVoters !== undefined) {
     const what = `${id} has started, but is not connected with ${list(status.unmetVoters)} yet. Stopping another node now could stop all writes.`
@@ -88,14 +88,14 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
       ]),
     )
   if (compactionBlocked !== null) {
-    // A reason of several sentences ends with its own advice.
+    // Add advice only to a reason of one sentence. A longer `compactionBlocked` already ends with its own advice.
     const next = compactionBlocked.includes('. ') ? null : 'To try it now, run `raft-sidecar snapshot`.'
     problems.push(warning('log-grows', `The log grows. ${sentence(compactionBlocked)}`, next))
   }
   return problems
 }
 
-function missingPart(own: NodeStatus['members'][number] | undefined): string {
+function describeMissingData(own: NodeStatus['members'][number] | undefined): string {
   const { snapshotPercent = null, lag = null, matchIndex = null } = own ?? {}
   if (snapshotPercent !== null) return `: it has ${snapshotPercent} % of the snapshot that it needs`
   // A new leader assumes that a member has nothing until the member has answered it.

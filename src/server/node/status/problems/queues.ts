@@ -51,78 +51,78 @@ const whenStuck: Readonly<Record<StuckReason, Describe>> = {
       `To continue, run \`raft-sidecar queue ${name} --resume\`.`,
     ),
   'attempt-stopping': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'an attempt that was cancelled, lost or has timed out keeps their place until it has stopped',
       `That takes at most ${stopWithinMs / 1000} s, plus the \`lockDuration\` of a BullMQ worker. To see the jobs, run \`raft-sidecar jobs ${name}\`.`,
     ),
   'lost-twice': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'they have lost their worker twice, and each worker runs only one such job at a time',
       `Start more worker processes. To see the jobs, run \`raft-sidecar jobs ${name} --state waiting\`.`,
     ),
   'group-order': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'an earlier job of their group still runs or is not due yet',
       `To see them, run \`raft-sidecar jobs ${name} --state waiting\`.`,
     ),
   'group-concurrency': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'as many of their group run as groupConcurrency allows',
       `Raise that limit, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
     ),
   'unique-key': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'an earlier job with their unique key still runs, or is tried again',
       `To see them, run \`raft-sidecar jobs ${name} --state waiting\`. \`raft-sidecar job ${name} ID\` names the earlier job.`,
     ),
   'slots-busy': ({ name, slots }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       slots === 1 ? 'its only slot is busy' : `all ${slots} slots of its workers are busy`,
       `Start more workers, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
     ),
   'workers-busy': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'none of its workers asks for another job',
       `Start more workers, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
     ),
   'timed-pause': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'it is paused for a time',
       `The pause ends automatically. To see when, run \`raft-sidecar queue ${name}\`.`,
     ),
   concurrency: ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'as many run as its concurrency allows',
       `Raise that limit, or look for jobs that hang: \`raft-sidecar jobs ${name} --state running\`.`,
     ),
   'rate-limit': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'its rate allows no more starts',
       `To see the limit, run \`raft-sidecar queue ${name}\`.`,
     ),
-  'no-room': ({ name }) => longWait('queue-behind', name, 'the store has no room for them to work', roomAdvice),
+  'no-room': ({ name }) => longWaitWarning('queue-behind', name, 'the store has no room for them to work', roomAdvice),
   'unhandled-failures': ({ name }) =>
-    longWait(
+    longWaitWarning(
       'queue-behind',
       name,
       'the store has used up its reserve, and the jobs that its onFailure or onUnread has added still wait',
@@ -153,7 +153,7 @@ export function queueProblems(queues: readonly QueueStatus[], isAfterRestore: bo
   ]
 }
 
-/** Describes the first queue that has the problem, and names some of the others. */
+/** Returns one problem for all queues that match `hasIt`. It describes the first queue, and names some others. */
 function oneProblem(
   queues: readonly QueueStatus[],
   hasIt: (queue: QueueStatus) => boolean,
@@ -169,7 +169,7 @@ function oneProblem(
   return [{ ...problem, what: `${problem.what} ${alsoFor(list(names))}` }]
 }
 
-function longWait(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
+function longWaitWarning(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
   const what = `Jobs in the queue ${queue} have waited for over a minute, because ${cause}.`
   return { ...warning(name, what, next), ageMs: stuckAfterMs }
 }
@@ -189,7 +189,8 @@ function fullQueue(queue: QueueStatus): FoundProblem {
 
 function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem {
   const cause = 'a failing job blocks their group'
-  if (isStuck && waitReason === 'group-failing') return longWait('group-blocked', name, cause, failingAdvice(name))
+  if (isStuck && waitReason === 'group-failing')
+    return longWaitWarning('group-blocked', name, cause, failingAdvice(name))
   return warning('group-blocked', `Jobs wait in the queue ${name}, because ${cause}.`, failingAdvice(name))
 }
 
@@ -203,6 +204,7 @@ function failedJobs(queue: QueueStatus, isAfterRestore: boolean): FoundProblem {
   )
 }
 
+/** Warns about held jobs: workflows that cannot continue until a corrected or newer handler runs. */
 function heldJobs({ name, held }: QueueStatus): FoundProblem {
   const { count = 0, step, forNewerWorker } = held ?? {}
   const which = `The queue ${name} has ${plural(count, 'held job', 'held jobs')}. ${count === 1 ? 'It' : 'One'}`

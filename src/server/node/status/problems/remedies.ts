@@ -1,9 +1,10 @@
-// The advice for a problem of a queue, as data.
+// Lists the actions that fix a queue's problem, in a form that programs can read.
 
 import type { JobState } from '../../../store/commands/job-changes.ts'
 import type { QueueStatus } from '../../contract.ts'
 import type { ProblemName, Remedy } from '../../shared/problem.ts'
 
+/** Returns the suggested actions for a queue's problem, such as resuming the queue or showing its failed jobs. */
 export function remediesOf(problem: ProblemName, status: QueueStatus): readonly Remedy[] {
   const { name: queue, waitReason, failedChildrenOf } = status
   const show = (state: JobState): Remedy => ({ action: 'show-jobs', queue, state })

@@ -1,4 +1,5 @@
-// Whether the store has room, what takes it, and what frees it. Advice that deletes something says what is lost.
+// Reports a full or nearly full store, which data takes the space, and how to free it. Advice to delete data also says
+// what is lost.
 
 import { since } from '../../../../common/cluster-version.ts'
 import { jobStates } from '../../../store/commands/job-changes.ts'
@@ -36,6 +37,7 @@ export function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
   return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
 }
 
+/** Whether jobs of this queue cannot start, or cannot save their progress, because the store is full. */
 export function waitsForRoom({ waitReason, refusedAttempts }: QueueStatus): boolean {
   return waitReason === 'no-room' || refusedAttempts !== undefined
 }
@@ -84,11 +86,13 @@ function waitSentences({ queues, lead }: StoreStatus): string {
   return [
     waiting.length > 0 ? ` Waiting jobs of ${some(waiting)} start when the jobs that have begun have made room.` : '',
     refused > 0 ? ` ${plural(refused, 'running job', 'running jobs')} of ${where} cannot save a step or a result.` : '',
-    lead === undefined ? '' : ` The rest of the reserve is for one job of ${lead.queue}, which ${activityOf(lead)}.`,
+    lead === undefined
+      ? ''
+      : ` The rest of the reserve is for one job of ${lead.queue}, which ${describeJobActivity(lead)}.`,
   ].join('')
 }
 
-function activityOf({ state, dueInMs }: NonNullable<StoreStatus['lead']>): string {
+function describeJobActivity({ state, dueInMs }: NonNullable<StoreStatus['lead']>): string {
   if (state === 'blocked') return 'waits for its children'
   if (dueInMs === null) return state === 'running' ? 'runs' : 'waits for its start'
   const minutes = Math.max(Math.ceil(dueInMs / 60_000), 1)
