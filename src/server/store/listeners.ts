@@ -8,17 +8,24 @@ const fields = {
   /** The members that have a listener. Every node keeps the log for them. */
   members: listOf(text(1, 200), 200),
   /**
-   * Index of the application's newest command, or 0. After a snapshot, the listener's next request has it as `after`.
+   * Index of the application's newest command, or 0. After a snapshot, the next request to a listener carries this
+   * index in its field `after`.
    */
   lastCommand: isIndex,
-  /** For each of `members`, an index through which it needs no entry again. Absent before `since.lulls`. */
+  /**
+   * For each of `members`, the log index up to which its listener will need no entry again. Absent before
+   * `since.lulls`.
+   */
   safeIndexes: optional(listOf(isIndex, 200)),
 }
 
 /** A part of the log without commands. It begins after `after`, and lasts until `nextCommand`, if there is one yet. */
 const Lull = object({ after: isIndex, nextCommand: orNull(isIndex) })
 
-/** Skipped commands in a row. `after` is the command before them, or 0. */
+/**
+ * The newest run of consecutive commands that an operator has skipped. `last` is its last command, and `after` is the
+ * command before the run, or 0.
+ */
 const SkippedEnd = object({ after: isIndex, last: isIndex })
 
 export const ListenerRecord = object({ ...fields, lull: optional(Lull), skippedEnd: optional(SkippedEnd) })
@@ -26,12 +33,13 @@ export type ListenerRecord = ValueOf<typeof ListenerRecord>
 export type ListenerTable = { -readonly [Name in keyof ListenerRecord]: ListenerRecord[Name] }
 
 /**
- * Sets the members that have a listener. The leader includes the newest command that a listener has got, because the
- * store tracks that index only from `since.listeners` on.
+ * Sets the members that have a listener. The leader also supplies `lastCommand`, the newest command that a listener has
+ * received. The store itself tracks that index only from `since.listeners` on.
  */
 export const ListenersCommand = object({ op: oneOf('listeners'), ...fields })
 export type ListenersCommand = ValueOf<typeof ListenersCommand>
 
+/** Records the index of the application's newest command. That command ends the current stretch without commands. */
 export function noteCommand(table: ListenerTable, index: number): void {
   table.lastCommand = index
   if (table.lull?.nextCommand === null) table.lull = { after: table.lull.after, nextCommand: index }
@@ -47,7 +55,10 @@ export function noteSkip(
   else if (index === skippedEnd.after) table.skippedEnd = { after, last: skippedEnd.last }
 }
 
-/** The position of a listener that has got everything through this command. */
+/**
+ * Returns `command`, or the command before the newest run of skipped commands if `command` ends that run. That is the
+ * position of a listener that has received everything through `command`.
+ */
 export function lastUnskipped({ skippedEnd }: ListenerRecord, command: number): number {
   return command === skippedEnd?.last ? skippedEnd.after : command
 }
@@ -61,9 +72,10 @@ export function changeListeners(
   table.lastCommand = Math.max(table.lastCommand, lastCommand)
   if (version < since.lulls) return
   table.safeIndexes = members.map((_, at) => safeIndexes[at] ?? 0)
-  // The first lull cannot begin at `lastCommand`, because commands that the store has not counted may follow it.
+  // A lull is a stretch of the log without commands. The first lull begins at this entry, because commands that the
+  // store has not tracked may follow `lastCommand`.
   if (table.lull === undefined) table.lull = { after: index, nextCommand: null }
-  // A lull is forgotten only when every listener has left it.
+  // Keep an ended lull (a stretch without commands) on record until every listener has received the newest command.
   else if (table.lull.nextCommand !== null && table.safeIndexes.every((safe) => safe >= table.lastCommand))
     table.lull = { after: table.lastCommand, nextCommand: null }
 }

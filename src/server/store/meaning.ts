@@ -19,14 +19,18 @@ import { encodeLines, hasLines } from './transaction-lines.ts'
 
 type Command = Pick<Entry, 'kind' | 'payload'>
 
-/** What the store keeps of a command with a numbered key. `command` is its parsed payload. */
+/**
+ * Returns the digest that the store keeps to recognise repeats of a command with a numbered idempotency key. `command`
+ * is the parsed payload.
+ */
 export function numberedDigestOf({ kind, payload }: Command, command: StoreCommand | null): string {
   if (command === null) return checksumOf(kind, payload)
   if (command.op !== 'transactions') return keptDigestOf(command) ?? checksumOf(kind, meaningOf(payload, command))
   if (hasLines(payload)) return checksumOf(kind, payload)
-  // A repeat in the short form cannot be compared with the digest of the JSON form, which is all that 0.8 has kept.
+  // Release 0.8 kept only a digest of the JSON form, which a repeat in the short form cannot match. Keep just the kind,
+  // so that any repeat of that kind matches.
   if (command.digest !== undefined) return kind
-  // No node proposes such nesting, but encoding it would overflow the stack, and `apply` must never throw.
+  // No node proposes deeply nested JSON, but encoding it would overflow the stack, and `apply` must never throw.
   return checksumOf(kind, depthProblem(payload) === null ? encodeLines(command.list, since.unescapedLines) : payload)
 }
 
@@ -40,19 +44,22 @@ export function hasChecksum({ kind, payload }: Command, checksum: string): boole
   return versions.some((version) => checksumOf(kind, encodeLines(command.list, version)) === checksum)
 }
 
-/** The bytes that all attempts of the command share, apart from the form of a transaction. */
+/**
+ * Returns the payload without what may differ between retries of one request: the signature, the reporting node and the
+ * order of fields. The encoding of a transaction may still differ.
+ */
 export function meaningOf(payload: Uint8Array, command: StoreCommand | null): Uint8Array {
   if (command?.op !== 'backup' && command?.op !== 'backup-copied' && command?.op !== 'configure')
     return unsigned(payload)
-  return Buffer.from(JSON.stringify({ ...command, member: undefined }, withSortedFields))
+  return Buffer.from(JSON.stringify({ ...command, member: undefined }, sortFieldsReplacer))
 }
 
-function withSortedFields(_: string, value: unknown): unknown {
+function sortFieldsReplacer(_: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-/** The digest that the command had before `recover` rewrote it, or null. */
+/** Returns the digest that the command had before `recover` of release 0.8 rewrote its indexes, or null. */
 export function keptDigestOf(command: StoreCommand | null): string | null {
   return command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
 }

@@ -19,7 +19,7 @@ interface RequestKey {
 
 interface Request {
   readonly number: number
-  /** By line. A request that is not a batch has the line 0. */
+  /** The request's commands, indexed by their line in the batch. A request that is not a batch has only line 0. */
   readonly commands: KeyedCommand[]
   weight: number
 }
@@ -30,8 +30,8 @@ interface ClientRecord {
   clusterTimeMs: number
   readonly requests: Map<string, Request>
   /**
-   * How many copies of the table existed when this record was made. If a later copy may still read the record, it is
-   * replaced instead of changed.
+   * How many copies of the table had been made when this record was created. If more have been made since, one may
+   * still read the record, so a change must replace the record.
    */
   readonly copies: number
 }
@@ -51,7 +51,7 @@ export class NumberedKeys {
   #oldest: ClientRecord | undefined
   #weight = 0
   #copies = 0
-  /** The last key that was parsed. The commands of a batch follow each other, and share it. */
+  /** Caches the last parsed key, because the commands of a batch follow each other and differ only in their `/line`. */
   #parsed: RequestKey | null = null
   #line = 0
 
@@ -81,7 +81,7 @@ export class NumberedKeys {
     return request !== null && request.number < (this.#records.get(request.client)?.floor ?? 0)
   }
 
-  /** The key must be numbered. */
+  /** Remembers a command under its idempotency key, which must be a numbered key. */
   add(command: KeyedCommand): void {
     const key = this.#parse(command.key) as RequestKey
     const record = this.#changeable(key.client)
@@ -127,7 +127,7 @@ export class NumberedKeys {
     }
   }
 
-  /** The current records, which later changes do not reach. It copies only references. */
+  /** Returns a copy of the clients' records that later changes do not affect. It is cheap, because it shares them. */
   all(): Iterable<RecordCopy> {
     const records = [...this.#records.values()]
     this.#copies++
@@ -139,6 +139,7 @@ export class NumberedKeys {
     }
   }
 
+  /** Returns the client's record for writing. A record that a copy of the table may still read is cloned first. */
   #changeable(client: string): ClientRecord | undefined {
     const shared = this.#records.get(client)
     if (shared === undefined || shared.copies === this.#copies) return shared
@@ -164,7 +165,7 @@ export class NumberedKeys {
   /** Parses a numbered key, and sets `#line` to its line in the batch. Returns null for any other key. */
   #parse(key: string): RequestKey | null {
     if (key.charCodeAt(0) !== tilde) return null
-    // This is several times faster than `startsWith`.
+    // `indexOf` is several times faster here than `startsWith`.
     if (this.#parsed !== null && key.indexOf(this.#parsed.text) === 0) {
       this.#line = batchLineNumber(key, this.#parsed)
       if (this.#line >= 0) return this.#parsed
@@ -172,7 +173,7 @@ export class NumberedKeys {
     const [text, client = '', number, floor] = /^~([\w-]{16,36})\.(\d{1,15})\.(\d{1,15})/.exec(key) ?? []
     if (text === undefined || Number(floor) > Number(number)) return null
     const record = this.#records.get(client)
-    // Maps find the string that they hold faster than an equal one.
+    // Reuse the record's own `client` string, because a Map finds the identical string faster than an equal one.
     this.#parsed = { text, client: record?.client ?? client, number: Number(number), floor: Number(floor) }
     this.#line = batchLineNumber(key, this.#parsed)
     return this.#line >= 0 ? this.#parsed : null

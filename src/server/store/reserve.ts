@@ -1,4 +1,5 @@
-// What a transaction that may use the reserve means for the room of the store. jobs/room.ts decides whether it passes.
+// Measures a transaction that may use the reserve: the room above the store's limit in which begun jobs can finish.
+// jobs/room.ts decides from these measures whether to accept the transaction.
 
 import type { FinishJob } from './commands/job-changes.ts'
 import { hasToken, type Transaction, type TransactionChange } from './commands/transaction.ts'
@@ -11,27 +12,30 @@ import { memoryOf } from './size.ts'
 interface Growths {
   /** The bytes that the whole transaction adds to the store. */
   readonly growthBytes: number
-  /** See `lastingBytesOfSuccess`. */
+  /** Returns the correction to `growthBytes` for the time after a done job is deleted. See `lastingBytesOfSuccess`. */
   lastingBytesOf(job: Job, finish: FinishJob): number
 }
 
 /**
- * Returns the bytes that a successful finish adds. A full store soon deletes a done job, so only the job's result
- * counts as kept.
+ * Returns the bytes that a successful finish adds to the store. The job's data and overhead count as freed, because a
+ * full store soon deletes a done job. Its result counts as added.
  */
 export function growthOfSuccess(job: Job, { json = '', deletes }: FinishJob, growthOfMeta: number): number {
   const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growthOfMeta + memoryOf(json)
   return addedBytes - memoryOf(job.json) - jobOverheadBytes
 }
 
-/** What a job that is done adds to `lastingBytes`. Its `growth` counts the job as deleted, and its result as kept. */
+/**
+ * Returns what to add to a successful finish's `growth` to get its lasting effect on the store's size. A child that its
+ * parent may still read keeps its overhead. Any other done job is soon deleted with its result.
+ */
 export function lastingBytesOfSuccess(job: Job, growth: number): number {
   return job.details.parent?.isPinned ? jobOverheadBytes : -growth - bytesOf(job)
 }
 
 /**
- * Describes a transaction for jobs/room.ts, which decides whether it may use the reserve. Call it after all other
- * checks have passed.
+ * Describes a transaction for jobs/room.ts, which decides whether it may use the reserve above the store's limit. Call
+ * it after all other checks have passed.
  */
 export function writeOf(
   queues: Queues,
@@ -58,10 +62,12 @@ export function writeOf(
   return { growthBytes, lastingBytes, writers: distinct, receivers, isKept: !changes.every(isProgress) }
 }
 
+/** Returns the approximate memory of a job with its data and details. */
 function bytesOf({ json, details }: Job): number {
   return jobOverheadBytes + memoryOf(json) + detailsBytes(details)
 }
 
+/** Whether the change only updates a job's `progress`. */
 function isProgress(change: TransactionChange): boolean {
   return (
     change.op === 'update-job' &&

@@ -4,7 +4,7 @@
 import { isPausedByRestore } from './schedules.ts'
 import type { Tables } from './tables.ts'
 
-/** Returns the number of queues and schedules that it has paused. */
+/** Pauses all queues and schedules for a restore. Returns how many were not paused before. */
 export function pauseAll({ queues, schedules }: Tables): number {
   const activeQueues = queues.all().filter(({ settings }) => !settings.paused)
   const activeSchedules = schedules.all().filter(({ isPaused }) => !isPaused)
@@ -17,7 +17,7 @@ export function pauseAll({ queues, schedules }: Tables): number {
   return activeQueues.length + activeSchedules.length
 }
 
-/** Resumes all that a restore has paused. Returns the number of queues and schedules. */
+/** Resumes the queues and schedules that a restore has paused. Returns their number. */
 export function resumeAll({ queues, schedules, now }: Tables): number {
   const pausedQueues = queues.all().filter((queue) => queue.isPausedByRestore)
   const pausedSchedules = schedules.all().filter(isPausedByRestore)

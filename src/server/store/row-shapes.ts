@@ -1,9 +1,9 @@
-// The checks of a snapshot's rows. They check structure, and no limit of the API or of a command. The store may hold
-// more than one command can give it, or what an earlier release has allowed. Refusing that would stop the node's next
+// The checks of a snapshot's rows. They check structure, but no limit of the API or of a command. The store may hold
+// more than one command can add, or data that an earlier release allowed. Refusing such data would stop the node's next
 // start, and spoil every backup.
 //
 // For example, a finish lists at most 2,000 waits, and the row of a job may have any number. Each check here is derived
-// from the shape of its table, so a new limit in that shape does not reach the reader.
+// from the shape of its table, without the limits. So a new limit never makes a snapshot unreadable.
 
 import { isIndex } from '../json/json.ts'
 import { ApplicationRecord } from './application.ts'
@@ -44,13 +44,13 @@ const structureOf = withoutLimits(
   ]),
 )
 
-function structuresOf<All extends Readonly<Record<string, Shape<unknown>>>>(shapes: All): All {
+function shapesWithoutLimits<All extends Readonly<Record<string, Shape<unknown>>>>(shapes: All): All {
   return Object.fromEntries(Object.entries(shapes).map(([kind, shape]) => [kind, structureOf(shape)])) as All
 }
 
 const identity = [name, flag, isIndex, orNull(name), priority] as const
 
-export const rowShapes = structuresOf({
+export const rowShapes = shapesWithoutLimits({
   name,
   unixMs,
   lifetime: tuple(orNull(isIndex), orNull(name), integer(1, Number.MAX_SAFE_INTEGER)),

@@ -1,19 +1,22 @@
-// Turns the bytes of a snapshot's row into text and values, in linear time. Only the engine bounds a row, as it did
-// when the row was written. For example, 2,000 waits for 100 names of control characters make a row of 235 MB.
+// Turns the bytes of a snapshot's row into text and values, in linear time. A row's only limit is V8's longest string,
+// as when the row was written. For example, 2,000 waits for 100 names of control characters make a row of 235 MB.
 
-/** The characters of V8's longest string. */
+/** The most characters in a snapshot row: the length of V8's longest string. */
 export const maxRowLength = 2 ** 29 - 24
 /** A character takes at most three bytes. */
 export const maxRowBytes = 3 * maxRowLength
-/** Printing or digesting a value of several thousand levels overflows the stack. The API takes far fewer than this. */
+/**
+ * The deepest nesting of JSON in a snapshot row. The API allows far less. Printing or hashing a value with several
+ * thousand levels would overflow the stack.
+ */
 export const maxRowDepth = 1000
 
 const pieceBytes = 16 * 1024 * 1024
 
-/** Null when no string can hold the text. */
+/** Decodes a snapshot row from UTF-8. Returns null if the text is longer than V8's longest string. */
 export function textOfRow(bytes: Buffer): string | null {
   if (bytes.length <= maxRowLength) return bytes.toString()
-  // `toString` refuses so many bytes, even if they are fewer characters.
+  // Decode in pieces, because `toString` refuses this many bytes even if the characters would fit into a string.
   let text = ''
   for (let start = 0, end = 0; start < bytes.length; start = end) {
     end = characterStart(bytes, start + pieceBytes)
@@ -24,14 +27,17 @@ export function textOfRow(bytes: Buffer): string | null {
   return text
 }
 
-/** UTF-8 begins a character with one byte, and continues it with up to three bytes of the form 10xxxxxx. */
+/** Returns the offset at which the UTF-8 character at `within` begins. Continuation bytes have the form 10xxxxxx. */
 function characterStart(bytes: Buffer, within: number): number {
   let at = within
   while (at > within - 3 && ((bytes[at] ?? 0) & 0xc0) === 0x80) at--
   return at
 }
 
-/** Undefined when the text is not JSON, or nests too deep. Unlike `parseJson`, it neither copies nor scans the text. */
+/**
+ * Parses a snapshot row. Returns undefined if the text is not JSON, or nests too deep. Unlike `parseJson`, this
+ * function neither copies nor scans the text first.
+ */
 export function parseRow(text: string): unknown {
   try {
     const value: unknown = JSON.parse(text)

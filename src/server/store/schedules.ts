@@ -13,15 +13,15 @@ import { Size } from './size.ts'
 
 export const ScheduleHead = object({
   ...scheduleFields,
-  /** When it got its timing. Intervals count from here. */
+  /** When the schedule's timing was last changed. Intervals count from this time. */
   startMs: unixMs,
-  /** Every due time through this one has run or was missed. */
+  /** Every due time up to and including this Unix time has run or was missed. */
   throughMs: unixMs,
   /** The due time that ran last. */
   lastMs: orNull(unixMs),
-  /** The leader leaves its due times alone. Setting the schedule again does not resume it. */
+  /** While set, the leader does not run the schedule. Setting the schedule again does not resume it. */
   isPaused: optional(oneOf(true)),
-  /** Only with `isPaused`. Any other pause is that of a restore (restore-pause.ts). */
+  /** Set with `isPaused` if an operator paused the schedule. Otherwise a restore paused it (restore-pause.ts). */
   isPausedByOperator: optional(oneOf(true)),
   /** When an operator's pause last ended. The status does not report earlier due times as late or skipped. */
   resumedMs: optional(unixMs),
@@ -30,9 +30,9 @@ export type Schedule = ValueOf<typeof ScheduleHead> & { readonly json: string }
 
 export interface Due {
   readonly name: string
-  /** Null: missed due times are skipped, and nothing runs. */
+  /** The due time that runs. Null if missed due times are only skipped, and nothing runs. */
   readonly dueMs: number | null
-  /** Later than `dueMs` when this run stands for several missed ones. */
+  /** The time up to which due times are now handled. Later than `dueMs` if one run stands for several missed runs. */
   readonly throughMs: number
 }
 
@@ -66,7 +66,7 @@ export class Schedules {
     return growth.total(version)
   }
 
-  /** Rises with every change. It is not part of the replicated state. */
+  /** The number of changes to the schedules on this node. It is not part of the replicated state. */
   get changeCount(): number {
     return this.#changeCount
   }
@@ -90,7 +90,7 @@ export class Schedules {
   ): void {
     const old = this.get(name)
     const isSame = old !== undefined && JSON.stringify(old.timing) === JSON.stringify(timing)
-    // An older instance of the application may set a time again that has run already.
+    // An older instance of the application may set a one-time schedule back to a time that has run. Do not repeat it.
     const ranMs = version >= since.pastScheduleTimes ? (old?.lastMs ?? 0) : 0
     const fromMs = timing.kind === 'at' ? Math.max(timing.atMs - 1, ranMs) : now.timestampMs
     const { startMs, throughMs } = isSame ? old : { startMs: now.timestampMs, throughMs: fromMs }
@@ -102,7 +102,7 @@ export class Schedules {
     this.put({ name, timing, missed, job, startMs, throughMs, lastMs: old?.lastMs ?? null, json, ...pause })
   }
 
-  /** An operator's pause takes the place of a restore's. Returns false if an operator has paused it already. */
+  /** Pauses the schedule for an operator, even if a restore has paused it. Returns false if an operator already has. */
   pause(schedule: Schedule): boolean {
     if (schedule.isPausedByOperator) return false
     this.put({ ...schedule, isPaused: true, isPausedByOperator: true })
@@ -145,6 +145,7 @@ export class Schedules {
     return this.#byName.delete(name)
   }
 
+  /** Adds a schedule's memory and the queues that it names to their counts, or subtracts them if `sign` is -1. */
   #count(schedule: Schedule | undefined, sign: number): void {
     count(this.memory, schedule, sign)
     for (const name of queuesOf(schedule?.job)) this.#queueNames.count(name, sign)
@@ -160,6 +161,7 @@ export function queuesOf(job: Schedule['job'] | undefined): readonly (string | u
   return [job?.queue, job?.settings?.onFailure?.queue]
 }
 
+/** Adds the memory of a schedule to `size`, or subtracts it if `sign` is -1. */
 function count(size: Size, schedule: Pick<Schedule, 'json'> | undefined, sign: number): void {
   if (schedule === undefined) return
   size.countFixed(overheadBytes, sign)
@@ -167,13 +169,14 @@ function count(size: Size, schedule: Pick<Schedule, 'json'> | undefined, sign: n
 }
 
 /**
- * The key of the entry of a due command. Only the leader's own entries have the origin 0, so no client can imitate it.
+ * Returns the `key` of the log entry for a scheduled command. A client cannot imitate such an entry, because `dueOf`
+ * also requires the origin 0, which only the leader's own entries have.
  */
 export function dueKey({ name, dueMs, throughMs }: Due): string {
   return `schedule/${name}/${dueMs}/${throughMs}`
 }
 
-/** Null when no schedule has proposed this command. */
+/** Returns the schedule and due time for which the leader proposed this entry. Null for any other entry. */
 export function dueOf(entry: Pick<Proposal, 'origin' | 'key'>): (Due & { readonly dueMs: number }) | null {
   if (entry.origin !== 0) return null
   const [, name, due, through] = /^schedule\/([\w.:-]+)\/(\d+)\/(\d+)$/.exec(entry.key ?? '') ?? []

@@ -1,8 +1,8 @@
-// Checks of parsed commands and snapshot lines, which also give their types. No library does this here, because every
-// release must accept exactly the same entries.
+// Validators (shapes) for parsed commands and snapshot lines, from which their TypeScript types are derived. No library
+// does this here, because every release must accept exactly the same entries.
 //
 // A shape checks structure, such as "a list of texts", and limits, such as "at most 2,000". Each function here also
-// says what remains of its shape without the limits. Snapshots are read with only that (row-shapes.ts).
+// registers a variant of its shape without the limits. Snapshots are checked with those variants (row-shapes.ts).
 
 export type Shape<Value> = (value: unknown) => value is Value
 export type ValueOf<Checked> = Checked extends Shape<infer Value> ? Value : never
@@ -28,14 +28,15 @@ const structures = new WeakMap<Shape<unknown>, (structureOf: StructureOf) => Sha
  */
 const maxSummand = 2 ** 48
 
+/** Registers how to build the variant of `shape` without limits, and returns `shape`. */
 function withStructure<Value>(shape: Shape<Value>, build: (structureOf: StructureOf) => Shape<unknown>): Shape<Value> {
   structures.set(shape, build)
   return shape
 }
 
 /**
- * `given` pairs shapes with their structures. It must have every check that is written by hand, because such a check
- * could hide a limit.
+ * Returns a function that strips the limits from a shape. `given` maps each handwritten check to its variant without
+ * limits. It must list all of them, because such a check could hide a limit.
  */
 export function withoutLimits(given: ReadonlyMap<Shape<unknown>, Shape<unknown>>): StructureOf {
   return function structureOf<Value>(shape: Shape<Value>): Shape<Value> {

@@ -1,8 +1,9 @@
-// Counts approximate memory. The count decides what `apply` refuses, so each cluster version keeps its own. What a
-// later version has added is kept apart, and an upgrade needs no new count.
+// Counts the store's approximate memory. The count decides what `apply` refuses, so each cluster version's way of
+// counting must never change. Bytes that only later versions count are tracked separately, so an upgrade needs no
+// recount.
 //
 // Version 9 has added wide characters: the engine stores a text with two bytes per character as soon as one character
-// needs that. Version 10 has added what outlasts its job.
+// needs that. Version 10 has added data that may outlast its job, such as a group's start times.
 
 import { since } from '../../common/cluster-version.ts'
 import { stringJson } from '../json/json.ts'
@@ -16,7 +17,7 @@ export class Size {
   bytes = 0
   /** The part of `bytes` that counts only from `since.wideCharacters` on. */
   wideBytes = 0
-  /** The part of `bytes` that counts only from `since.countedRemains` on. */
+  /** The part of `bytes` for data that may outlast its job. It counts only from `since.countedRemains` on. */
   remainsBytes = 0
 
   /** `sign` is 1 to add, and -1 to take away. Returns the bytes of the text. */
@@ -40,7 +41,7 @@ export class Size {
   }
 
   /**
-   * Counts bytes that may outlast their job, such as a group's start times. They are part of the total from
+   * Counts the bytes of data that may outlast its job, such as a group's start times. They are part of the total from
    * `since.countedRemains` on.
    */
   countRemains(bytes: number, sign: number): number {
@@ -48,12 +49,15 @@ export class Size {
     return this.countFixed(bytes, sign)
   }
 
-  /** The count of this cluster version. */
+  /** Returns the total bytes as the given cluster version counts them. */
   total(version: number): number {
     if (version >= since.countedRemains) return this.bytes
     return this.bytes - this.remainsBytes - (version >= since.wideCharacters ? 0 : this.wideBytes)
   }
 
+  /**
+   * Adds or subtracts `bytes`, and returns them. Versions before `since.wideCharacters` count `earlierBytes` instead.
+   */
   #count(bytes: number, earlierBytes: number, sign: number): number {
     this.bytes += sign * bytes
     this.wideBytes += sign * (bytes - earlierBytes)
@@ -61,12 +65,12 @@ export class Size {
   }
 }
 
-/** Never less than the text takes in memory, or as UTF-8. */
+/** Returns the bytes that a text counts for: at least its size in memory, and at least its size as UTF-8. */
 export function memoryOf(text: string, utf8Bytes = Buffer.byteLength(text)): number {
   return utf8Bytes === text.length ? utf8Bytes : Math.max(utf8Bytes, 2 * text.length)
 }
 
-/** What a name takes beyond `memoryOf` as a JSON string, as in a snapshot. A control character takes six bytes. */
+/** Returns the bytes that JSON escapes add to a text in a snapshot. A control character takes six bytes there. */
 export function escapeBytesOf(text: string): number {
   const json = stringJson(text)
   return json.length === text.length + 2 ? 0 : Math.max(memoryOf(json.slice(1, -1)) - memoryOf(text), 0)

@@ -152,7 +152,7 @@ function* jobLines(jobs: Iterable<Job>, mayShorten: boolean): Generator<string, 
   }
 }
 
-/** A stream of events holds each JSON text on one line, and a carriage return would end that line. */
+/** Whether the JSON text exists and has no carriage return, which would break its line in a stream of events. */
 function isOneLine(json: string | null): json is string {
   return json !== null && !json.includes('\r')
 }
@@ -196,7 +196,10 @@ const rowKinds: Readonly<Record<string, RowKind>> = {
   'z ': rowKind(since.erasures, isIndex),
 }
 
-/** The checks of `RowReader.read` that need no other row. A new kind of row needs a place in both. */
+/**
+ * Checks one snapshot row alone, as `RowReader.read` does but without other rows. A new kind of row must be added to
+ * both `rowKinds` and `RowReader.read`.
+ */
 export function hasRowShape(kind: string, head: unknown, json: string | null, version: number): boolean {
   const known = rowKinds[kind]
   return known !== undefined && version >= known.version && known.isValid(head, json, version)
@@ -240,7 +243,7 @@ export class RowReader {
         this.#tables.schedules.put(Object.assign(head, { json }))
         return true
       case 'q ':
-        return rowShapes.queue(head) && this.#queueHead(head)
+        return rowShapes.queue(head) && this.#loadQueueHead(head)
       case 'b ':
         if (this.#tables.version < since.backupReports || !rowShapes.backups(head)) return false
         this.#tables.backups = loadBackups(head)
@@ -286,6 +289,7 @@ export class RowReader {
     }
   }
 
+  /** Loads a session's row. Returns false if the row is invalid. */
   #session(session: Session): boolean {
     const { sessions, now } = this.#tables
     if (session.number <= this.#lastSession || session.number > now.index || this.#hasSession(session.id)) return false
@@ -294,6 +298,7 @@ export class RowReader {
     return true
   }
 
+  /** Loads the row of a lock's holder or waiter. Returns false if the row is invalid. */
   #claim(claim: Claim): boolean {
     const { locks, now } = this.#tables
     const before = this.#lastClaim
@@ -308,7 +313,7 @@ export class RowReader {
     return true
   }
 
-  #queueHead(head: QueueHead): boolean {
+  #loadQueueHead(head: QueueHead): boolean {
     const { queues } = this.#tables
     if (queues.get(head.name) !== undefined || !head.workers.every(({ session }) => this.#hasSession(session)))
       return false
@@ -318,6 +323,7 @@ export class RowReader {
     return true
   }
 
+  /** Loads a job's row into the queue that was read last. Returns false if the row is invalid. */
   #job(head: unknown, json: string): boolean {
     const { queues, now } = this.#tables
     if (rowShapes.job(head)) this.#lastJob = head
@@ -339,7 +345,7 @@ export class RowReader {
       atMs,
       runs,
       json,
-      details: this.#takeDetails(),
+      details: this.#takePendingDetails(),
     })
     if (sequence === 0 || sequence > queues.sequence || this.#sequences.has(sequence)) return false
     if (jobs.getStored(id) !== undefined || keptIds.stateOf(id) !== undefined || !this.#fits(job, this.#queue))
@@ -352,7 +358,7 @@ export class RowReader {
     return true
   }
 
-  #takeDetails(): Details {
+  #takePendingDetails(): Details {
     if (this.#details === null) return noDetails
     const { name, addedMs, settings, unique, parent, family, failedStep, isAway, awaiting, edits, place, waits } =
       this.#details
@@ -406,7 +412,10 @@ export class RowReader {
     return (hasStarted(job) ? jobs.uniqueKeys.holderOf(unique) : jobs.uniqueKeys.unstartedOf(unique)) === undefined
   }
 
-  /** The rows that cluster version 9 has added, apart from those of a job. */
+  /**
+   * Loads a row about families, job details, groups, kept ids, kept data or stopping attempts. Cluster version 9 has
+   * added these rows. Returns false if the row is invalid.
+   */
   #laterRow(kind: string, head: unknown, json: string | null): boolean {
     const { families, sequence } = this.#tables.queues
     const queue = this.#queue

@@ -1,4 +1,4 @@
-// The store in a snapshot, as lines:
+// Writes and reads the store's part of a snapshot. That part consists of these lines:
 //
 //   raft-sidecar-store 1 {"clusterTimeMs":9000,"maxKeys":250000,"version":5}
 //   k ["key",index,term,timestampMs,clusterTimeMs,"digest"]<tab>result as JSON, or nothing
@@ -32,7 +32,7 @@ import { Tables } from './tables.ts'
 /** Resolves in a later turn of the event loop. */
 export type NextTurn = () => Promise<void>
 
-/** A copy that can be read while the tables change. */
+/** Returns a copy of the store's tables for a snapshot. The copy can be read while the tables change. */
 export function copyOf(tables: Tables) {
   const { now, maxKeys, version, maxBytes, queues } = tables
   const newer = { timestampMs: now.timestampMs, maxBytes, jobSequence: queues.sequence, ...refusalsOf(tables) }
@@ -48,8 +48,8 @@ export function copyOf(tables: Tables) {
 }
 
 /**
- * Returns the snapshot head's fields about refused finishes. They are left out until the store could first refuse a
- * finish.
+ * Returns the snapshot head's fields `isDiskFull` and `resumedMs`. Both are left out until a full disk or a full store
+ * has first put job results at risk of being refused.
  */
 function refusalsOf({ isDiskFull, resumedMs }: Tables): { readonly isDiskFull?: boolean; readonly resumedMs?: number } {
   return isDiskFull || resumedMs > 0 ? { isDiskFull, resumedMs } : {}
@@ -195,17 +195,18 @@ class StoreReader {
     this.#rows = new RowReader(this.#tables)
   }
 
+  /** Checks the next line of the snapshot, and loads it if this reader loads. Throws InvalidSnapshotError. */
   line(line: Buffer): void {
     if (this.#isComplete) throw this.invalid('follows the end')
     if (this.#lines === 0) this.#readHead(line)
     else {
       const kind = line.toString('latin1', 0, 2)
       const content = line.subarray(2)
-      if (kind === 'i ') this.#item(content)
+      if (kind === 'i ') this.#readKeyValueItem(content)
       else if (kind === 'k ') this.#key(content)
       else if (kind === 's ') this.#skip(content)
       else if (kind === 'h ') this.#hold(content)
-      else if (kind[1] === ' ' && this.#tables.version >= since.tables) this.#row(kind, content)
+      else if (kind[1] === ' ' && this.#tables.version >= since.tables) this.#readTableRow(kind, content)
       else this.#end(this.#text(line))
     }
     this.#lines++
@@ -251,6 +252,7 @@ class StoreReader {
       throw this.invalid(`has cluster version ${tables.version}, whose rows only a later release can check`)
   }
 
+  /** Reads a `k` line: an idempotency key with its result. */
   #key(content: Buffer): void {
     const [head, resultJson] = split(content)
     const fields = this.#parse(head)
@@ -274,7 +276,7 @@ class StoreReader {
     table.add({ key, id, timestampMs, clusterTimeMs, digest, resultJson: resultJson && this.#text(resultJson) })
   }
 
-  #row(kind: string, content: Buffer): void {
+  #readTableRow(kind: string, content: Buffer): void {
     const [head, json] = split(content)
     const problem = json === null ? null : jsonProblem(json, maxRowDepth)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
@@ -286,6 +288,7 @@ class StoreReader {
     if (!isValid) throw this.invalid('is not a valid row of its table')
   }
 
+  /** Reads an `s` line: a command that an operator has skipped. */
   #skip(content: Buffer): void {
     const [index, reason] = this.#fields(content, 2)
     if (!isIndex(index) || typeof reason !== 'string') throw this.invalid('is not a skipped command')
@@ -293,6 +296,7 @@ class StoreReader {
     this.#tables.skips.skip({ index, reason })
   }
 
+  /** Reads an `h` line: a command whose delivery waits while its skip is being decided. */
   #hold(content: Buffer): void {
     const [index, atIndex, atTerm, clusterTimeMs] = this.#fields(content, 4)
     if (!isIndex(index) || !isIndex(clusterTimeMs)) throw this.invalid('is not a held command')
@@ -300,7 +304,7 @@ class StoreReader {
     if (this.#loads) this.#tables.skips.hold({ index, at, clusterTimeMs })
   }
 
-  #item(content: Buffer): void {
+  #readKeyValueItem(content: Buffer): void {
     const [head, value] = split(content)
     const fields = parsePlainItemHead(head) ?? this.#parse(head)
     if (!Array.isArray(fields) || value === null) throw this.invalid('is not an item')
@@ -314,13 +318,13 @@ class StoreReader {
     const problem = jsonProblem(value, maxRowDepth)
     if (problem !== null) throw this.invalid(`has a value that ${problem}`)
     const item = { key, valueJson: this.#text(value), createdIndex, modifiedIndex }
-    const lifetime = fields.length === 3 ? null : this.#lifetime(fields.slice(3))
+    const lifetime = fields.length === 3 ? null : this.#checkLifetime(fields.slice(3))
     if (this.#loads && !this.#tables.values.load(lifetime === null ? item : this.#withLifetime(item, lifetime))) {
       throw this.invalid('has the same key as an earlier line')
     }
   }
 
-  #lifetime(saved: unknown): SavedLifetime {
+  #checkLifetime(saved: unknown): SavedLifetime {
     if (!rowShapes.lifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
     return saved
   }
@@ -332,17 +336,20 @@ class StoreReader {
     return { key, valueJson, createdIndex, modifiedIndex, lifetime: { expiresMs, session, index } }
   }
 
+  /** Reads the last line, and checks its count of lines. */
   #end(line: string): void {
     if (line !== `end ${this.#lines}`)
       throw this.invalid('has an unknown type, or is an end with the wrong number of lines')
     this.#isComplete = true
   }
 
+  /** Parses a JSON array of exactly `count` values. Returns an empty array for anything else. */
   #fields(content: Buffer, count: number): readonly unknown[] {
     const fields = this.#parse(content)
     return Array.isArray(fields) && fields.length === count ? fields : []
   }
 
+  /** Returns the id of a log entry that a line names. Throws if the snapshot cannot include that entry. */
   #entryId(index: unknown, term: unknown): EntryId {
     if (!isIndex(index) || !isIndex(term)) throw this.invalid('names an entry without an index and a term')
     if (index > 0 && index <= this.#last.index && term <= this.#last.term) return { index, term }
@@ -353,6 +360,7 @@ class StoreReader {
     return parseRow(this.#text(bytes))
   }
 
+  /** Decodes bytes as UTF-8. Throws if they are too long for a string. */
   #text(bytes: Buffer): string {
     const text = textOfRow(bytes)
     if (text === null) throw this.invalid(tooLong)

@@ -7,14 +7,14 @@
 
 import type { NextTurn, StoreCopy } from './snapshot.ts'
 
-/** The work of one turn, in characters. It takes less than a millisecond. */
+/** The characters to hash before yielding to the event loop. Hashing them takes less than a millisecond. */
 const workInTurn = 200_000
-/** The work for a value, apart from its characters. */
+/** The cost of hashing one value, counted in characters, on top of the value's own characters. */
 const workOfValue = 16
 
 type Table = readonly [name: string, rows: Iterable<unknown>]
 
-/** Reads the copy over many turns. It ends early when `nextTurn` rejects. */
+/** Returns the hash of a store copy, yielding to the event loop regularly. It stops early if `nextTurn` rejects. */
 export async function digestOfStore(copy: StoreCopy, nextTurn: NextTurn): Promise<number> {
   const hasher = new Hasher()
   let sum = 0
@@ -49,6 +49,7 @@ function* tablesOf({ head, rows: { queues, ...rows }, numberedKeys, ...others }:
   }
 }
 
+/** Returns the items of an iterable, or any other value as a single row. */
 function rowsOf(part: unknown): Iterable<unknown> {
   return typeof part === 'object' && part !== null && Symbol.iterator in part ? (part as Iterable<unknown>) : [part]
 }
@@ -71,9 +72,10 @@ class Hasher {
   work = 0
   readonly #fields = new Map<string, Field>()
 
+  /** Returns the hash of a value, and adds the cost to `work`. */
   of(value: unknown): number {
     this.work += workOfValue
-    if (typeof value === 'string') return this.#ofText(value)
+    if (typeof value === 'string') return this.#hashText(value)
     if (typeof value === 'number') return ofNumber(value)
     if (typeof value === 'boolean') return value ? tags.true : tags.false
     if (typeof value !== 'object' || value === null) return tags.null
@@ -82,26 +84,26 @@ class Hasher {
       hash = tags.list
       for (const item of value) hash = mix(hash, this.of(item))
     } else if (Symbol.iterator in value) {
-      // Only the items of a collection count. Its fields depend on its past, and a restart changes them: the steps of a
-      // job may be a base with changes on one node, and a plain map on another (jobs/meta-entries.ts).
+      // Hash only the items of a collection, not its internal fields, which may differ between nodes. For example, a
+      // job's meta may be a base with changes on one node, and a plain map on a restarted node (jobs/meta-entries.ts).
       for (const item of value as Iterable<unknown>) hash = (hash + this.of(item)) | 0
     } else {
-      for (const name in value) hash = (hash + this.#ofField(name, value[name as keyof object])) | 0
+      for (const name in value) hash = (hash + this.#hashField(name, value[name as keyof object])) | 0
     }
     return hash
   }
 
-  #ofField(name: string, value: unknown): number {
+  #hashField(name: string, value: unknown): number {
     // `surplusBytes` follows from the entries of a meta, and a snapshot does not hold it.
     if (value === undefined || name === 'surplusBytes') return 0
     this.work += workOfValue
     let field = this.#fields.get(name)
     if (field === undefined) {
-      field = { salt: this.#ofText(name), value: undefined, hash: 0 }
+      field = { salt: this.#hashText(name), value: undefined, hash: 0 }
       this.#fields.set(name, field)
     }
     if (field.value === value) {
-      // Equal texts are compared character by character.
+      // A cached hash still costs work, because comparing two equal strings reads all their characters.
       if (typeof value === 'string') this.work += value.length >> 4
     } else {
       field.hash = mix(field.salt, this.of(value))
@@ -110,7 +112,7 @@ class Hasher {
     return field.hash
   }
 
-  #ofText(text: string): number {
+  #hashText(text: string): number {
     const { length } = text
     this.work += length
     let hash = mix(tags.text, length)
@@ -120,13 +122,16 @@ class Hasher {
   }
 }
 
-/** Unknown fields of a command may hold any number. A snapshot turns -0 into 0, and Infinity into null. */
+/**
+ * Hashes a number as a snapshot would store it: -0 as 0, and Infinity as null. Unknown fields of a command may hold
+ * such numbers.
+ */
 function ofNumber(value: number): number {
   if (!Number.isFinite(value)) return tags.null
   return mix(mix(tags.number, value | 0), (value / 2 ** 32) | 0)
 }
 
-/** A change of either argument alone always changes the result. The constants are those of MurmurHash3. */
+/** Mixes a value into a hash. Changing just one argument always changes the result. The constants are MurmurHash3's. */
 function mix(hash: number, value: number): number {
   let mixed = Math.imul(hash, 0xcc9e2d51) ^ value
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b)

@@ -34,16 +34,16 @@ import { isKnownAt } from './transaction-lines.ts'
 /** Results are codes and numbers, never sentences, because all releases must produce the same result. */
 export type StoreResult =
   | TableResult
-  /** set */
+  /** The result of `set`. */
   | { readonly ok: true; readonly createdIndex: number; readonly modifiedIndex: number }
-  /** delete */
+  /** The result of `delete`. */
   | { readonly ok: true; readonly existed: boolean }
   /** delete-prefix: the number of deleted keys */
   | { readonly ok: true; readonly deleted: number }
   | { readonly ok: true }
-  /** skip */
+  /** The result of `skip`: the index of the command that is left out of delivery. */
   | { readonly ok: true; readonly skippedIndex: number }
-  /** compare */
+  /** The result of `compare`: the index at which every node computes the digest of its store. */
   | { readonly ok: true; readonly comparedIndex: number }
   /** erase: an earlier deletion is not complete. */
   | { readonly ok: false; readonly code: 'still-deleting' }
@@ -51,9 +51,15 @@ export type StoreResult =
   | { readonly ok: false; readonly code: 'condition-failed'; readonly modifiedIndex: number }
   /** delete-prefix: more keys than `maxDeletedKeys` begin with the prefix. */
   | { readonly ok: false; readonly code: 'too-many-matches' }
-  /** The command to skip or release is not held, or the command to hold is already skipped. */
+  /**
+   * A skip must first hold back its command from delivery. The command to `skip` or `release` is not held back, or the
+   * command to `hold` is already skipped.
+   */
   | { readonly ok: false; readonly code: 'not-held' }
-  /** The version is in force already, or the records of the instances have changed meanwhile. */
+  /**
+   * A command about the application no longer applies. For example, its application version is already in force, or the
+   * records of the instances have changed meanwhile.
+   */
   | { readonly ok: false; readonly code: 'outdated' }
   | { readonly ok: false; readonly code: 'invalid-command' }
 
@@ -102,6 +108,7 @@ const outdated: StoreResult = { ok: false, code: 'outdated' }
 const full: StoreResult = { ok: false, code: 'store-full' }
 const invalid: StoreResult = { ok: false, code: 'invalid-command' }
 
+/** The replicated state of one node: keys, jobs, locks, sessions and schedules. Only `apply` changes it. */
 export class Store implements StoreView {
   readonly idempotencyKeys: IdempotencyTable
   readonly skips: Skips
@@ -134,7 +141,7 @@ export class Store implements StoreView {
     return this.#tables.values.size
   }
 
-  // These are described in tables.ts.
+  // The following getters pass on members of `Tables`. See tables.ts.
 
   get version(): number {
     return this.#tables.version
@@ -152,6 +159,7 @@ export class Store implements StoreView {
     return this.#tables.sizeBytes
   }
 
+  /** Whether the store has used up even the reserve above its limit, so that finishes that need room are refused. */
   get isBeyondReserve(): boolean {
     return this.#tables.isBeyondReserve
   }
@@ -189,6 +197,7 @@ export class Store implements StoreView {
     return this.#tables.erasureIndex
   }
 
+  /** Whether cluster time must keep advancing, because something in the store ends at a cluster time. */
   get countsTime(): boolean {
     return this.#tables.countsTime
   }
@@ -223,7 +232,7 @@ export class Store implements StoreView {
     return this.version >= since.numberedKeys && this.#tables.numberedKeys.isNumbered(key)
   }
 
-  /** See NumberedKeys. */
+  /** Whether the client has declared that it will not repeat the request with this numbered key. */
   isRetired(key: string): boolean {
     return this.#tables.numberedKeys.isRetired(key)
   }
@@ -242,8 +251,8 @@ export class Store implements StoreView {
   }
 
   /**
-   * Cluster time until which the table of ordinary keys is full, because even its oldest key is too young to expire.
-   * Null when it has room. `isNumbered`: the same for numbered keys.
+   * Returns the cluster time until which a table of idempotency keys is full, because even its oldest key is too young
+   * to expire. Null if the table has room. `isNumbered` chooses the table of numbered keys or of ordinary keys.
    */
   fullOfKeysUntilMs(isNumbered: boolean): number | null {
     const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
@@ -265,13 +274,14 @@ export class Store implements StoreView {
     return (ordinary ?? numbered) === undefined ? null : Math.max(ordinary ?? 0, numbered ?? 0)
   }
 
-  /** See DeliverySource. */
+  /** No command before this log index still has an idempotency key. Always 0 while there are numbered keys. */
   get oldestKeyIndex(): number {
     return this.#tables.numberedKeys.weight > 0
       ? 0
       : (this.idempotencyKeys.oldest?.id.index ?? Number.POSITIVE_INFINITY)
   }
 
+  /** Returns the log indexes of the commands whose idempotency keys the store still has. */
   keyedIndexes(): ReadonlySet<number> {
     const indexes = new Set<number>()
     for (const { id } of this.idempotencyKeys.all()) indexes.add(id.index)
@@ -289,7 +299,7 @@ export class Store implements StoreView {
     now.index = index
     // Time must never go back, even if a faulty leader wrote the entry.
     now.clusterTimeMs = Math.max(now.clusterTimeMs, clusterTimeMs)
-    // Earlier snapshots do not hold the timestamp, so it would differ between the nodes.
+    // Snapshots of earlier cluster versions lack the timestamp, so tracking it there would make the nodes differ.
     if (this.version >= since.storeTimestamp)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
     this.#tables.noteRefusals()
@@ -311,6 +321,7 @@ export class Store implements StoreView {
     return copyOf(this.#tables)
   }
 
+  /** Saves the entry's idempotency key, if it has one, with its digest and result. */
   #remember(entry: Entry, command: StoreCommand | null, result: StoreResult | null): void {
     const { key } = entry
     if (key === null) return
@@ -419,8 +430,8 @@ export class Store implements StoreView {
   }
 
   /**
-   * Adds the request's trace context to the command. Clients with numbered keys write it themselves, because their
-   * requests mix several traces.
+   * Adds the request's trace context to the command. Clients with numbered keys add the context to their jobs
+   * themselves, because one of their requests may mix several traces.
    */
   #traced(command: TableCommand, { key, traceparent }: Entry): TableCommand {
     if (traceparent === null || this.version < since.jobTraces || (key !== null && this.isNumbered(key))) return command

@@ -25,9 +25,9 @@ import { Sessions } from './sessions.ts'
 import { Skips } from './skips.ts'
 
 const crowdedShare = 0.75
-/** Finishes and their changes may exceed the limit of the store by this share of it, so that a backlog can drain. */
+/** The share of its limit by which the store may exceed that limit for running jobs, so that a backlog can drain. */
 export const reserveShare = roomLevels.reserve - 1
-/** A worker that has kept an outcome gets this long to send it again, before `maxRun` counts. */
+/** After the store has refused job results, workers get this long to resend them before `maxRun` counts again. */
 const resendWithinMs = 5000
 
 export class Tables {
@@ -53,7 +53,7 @@ export class Tables {
   resumedMs = 0
   backups = noBackups
   application = noApplication
-  /** See listeners.ts. */
+  /** The members that have a listener, and how far the application's commands reach in the log. See listeners.ts. */
   readonly listeners: ListenerTable = { members: [], lastCommand: 0 }
   roster = noRoster
   /** Log index of the newest erasure, or 0. After a restore, it may be an entry of the earlier cluster. */
@@ -71,10 +71,12 @@ export class Tables {
     return values.memory.total(version) + queues.memory.total(version) + schedules.memory.total(version)
   }
 
+  /** Whether the store is nearly full, so that it deletes the data and results of done jobs early. */
   get isCrowded(): boolean {
     return this.sizeBytes > this.maxBytes * crowdedShare
   }
 
+  /** Whether the store is over its limit. Running jobs may still use the reserve above that limit. */
   get isFull(): boolean {
     return this.sizeBytes > this.maxBytes
   }
@@ -90,8 +92,8 @@ export class Tables {
   }
 
   /**
-   * Whether the store has used up its reserve, so that finishes that need room are refused. The last accepted finish
-   * may have exceeded the reserve.
+   * Whether the store has used up even the reserve above its limit, so that finishes that need room are refused. The
+   * last accepted finish may have exceeded the reserve.
    */
   get isBeyondReserve(): boolean {
     return this.sizeBytes > this.queues.room.bytesAt('reserve')
@@ -134,7 +136,7 @@ export class Tables {
     addJob(this.queues, added, this.version, this.now)
   }
 
-  // Keys. A key whose lifetime is over is absent at once, even if a later entry removes it.
+  // Keys. An expired key reads as absent at once, although only a later log entry removes it.
 
   get(key: string): StoredValue | null {
     const item = this.values.get(key)
@@ -175,7 +177,7 @@ export class Tables {
     this.changes.add({ index: this.now.index, key, item: null, isExpired: true })
   }
 
-  // What is due
+  // Timed work: expiries, ended sessions and due jobs
 
   /** Whether a sweep at this time would do something. */
   isDue(time: Omit<Now, 'index'>): boolean {
@@ -187,12 +189,12 @@ export class Tables {
       .some(
         (queue) =>
           queue.isDue(time) ||
-          this.#hasSpareData(queue) ||
-          this.#crowdingResult(queue, time.clusterTimeMs) !== undefined,
+          this.#shouldDropKeptData(queue) ||
+          this.#nextResultToDrop(queue, time.clusterTimeMs) !== undefined,
       )
   }
 
-  /** Whether something ends at a cluster time. */
+  /** Whether cluster time must keep advancing: for an expiring key, a running audited action, or a queue's timers. */
   get countsTime(): boolean {
     const hasExpiring = this.values.firstExpired(Number.POSITIVE_INFINITY) !== undefined
     return hasExpiring || this.audit.hasRunning || this.queues.all().some((queue) => queue.countsTime)
@@ -221,22 +223,22 @@ export class Tables {
    */
   dropResults(budget: Budget): void {
     for (const queue of this.queues.all()) {
-      for (; budget.left > 0 && this.#hasSpareData(queue); budget.left--) queue.jobs.keptData.deleteOldest()
+      for (; budget.left > 0 && this.#shouldDropKeptData(queue); budget.left--) queue.jobs.keptData.deleteOldest()
     }
     for (const queue of this.queues.all()) {
       for (; budget.left > 0; budget.left--) {
-        const job = this.#crowdingResult(queue, this.now.clusterTimeMs)
+        const job = this.#nextResultToDrop(queue, this.now.clusterTimeMs)
         if (job === undefined) break
         drop(this.queues.change(queue.name), job, this.version, this.now)
       }
     }
   }
 
-  #hasSpareData(queue: Queue): boolean {
+  #shouldDropKeptData(queue: Queue): boolean {
     return queue.jobs.keptData.size > 0 && this.isCrowded && !queue.settings.wholeJobs
   }
 
-  #crowdingResult(queue: Queue, clusterTimeMs: number): Job | undefined {
+  #nextResultToDrop(queue: Queue, clusterTimeMs: number): Job | undefined {
     return this.isCrowded ? nextSpare(queue, this.version, clusterTimeMs) : undefined
   }
 

@@ -29,17 +29,17 @@ import { memoryOf } from './size.ts'
 import type { Tables } from './tables.ts'
 
 export type ChangeResult =
-  /** set, extend */
+  /** The result of `set` and `extend`. */
   | { readonly createdIndex: number; readonly modifiedIndex: number }
-  /** delete */
+  /** The result of `delete`. */
   | { readonly existed: boolean }
-  /** add */
+  /** The result of `add`, `cancel-job` and `delete-job`. */
   | { readonly id: string; readonly existed: boolean }
-  /** finish, draw-number */
+  /** The result of `finish`, `update-job` and `draw-number`. */
   | { readonly id: string }
   | TakeResult
   | SendResult
-  /** publish */
+  /** The result of `publish`. */
   | { readonly event: string }
 
 export interface TransactionRefusal {
@@ -52,9 +52,10 @@ export interface TransactionRefusal {
 
 export type TransactionResult = readonly ChangeResult[] | TransactionRefusal
 
-/** Before `since.reserve`, only results have a reserve, and it has this size. */
+/** Before `since.reserve`, job results may exceed the store's limit by this many bytes. No other write may. */
 const earlierReserveBytes = 128 * 1024 * 1024
 
+/** Carries out all changes of a transaction and returns their results, or returns why the transaction is refused. */
 export function transact(tables: Tables, given: Transaction, budget: Budget): TransactionResult {
   const { version } = tables
   const known =
@@ -77,6 +78,7 @@ function withDataOfRetries({ queues }: Tables, { conditions, changes }: Transact
   return { conditions, changes: changes.map((change) => (isRetry(change) ? withKeptData(queues, change) : change)) }
 }
 
+/** Returns the refusal for the first condition that is false, or null if all are true. */
 function failedCondition(tables: Tables, conditions: readonly Condition[]): TransactionRefusal | null {
   for (const [at, condition] of conditions.entries()) {
     if (condition.op === 'key') {
@@ -89,6 +91,7 @@ function failedCondition(tables: Tables, conditions: readonly Condition[]): Tran
   return null
 }
 
+/** Returns the refusal for the first change that is impossible or exceeds a limit, or null if all can be made. */
 function refusedChange(tables: Tables, transaction: Transaction): TransactionRefusal | null {
   const { queues, version } = tables
   // A running attempt must not stop halfway, so its writes ignore the queues' limits and may use the store's reserve.
@@ -123,6 +126,7 @@ function refusedChange(tables: Tables, transaction: Transaction): TransactionRef
   return hasRoom ? null : { code: 'store-full', at: 0 }
 }
 
+/** Whether a write of a begun job fits into the store, including the reserve above the store's limit. */
 function fitsReserve(
   tables: Tables,
   transaction: Transaction,
@@ -187,8 +191,8 @@ function growthOf(
       if (followsItsAdd(changes, change)) return draft?.send(change) ?? jobOverheadBytes + memoryOf(change.json)
       const queue = queues.get(change.queue)
       const job = queue?.jobs.get(change.id)
-      // A job of which only the id is kept counts as unknown. The message may be a repeat of one that the job has used,
-      // and `late` could make its sender refund a shipped order.
+      // A deleted job is not found, even if its id is still kept. Answering `late` would be unsafe: the message may
+      // repeat one that the job has used, and its sender might refund a shipped order.
       if (queue === undefined || job === undefined) return 'job-not-found'
       return draft?.send(change) ?? growthOfSend(queue, job, change)
     }
@@ -212,6 +216,7 @@ function growthOf(
   }
 }
 
+/** Whether an earlier change of the same transaction adds the job that the message is sent to. */
 function followsItsAdd(changes: readonly TransactionChange[], message: SendMessage): boolean {
   const before = changes.slice(0, changes.indexOf(message))
   return before.some((one) => one.op === 'add' && one.queue === message.queue && one.id === message.id)
@@ -273,7 +278,7 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
     case 'send':
       return send(queues, change, now)
     case 'draw-number':
-      // No job gets the number 0.
+      // The id '0' means that no free number was found. No job ever gets that number.
       return { id: queues.change(change.queue).nextNumber() ?? '0' }
     case 'cancel-job': {
       const job = queues.get(change.queue)?.jobs.get(change.id)

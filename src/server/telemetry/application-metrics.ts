@@ -1,5 +1,5 @@
-// Metrics of the application's version, and of the comparison of its instances. They hold only indexes and names. They
-// have their own registry, which a node without an application leaves out.
+// Metrics of the application's version, and of the comparison of its instances. The metrics contain no application
+// data. They have their own registry, so that a node without an application can leave them out.
 
 import { Counter, Gauge, Registry } from 'prom-client'
 import type { NodeStatus } from '../node/contract.ts'
@@ -14,7 +14,7 @@ export interface ApplicationMetrics {
 interface Source {
   readonly id: string
   readonly machine: MachineStatus
-  /** Missing while this node is not a member. */
+  /** The report of the application instance beside this node. Missing while this node is not a member. */
   readonly own: InstanceReport | undefined
 }
 
@@ -51,11 +51,11 @@ export function applicationMetrics(): ApplicationMetrics {
     labelNames: ['kind'],
     registers,
   })
-  // A counter that begins with its first event hides that event from `increase`.
+  // Start each series at 0. Otherwise Prometheus's `increase` would miss the first event.
   for (const kind of kinds) differences.inc({ kind }, 0)
 
   return {
-    // Not `async`, so that the guard of its caller sees what a reading throws.
+    // `render` is not `async`, so that an error in a gauge is thrown synchronously, where the caller catches it.
     render({ id, machine, members }) {
       if (machine === undefined) return Promise.resolve('')
       const own = members.find(({ self }) => self)?.report?.instance

@@ -1,12 +1,12 @@
-// Prints each line of the record of who did what, once on each node. A start replays the log, so a small file keeps the
-// index of the last printed line. A node that was down prints the lines that it has missed.
+// Logs each line of the audit record (who did what) once on each node. A start replays the Raft log, so a small file
+// keeps the index of the last printed line. A node that was down prints the lines that it has missed.
 
 import { constants, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { AuditLine } from '../store/audit/audit.ts'
 import type { Logger } from './logger.ts'
 
-/** What each action does. Its subject follows. */
+/** The words that describe each audited action. `describeAction` appends the subject, such as a queue's name. */
 export const actions = {
   'cancel-jobs': 'Cancel jobs of the queue',
   'remove-jobs': 'Cancel or delete jobs of the queue',

@@ -23,25 +23,25 @@ export interface BugReport {
   readonly stack: string
 }
 
-/** `isTrusted`: the caller knows that the message holds no data. */
+/** Summarises an error without users' data. `isTrusted` means that the caller knows that the message holds no data. */
 export function describeBug(error: unknown, isTrusted = false): BugReport {
   if (!(error instanceof Error)) return { summary: `A thrown ${typeof error}`, stack: '' }
   const { name, message, stack = '' } = error
-  // A line of the message may look like a frame.
+  // Remove the message first, because one of its lines may look like a stack frame.
   const frames = stack
     .replace(message, '')
     .split('\n')
     .filter((line) => frame.test(line))
   // The errors of system calls name only paths and addresses.
-  const isSafe = isTrusted || 'syscall' in error || isOwnText(message, frames)
+  const isSafe = isTrusted || 'syscall' in error || isMessageFromSourceCode(message, frames)
   const summary = `${name}: ${isSafe ? message : '(the message is left out, because it may quote data)'}`
   return { summary, stack: [summary, ...frames].join('\n') }
 }
 
-function isOwnText(message: string, frames: readonly string[]): boolean {
+function isMessageFromSourceCode(message: string, frames: readonly string[]): boolean {
   const match = engineMessages.map((pattern) => pattern.exec(message)).find((found) => found !== null)
   const text = match ? (match[1] ?? '') : message
-  // Search the source for `.name`, because a user's short key could also match a word in a comment.
+  // Search for a property name with its leading dot. Otherwise a user's short key could match a word in a comment.
   const wanted = match && message.startsWith('Cannot') ? `.${text}` : text
   const files = new Set(frames.flatMap((line) => fileOfFrame.exec(line)?.[1] ?? []))
   return text === '' || [...files].some((file) => sourceOf(file).includes(wanted))
@@ -56,7 +56,10 @@ function sourceOf(file: string): string {
   }
 }
 
-/** Returns a function that logs the failures of each part once a minute, with their number. It never throws. */
+/**
+ * Returns a function that logs a bug in the status, metrics or logging. It logs at most once a minute for each such
+ * part, with the number of failures, and never throws.
+ */
 export function brokenPartLog(logger: Logger, monotonicMs: () => number) {
   const repetitions = new Map<WatchingPart, { loggedMs: number; count: number }>()
   return (part: WatchingPart, error: unknown): void => {
@@ -72,7 +75,7 @@ export function brokenPartLog(logger: Logger, monotonicMs: () => number) {
         `The node continues, but a bug breaks ${watchingParts[part]}: ${summary}`,
       )
     } catch {
-      // The logger itself may be what is broken. The status still names the part.
+      // Ignore the error: the logger itself may be broken. The node's status still reports the bug.
     }
   }
 }

@@ -9,11 +9,14 @@ const lastLinesMs = 1000
 const retryMs = 50
 
 export class LogOutput {
-  /** Using `process.stdout` makes a pipe or a socket non-blocking. An exit would wait for a blocked write. */
+  /**
+   * The descriptor of standard output. Accessing `process.stdout` makes a pipe or a socket non-blocking, so that no
+   * blocked write can delay the exit.
+   */
   readonly #descriptor = process.stdout.fd
   /**
-   * A write in another thread could arrive after the last line of the process. So a pipe or a socket, which never
-   * blocks, is written in this thread. A file may block, and gets a moment at the exit instead.
+   * Whether the output may block, as a file does. Such output is written in another thread, and `flush` waits briefly
+   * for it. A pipe or a socket is written in this thread, so that no write can arrive after the process's last line.
    */
   readonly #mayBlock = mayBlock(this.#descriptor)
   #isInOtherThread = false
@@ -30,7 +33,7 @@ export class LogOutput {
     this.#lines.push(Buffer.from(line))
     if (this.#isWriting) return
     this.#isWriting = true
-    // The line before an exit stays in the queue, because the exit could not repeat a write that is in progress.
+    // Write later, so that `flush` still finds a line logged just before an exit. It cannot repeat a write in progress.
     setImmediate(() => this.#writeNext())
   }
 
@@ -69,6 +72,7 @@ export class LogOutput {
     }
   }
 
+  /** Removes and returns the bytes to write next: the rest of a partial write, or otherwise all queued lines. */
   #take(): Buffer {
     const bytes = this.#rest.length > 0 ? this.#rest : Buffer.concat(this.#lines.splice(0))
     this.#rest = Buffer.alloc(0)
@@ -89,6 +93,7 @@ function writeNow(descriptor: number, bytes: Buffer, written: (error: unknown, w
   }
 }
 
+/** Blocks this thread for `retryMs`. */
 function pause(): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, retryMs)
 }

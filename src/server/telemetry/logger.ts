@@ -43,7 +43,7 @@ export function createLogger(options: LoggerOptions): Logger {
       // Without this serializer, an Error is logged as {}.
       serializers: { error: stdSerializers.err },
       redact: secretPaths,
-      // Users know a member only by its name. A line of the audit quotes their keys, which must stay exact.
+      // Replace member ids with the names that users know. Audit lines stay exact, because they quote users' keys.
       hooks: { streamWrite: (line) => (line.includes('"event":"audit"') ? line : withoutIds(line)) },
     },
     journal ? withPriorities(stream) : stream,

@@ -28,7 +28,7 @@ export interface MetricsOptions {
   readonly apiUsage?: () => ApiUsage
   readonly certificates?: () => readonly DatedCertificate[]
   readonly version: string
-  /** Default: `unguarded`. */
+  /** Catches a bug in one metric, so that the others are still reported. The default, `unguarded`, rethrows. */
   readonly brokenParts?: BrokenParts
 }
 
@@ -44,7 +44,7 @@ const leaderChangeReasons: readonly (LostLeader['reason'] | 'start')[] = [
 ]
 const deliveryOutcomes: readonly DeliveryOutcome[] = ['applied', 'elsewhere', 'rejected', 'failed']
 
-/** From a write on a fast disk (tens of µs) to a write that hangs. */
+/** Histogram buckets for latencies, from a write on a fast disk (tens of µs) to a write that hangs. */
 const latencyBucketsSeconds = [
   0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ]
@@ -105,7 +105,7 @@ const gauges: readonly (readonly [name: string, help: string, read: Reading])[] 
 
 type MemberReading = (member: MemberStatus, status: NodeStatus) => number | null
 
-/** A member without a value is left out. */
+/** The gauges with one series for each member. A member for which `read` returns null has no series. */
 const memberGauges: readonly (readonly [name: string, help: string, read: MemberReading])[] = [
   [
     'member_reachable',
@@ -219,7 +219,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
     labelNames: ['reason'],
     registers,
   })
-  // A counter that begins with its first event hides that event from `increase`.
+  // Start each series at 0. Otherwise Prometheus's `increase` would miss the first event.
   for (const reason of leaderChangeReasons) leaderChanges.inc({ reason }, 0)
   const applied = counter(
     'commands_applied_total',
@@ -277,7 +277,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
       status = current
       counters = node().counters()
       brokenParts.run('metrics', measureProcess, 'process')
-      // A broken group is left out. The rest still shows the problem, which raises an alert.
+      // A group of metrics that throws is left out. `raft_sidecar_problem` still reports the bug, to raise an alert.
       const groups = Object.entries({
         store: () => storeMetrics(current.store),
         limits: () => limitMetrics(current, apiUsage?.()),
@@ -346,12 +346,16 @@ function isLost({ lostAtMs }: MemberStatus): boolean {
   return lostAtMs !== null
 }
 
-/** If every node described every member, 200 members would give Prometheus 40,000 series for each metric. */
+/**
+ * Returns the members that this node reports metrics for. Only the leader reports all, because 200 members that each
+ * report every member would give Prometheus 40,000 series for each metric.
+ */
 function membersWithSeries({ role, members }: NodeStatus): readonly MemberStatus[] {
   if (role === 'leader') return members
   return members.filter((member) => member.self || (member.role !== 'standby' && !isLost(member)))
 }
 
+/** Returns the number of this node's proposals for each outcome. */
 function totals(counters: ProposalCounters | null): readonly (readonly [outcome: string, total: number])[] {
   if (counters === null) return []
   return [

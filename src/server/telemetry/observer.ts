@@ -17,7 +17,7 @@ export interface ObserverOptions {
   readonly metrics: Pick<Metrics, 'observe'>
   readonly activity: Pick<Activity, 'observe' | 'tell'>
   readonly audit: (lines: readonly AuditLine[]) => void
-  /** Default: `unguarded`. */
+  /** Catches a bug in the metrics or the logging, so that the node continues. The default, `unguarded`, rethrows. */
   readonly brokenParts?: BrokenParts
 }
 
@@ -51,7 +51,7 @@ export function createObserver(options: ObserverOptions): NodeObserver {
     const matters = configuration?.maxVoters === undefined || member?.role === 'voter'
     if (matters || member !== undefined) connected.set(event.id, event.connected)
     const sentence = `${event.connected ? 'Connected' : 'Not connected'} to ${nodeName(event.id)}`
-    // Each new leader connects to all members, and an autoscaler ends many connections.
+    // First connections, and those of lost or unknown members, are routine: new leaders and autoscalers cause many.
     const isRoutine = member === undefined || member.lostAtMs !== undefined || before === undefined
     if (matters) tell(event.connected ? 'info' : 'warn', event, sentence)
     else if (isRoutine) logger.debug(fields(event), sentence)
@@ -93,7 +93,7 @@ export function createObserver(options: ObserverOptions): NodeObserver {
         tell('info', event, `Installed the snapshot of ${nodeName(event.from)} through ${entryOf(event.file)}`)
         return
       case 'storage':
-        if (event.isFull || event.isStalled) tell('error', event, storageSentence(event))
+        if (event.isFull || event.isStalled) tell('error', event, describeDiskProblem(event))
         else tell('info', event, 'The disk works again, and has free space')
         return
       case 'storesCompared':
@@ -133,11 +133,12 @@ export function createObserver(options: ObserverOptions): NodeObserver {
   }
 }
 
+/** Describes a snapshot for a log line, by its last entry and its size. */
 function entryOf({ lastIncluded, sizeBytes }: SnapshotFile): string {
   return `entry ${lastIncluded.index}, ${sizeBytes} bytes`
 }
 
-function storageSentence({ isFull, isStalled }: { readonly isFull: boolean; readonly isStalled: boolean }): string {
+function describeDiskProblem({ isFull, isStalled }: { readonly isFull: boolean; readonly isStalled: boolean }): string {
   const hang = 'The disk does not answer: a write takes longer than an election timeout. Check the disk'
   const full =
     'The disk is full, so this node accepts no new keys, jobs or commands: free some disk space, or enlarge the disk'
@@ -157,13 +158,15 @@ function whyLost({ leader, lost }: { readonly leader: string | null; readonly lo
   return `: ${sentences[lost.reason]}`
 }
 
+/** Whether the role is one of the two between which a node alternates while it asks for pre-votes in vain. */
 function isAsking(role: RoleName): boolean {
   return role === 'follower' || role === 'precandidate'
 }
 
+/** Returns the structured fields of an event's log line. */
 function fields(event: NodeEvent): object {
   if (event.type === 'configuration' && event.configuration.members.length > maxListed) {
-    // The whole list would make each line of a large cluster many kilobytes long.
+    // Log only the voters and a count, because all members of a large cluster would make the line many kilobytes long.
     const { members, maxVoters } = event.configuration
     const voters = members.flatMap(({ id, role }) => (role === 'voter' ? [id] : []))
     return { event: event.type, index: event.index, voters, maxVoters, members: members.length }

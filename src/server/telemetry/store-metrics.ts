@@ -126,7 +126,7 @@ function droppedFailedOf({ droppedFailed }: QueueStatus): number {
   return droppedFailed?.count ?? 0
 }
 
-/** A value that does not exist has no sample, because 0 would look like a fresh backup. */
+/** Returns the backup metrics. A missing value has no sample, because an age of 0 would look like a fresh backup. */
 function backupFamilies({ backups: { newest, lastFailure, maxAgeMs } }: StoreStatus): readonly string[] {
   const gauges = [
     ['backup_age_seconds', 'Age of the newest good backup.', newest && newest.ageMs / 1000],
@@ -137,7 +137,7 @@ function backupFamilies({ backups: { newest, lastFailure, maxAgeMs } }: StoreSta
   return gauges.map(([name, help, value]) => family(name, help, value === null ? [] : [` ${value}`]))
 }
 
-/** Each sample is what follows the name on its line. */
+/** Returns one metric in Prometheus's text format. Each sample is the text after the name: labels and value. */
 export function family(shortName: string, help: string, samples: readonly string[], type = 'gauge'): string {
   const name = `raft_sidecar_${shortName}`
   return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.map((sample) => `${name}${sample}\n`).join('')}`

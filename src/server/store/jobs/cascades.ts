@@ -1,5 +1,6 @@
-// What follows from a change of a parent or a child: the parent continues, or its children are released, cancelled,
-// shelved or tried again. A family may have 100,000 children, so each call of `advanceFamily` changes one job.
+// Carries out what a change of a parent job or a child job causes. The parent continues, or its children are detached,
+// cancelled, shelved (see shelving.ts) or retried. A parent may have 100,000 children, so the work is done one job at a
+// time.
 
 import type { Budget } from '../entry-context.ts'
 import { type Family, type FamilyLink, type Pass, retryTaskOf } from './families.ts'
@@ -15,14 +16,14 @@ import { newPass } from './shelving.ts'
  */
 export function advanceFamilies(queues: Queues, budget: Budget): void {
   for (const kept = budget.left >> 1; budget.left > kept && queues.families.nextDue !== undefined; budget.left--)
-    advanceFamily(queues, queues.families.nextDue)
+    doNextFamilyChange(queues, queues.families.nextDue)
 }
 
-function advanceFamily(queues: Queues, family: Family): void {
+function doNextFamilyChange(queues: Queues, family: Family): void {
   const { families } = queues
   const { number, task, pass } = family
-  // A retry task runs before the pass, because the pass must also reach the children that the retry reopens. A cancel
-  // task makes the pass unnecessary.
+  // The `pass` shelves or continues the children one by one. A retry task runs first, because the pass must also reach
+  // the children that the retry reopens. A cancel task makes the pass unnecessary.
   if (pass !== undefined && (task.kind === 'none' || task.kind === 'release')) {
     if (pass.kind === 'continue') continueChild(queues, family, pass)
     else shelveChild(queues, family, pass)
@@ -51,7 +52,7 @@ function advanceFamily(queues: Queues, family: Family): void {
     if (open.ended === 'done') return
     const child = queues.childOf(link)
     if (child?.state === 'failed') queues.change(link.queue).life.retry(child)
-    // A deleted or cancelled child has lost its data. Remove the link, so that the parent adds the child again.
+    // A deleted or cancelled child has lost its data. Detach it, so that the parent adds the child again.
     else if (child === undefined || (child.state === 'cancelled' && !isShelved(child))) release(queues, open, false)
   }
 }
@@ -90,6 +91,7 @@ function endRetry(queues: Queues, family: Family): void {
     queues.change(family.queue).life.resume(parent)
 }
 
+/** Detaches a child from its parent. Cancels the child if it is shelved, or if it is open and `cancels` is set. */
 function release(queues: Queues, link: FamilyLink, cancels: boolean): void {
   const child = queues.childOf(link, true)
   queues.families.unlink(link)

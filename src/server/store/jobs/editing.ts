@@ -1,4 +1,4 @@
-// Conditions on a job, and the changes that people and handlers make to one.
+// Checks a transaction's conditions on a job, and carries out the updates that clients and handlers make to a job.
 
 import { since } from '../../../common/cluster-version.ts'
 import type { JobCondition, UpdateJob } from '../commands/job-changes.ts'
@@ -19,6 +19,7 @@ import { addsSignal, awaitingAfter } from './signals.ts'
 import { seenByPatch } from './unseen.ts'
 import { wakeMsOf, withEnd, withEndedBackoffs } from './waits.ts'
 
+/** Whether a transaction's condition on a job is true. */
 export function holds(queues: Queues, condition: JobCondition): boolean {
   const { queue, id, token, state, version, lacksMeta, hasMeta, awaits } = condition
   const job = queues.get(queue)?.jobs.get(id)
@@ -32,8 +33,8 @@ export function holds(queues: Queues, condition: JobCondition): boolean {
 }
 
 /**
- * Fills in the kept data for the retry of a done job. Call it before the transaction's first change, which could push
- * that data out.
+ * Returns the retry of a done job with the job's original data, if the queue has kept that data. Call it before the
+ * transaction's first change, which could make the queue drop the data.
  */
 export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
   const jobs = queues.get(update.queue)?.jobs
@@ -41,14 +42,17 @@ export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
   return job?.state === 'done' && update.json === undefined ? { ...update, json: jobs?.keptData.of(job) } : update
 }
 
-/** Why the state of the job forbids the update. `isOwn`: the transaction has the token of the job. */
+/**
+ * Returns why the job's state forbids the update, or null. `isOwn` is true if the transaction comes from the job's
+ * running attempt.
+ */
 export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): RefusalCode | null {
   const { json, priority, retry } = update
   const { state } = job
   if (retry && state !== 'failed' && (state !== 'done' || json === undefined)) return 'job-not-failed'
   if (retry && !queue.mayRetry(job)) return 'unique-in-use'
   if ((json ?? priority) !== undefined && !retry && (state === 'done' || state === 'cancelled')) return 'job-ended'
-  // A done job cannot keep its steps, because its children are released and their results are gone.
+  // A done job cannot keep its saved steps, because its children are detached and their results are gone.
   if (update.keepsSteps && state === 'done') return 'job-ended'
   // Only its own handler may give a running job new data. Otherwise that handler would save steps for the old data.
   if (json !== undefined && state === 'running' && !isOwn) return 'job-running'
@@ -66,13 +70,14 @@ export function growthOfUpdate(job: Job, update: UpdateJob, version: number): nu
   return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
 }
 
+/** Returns the bytes that the job gains with this new meta, or `meta-too-large`. */
 export function growthOfMeta({ details }: Job, meta: Meta | null): number | RefusalCode {
   return isTooLarge(meta) ? 'meta-too-large' : (meta?.bytes ?? 0) - (details.meta?.bytes ?? 0)
 }
 
 export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const { json = job.json, priority = job.priority } = change
-  // Children and waits belong to the old data, like saved steps.
+  // New data starts the job over, so the job loses its children and waits along with its saved steps.
   const restarted = restarts(change)
     ? { family: undefined, failedStep: undefined, otherFailedSteps: undefined, waits: undefined, unseen: undefined }
     : {}
@@ -89,14 +94,14 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const runs = restarts(change) ? withoutHold(job.runs) : job.runs
   if (!hasDueTime(change) || wakeMs === undefined) applyEdit(queue, job, change, { json, priority, details, runs })
   else {
-    // The due time of a suspended job belongs to its earliest wait. The other waits keep their times.
-    // A wait that is over keeps its time too, or it could lose a race that it has won, or accept a late message.
+    // A new due time for a suspended workflow moves only its earliest wait. If that wait is already over, it keeps its
+    // time. Otherwise it could lose a race that it has won, or accept a late message.
     const dueMs = dueMsOf(change, now)
-    // If its children have woken the job, the wait for them was the earliest, and "run now" must not end a second wait.
+    // A waiting job may have been woken by the end of its children. "Run now" must not end a second wait as well.
     const isOver = wakeMs <= now.timestampMs || (job.state === 'waiting' && dueMs === now.timestampMs)
     const moved = isOver ? details : withEnd(details, details.waits?.open[0] as Wait, dueMs)
     const atMs = isOver ? dueMs : (wakeMsOf(moved) as number)
-    // A job that was due has returned to its group, which it must not hold up while it waits again.
+    // If the job is delayed again, it steps out of its group (`isAway`), so that the group's later jobs can run.
     const waiting = atMs > now.timestampMs ? { ...moved, isAway: true } : moved
     applyEdit(queue, job, { ...change, delayMs: undefined, atMs }, { json, priority, details: waiting })
   }
@@ -108,12 +113,12 @@ export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit 
   const blocks =
     !change.unblock && (!change.keepsState || job.state === 'blocked') && addsSignal(job, change, edit.details)
   if (phaseOf(job) === 'awaiting-signals' || (blocks && job.state !== 'running' && !hasEnded(job)))
-    followSignals(queue, job, change, edit)
+    awaitSignalsOrUnblock(queue, job, change, edit)
   else if (blocks && isShelved(job)) queue.life.edit(job, { ...edit, details: withShelvedSignal(edit.details) })
   else if (endsWait(job, change)) {
     const dueMs = dueMsOf(change, now)
     const runsNow = dueMs === now.timestampMs
-    // "Run now" must not wait for the slot that the job's failure has paused.
+    // A failed attempt may have paused a worker's slot. Resume the paused slots, so that "run now" does not wait.
     if (runsNow && isPausing(job)) queue.workers.resume(Number.MAX_SAFE_INTEGER)
     queue.life.reschedule(job, runsNow && job.state === 'waiting' ? job.atMs : dueMs, edit)
   } else if (change.retry && (job.state === 'failed' || job.state === 'done') && queue.mayRetry(job)) {
@@ -122,7 +127,7 @@ export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit 
   } else queue.life.edit(job, job.state === 'done' ? { ...edit, json: job.json } : edit)
 }
 
-function followSignals({ life }: Queue, job: Job, change: UpdateJob, edit: Edit): void {
+function awaitSignalsOrUnblock({ life }: Queue, job: Job, change: UpdateJob, edit: Edit): void {
   const awaiting = awaitingAfter(job, change)
   if (change.unblock || !hasSignals(edit.details?.meta ?? null)) life.unblock(job, awaiting, edit)
   else life.awaitSignals(job, awaiting, edit)
@@ -139,6 +144,7 @@ function endsWait(job: Job, change: UpdateJob): boolean {
   return sleepsOrIsBlocked && restarts(change)
 }
 
+/** Applies the edit to a failed or done job and retries the job. Returns the changed job. */
 function retry({ life, jobs }: Queue, job: Job, edit: Edit): Job {
   if (job.state === 'failed') return life.retry(life.edit(job, edit))
   // A done job holds its result in place of its data, so it must get its data and its next state in one change.
@@ -146,6 +152,7 @@ function retry({ life, jobs }: Queue, job: Job, edit: Edit): Job {
   return life.retry(job, edit)
 }
 
+/** Returns the Unix time at which a job becomes due: after `delayMs`, but not before `atMs`. */
 export function dueMsOf({ delayMs = 0, atMs = 0 }: Pick<UpdateJob, 'delayMs' | 'atMs'>, { timestampMs }: Now): number {
   return Math.max(atMs, timestampMs + delayMs)
 }
@@ -154,9 +161,10 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
   return (delayMs ?? atMs) !== undefined
 }
 
+/** Returns the job's meta after the update. New data deletes the saved steps, unless the update keeps them. */
 export function metaAfter({ state, details }: Job, change: UpdateJob, version: number): Meta | null {
   if (!restarts(change)) return patched(details.meta, change.meta)
-  // Only a running job's own handler can give it new data, so that handler has seen its messages.
+  // A running job gets new data only from its own handler, so every message that ended a wait counts as read.
   const unseen = state === 'running' ? undefined : details.unseen
   const meta = version >= since.unreadMessages ? withReadMarks(details.meta, unseen) : details.meta
   return patched(withoutSteps(meta, version), change.meta)

@@ -1,5 +1,6 @@
-// Whether `onFailure` has added a job for a failed one. That job may have refunded the order that a retry would ship.
-// The failed job records this, because the setting can change, and the added job is deleted some time after its end.
+// Tracks whether the setting `onFailure` has added a follow-up job for a failed job. The follow-up job may have
+// refunded the order that a retry would ship. The failed job records this fact, because the setting can change, and the
+// follow-up job is eventually deleted.
 
 import type { FailureTarget } from '../../../common/failure-target.ts'
 import type { Details, Job } from './job.ts'
@@ -13,8 +14,8 @@ export function failureTargetOf({ settings }: Details, queue: SettingsOfQueue): 
 }
 
 /**
- * Records in a failing job's details whether `onFailure` adds a job. A mark from an earlier failure stays, because a
- * retry does not undo that job.
+ * Sets `hasFailureJob` on a failing job if `onFailure` adds a follow-up job. The flag stays set after an earlier
+ * failure, because a retry does not undo the follow-up job.
  */
 export function withFailureMark(details: Details, queue: SettingsOfQueue): Details {
   return { ...details, hasFailureJob: details.hasFailureJob || failureTargetOf(details, queue) !== null }

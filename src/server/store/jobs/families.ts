@@ -1,6 +1,6 @@
-// Parents and their children, over all queues. A family links each step and position of a parent to one child, so that
-// no child is added twice. It counts the open children, and notes what must follow from a change of one of its jobs.
-// cascades.ts then does that, a part with each entry.
+// Parent jobs and their children, over all queues. A family links each step and position of a parent to one child, so
+// that no child is added twice. It counts the open children, and records pending work, such as cancelling them.
+// cascades.ts does that work, spread over several log entries.
 
 import { compareTexts, Ordered } from '../../../common/ordered.ts'
 import { isIndex } from '../../json/json.ts'
@@ -11,8 +11,8 @@ import { memoryOf, type Size } from '../size.ts'
 import { isOpenOrShelved, isShelved, type Job, type Parent } from './job.ts'
 
 /**
- * Progress of shelving or continuing a family's children. The children before `step` and `position` are done. For
- * `continue`, the position is a sequence number.
+ * Progress of a walk that shelves (cancels until the parent's retry) or continues a parent's children. The children
+ * before `step` and `position` are handled. For `continue`, `position` is a job's sequence number.
  */
 const Pass = object({
   kind: oneOf('shelve', 'shelve-and-continue', 'continue'),
@@ -50,7 +50,9 @@ export const SavedLink = object({
   position: isIndex,
   queue: isPlainName,
   id: name,
-  /** How the child had ended when the parent read it, if the child has changed since. See fixed-outcomes.ts. */
+  /**
+   * The child's outcome as the parent read it. Set when the child is later retried or deleted. See fixed-outcomes.ts.
+   */
   ended: optional(oneOf('done', 'failed', 'cancelled')),
   error: optional(errorText),
 })
@@ -78,9 +80,9 @@ const linkOverheadBytes = 192
 
 export class Families {
   readonly #all = new Ordered<Entry, Pick<Entry, 'number'>>(byNumber)
-  /** A second index of the families, so that a snapshot can copy them without visiting each one. */
+  /** The same families as in `#all`, as immutable records that a snapshot can copy without visiting each one. */
   readonly #families = new Ordered<Family>(byNumber)
-  /** Families with a task, or whose blocked parent can continue. */
+  /** Families with pending work: children to release, cancel, retry, shelve or continue, or a parent to wake. */
   readonly #due = new Ordered<Entry>(byNumber)
   readonly #links = new Ordered<FamilyLink, LinkPlace>(byPlace)
   readonly #openByStep = new Ordered<OpenChildren, Omit<OpenChildren, 'count'>>(byStep)
@@ -93,6 +95,7 @@ export class Families {
     this.#total = total
   }
 
+  /** The next family with pending work for cascades.ts, if any. */
   get nextDue(): Family | undefined {
     return this.#due.first?.family
   }
@@ -122,7 +125,7 @@ export class Families {
     return this.#links.countBefore({ family, step, position: Number.MAX_SAFE_INTEGER }) - before
   }
 
-  /** Adds a family, or gives it another task. */
+  /** Adds a family, or replaces the family with the same number. */
   set(family: Family): void {
     let entry = this.#find(family.number)
     if (entry === undefined) {
@@ -131,7 +134,7 @@ export class Families {
     }
     entry.family = family
     this.#families.put(family)
-    this.#refresh(entry)
+    this.#updateDueIndex(entry)
   }
 
   /** Deletes a family, which must have no links to children left. */
@@ -147,7 +150,7 @@ export class Families {
     return link !== undefined && byPlace(link, place) === 0 ? link : undefined
   }
 
-  /** The links of one family from this place on, by step and position. They must not change meanwhile. */
+  /** Yields one family's links to its children, from this step and position on. No link may change meanwhile. */
   *linksFrom(place: LinkPlace): Generator<FamilyLink, void, undefined> {
     for (const link of this.#links.from(place)) {
       if (link.family !== place.family) return
@@ -155,6 +158,7 @@ export class Families {
     }
   }
 
+  /** Adds the link from a parent's step and position to a child, and counts the link's memory. */
   link(link: FamilyLink): void {
     this.#links.add(link)
     this.#countLink(link.step, 1)
@@ -183,15 +187,15 @@ export class Families {
       above.open += opened
       above.shelved += shelved
       if (opened !== 0) this.#countOpen(above.number, (old ?? next)?.details.parent?.step as string, opened)
-      this.#refresh(above)
+      this.#updateDueIndex(above)
     }
     const own = this.#find(old?.details.family ?? next?.details.family)
     if (own === undefined || own.family.task.kind === 'release' || own.family.task.kind === 'cancel') return
     const isOver =
       next === null || (next.state === 'cancelled' && !isShelved(next)) || next.details.family !== own.number
     if (isOver || next.state === 'done') this.set({ ...own.family, task: { kind: isOver ? 'cancel' : 'release' } })
-    own.awaited = next === null ? noSteps : awaitedBy(next)
-    this.#refresh(own)
+    own.awaited = next === null ? noSteps : stepsAwaitedByParent(next)
+    this.#updateDueIndex(own)
   }
 
   /** The oldest child that waits for its own children. */
@@ -206,13 +210,14 @@ export class Families {
     return child?.details.parent?.family === family ? child : undefined
   }
 
+  /** Returns the families and their links for a snapshot. Later changes do not affect the copy. */
   copy(): { readonly families: Iterable<Family>; readonly links: Iterable<FamilyLink> } {
     return { families: this.#families.copy(), links: this.#links.copy() }
   }
 
   /**
-   * Adds or subtracts a link's memory. A child's size already covers its link, so only links without a child count in
-   * the end.
+   * Adds or subtracts the memory of a link from a parent to a child. The child's own size includes its link, so
+   * `follow` subtracts the link again while the child exists.
    */
   #countLink(step: string, sign: number): void {
     this.#total.countRemains(linkOverheadBytes + memoryOf(step), sign)
@@ -223,7 +228,7 @@ export class Families {
     return entry?.number === number ? entry : undefined
   }
 
-  #refresh(entry: Entry): void {
+  #updateDueIndex(entry: Entry): void {
     const { number, awaited } = entry
     const mayResume = awaited === 'all' ? entry.open === 0 : awaited.some((step) => this.openAt(number, step) === 0)
     this.#due.remove(entry)
@@ -249,12 +254,13 @@ export function retryTaskOf([step, ...later]: readonly string[]): Family['task']
   return later.length === 0 ? { kind: 'retry', step, position: 0 } : { kind: 'retry', step, position: 0, later }
 }
 
-function awaitedBy({ state, details: { isAway, awaiting, waits } }: Job): Entry['awaited'] {
+function stepsAwaitedByParent({ state, details: { isAway, awaiting, waits } }: Job): Entry['awaited'] {
   if ((state !== 'blocked' && !(state === 'delayed' && isAway)) || awaiting !== undefined) return noSteps
   if (waits?.nextOutcome === undefined) return state === 'blocked' ? 'all' : noSteps
   return waits.open.flatMap(({ kind, name }) => (kind === 'children' ? [name] : []))
 }
 
+/** Returns the memory of the child's outcome that the link has saved, or 0. */
 function bytesOf({ ended, error, result }: FamilyLink): number {
   return ended === undefined ? 0 : fixedOutcomeBytes + memoryOf(result ?? error ?? '')
 }
@@ -286,9 +292,9 @@ function isBlockedChild(job: Job | null): boolean {
 type ChildPlace = Job | { readonly family: number; readonly sequence: number }
 
 function byParent(a: ChildPlace, b: ChildPlace): number {
-  return familyAt(a) - familyAt(b) || a.sequence - b.sequence
+  return familyNumberOf(a) - familyNumberOf(b) || a.sequence - b.sequence
 }
 
-function familyAt(place: ChildPlace): number {
+function familyNumberOf(place: ChildPlace): number {
   return 'family' in place ? place.family : (place.details.parent as Parent).family
 }

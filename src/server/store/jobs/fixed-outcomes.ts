@@ -1,6 +1,7 @@
-// The outcomes of children as their parent sees them. They are fixed when the parent starts after all have ended, which
-// leaves the record `childrenEnd` in its meta. Otherwise a later run of the parent could take another path: it has
-// refunded an order because a child failed, an operator retries the child, and the parent then ships the order as well.
+// Freezes the outcomes of child jobs once their parent has read them. The outcomes are fixed when the parent starts
+// after all children of a step have ended. That start leaves the record `childrenEnd` in the parent's meta. Otherwise a
+// later run of the parent could take another path. For example, the parent refunds an order because a child failed, an
+// operator retries the child, and the parent ships the order as well.
 //
 // A fixed outcome costs nothing as long as the child stays as it is. When the child is retried or deleted, its link
 // gets a copy of the outcome.
@@ -17,14 +18,14 @@ export interface ChildOutcome {
   readonly result?: string | undefined
 }
 
+/** Whether the parent has read the outcomes of this step's children, so that they no longer change for it. */
 export function isFixed({ details }: Pick<Job, 'details'>, step: string): boolean {
   return details.meta?.entries.has(prefixes.childrenEnd + step) ?? false
 }
 
 /**
- * Returns the steps besides `failedStep` whose children a retry must run again: those whose saved failure the worker
- * deletes. A failure of children is not a record that a worker can delete, so those outcomes stay fixed until the
- * retry.
+ * Returns the steps besides `failedStep` whose children a retry must run again. The worker names such a step by
+ * deleting its failure record in the finish. The outcomes of the children stay frozen until the retry.
  */
 export function otherFailedStepsOf(details: Details, { failedStep, meta = [] }: FinishJob): string[] | undefined {
   const steps = [...new Map(meta)]
@@ -65,7 +66,7 @@ export function keepOutcome(families: Families, parent: Job | undefined, child: 
   families.link({ ...link, ended: state as FamilyLink['ended'], error, result })
 }
 
-/** Clears a child's fixed outcome for a retry of the parent. Only a child that was done keeps its outcome. */
+/** Clears the failure or cancellation saved in a child's link, when the parent is retried. A saved success stays. */
 export function forgetFailure(families: Families, link: FamilyLink): FamilyLink {
   if (link.ended === undefined || link.ended === 'done') return link
   const open = { ...link, ended: undefined, error: undefined }

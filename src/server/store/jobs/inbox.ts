@@ -18,6 +18,7 @@ export interface KeptMessage {
 
 const noMessages: readonly KeptMessage[] = []
 
+/** Returns the record in which a job's meta stores a new message. */
 export function messageJson(valueJson: string, sentMs: number): string {
   return `{"sentMs":${sentMs},"value":${valueJson}}`
 }
@@ -28,10 +29,12 @@ export function sentMsOf(meta: Meta | null, name: string): number | undefined {
   return json === undefined ? undefined : Number(/^\{"sentMs":(\d{1,15}),/.exec(json)?.[1] ?? 0)
 }
 
+/** Whether the job has a message with this name whose value has not moved to an `onUnread` job. */
 export function canReceive(meta: Meta | null, name: string): boolean {
   return meta?.entries.has(prefixes.message + name) === true && !hasMoved(meta, name)
 }
 
+/** Whether the value of this message has moved to a job that `onUnread` added. */
 export function hasMoved(meta: Meta | null, name: string): boolean {
   return /^\{"sentMs":\d+,"movedToOnUnread":true\}$/.test(meta?.entries.get(prefixes.message + name) ?? '')
 }
@@ -49,8 +52,8 @@ export function logOrderOf(meta: Meta | null): MessageOrder {
 }
 
 /**
- * The messages that no wait has received so far, without those that have moved. A wait whose outcome has the number
- * `unreadFrom` or a higher one has received nothing. See unseen.ts.
+ * Returns the messages that no wait has received, except those that have moved to an `onUnread` job. Waits with an
+ * outcome number of `unreadFrom` or higher do not count, because no handler has acted on them. See unseen.ts.
  */
 export function unreceivedOf(meta: Meta | null, unreadFrom: number | undefined): readonly KeptMessage[] {
   return unmarkedOf(meta, false, unreadFrom)
@@ -64,11 +67,12 @@ export function withReadMarks(meta: Meta | null, unreadFrom: number | undefined)
   return rewritten(meta, unmarkedOf(meta, true, unreadFrom), (rest) => `"wasRead":true,${rest}`)
 }
 
+/** Returns the meta with the values of these messages replaced by the mark `movedToOnUnread`. */
 export function withMoved(meta: Meta | null, messages: readonly KeptMessage[]): Meta | null {
   return rewritten(meta, messages, () => '"movedToOnUnread":true}')
 }
 
-/** The records of one kind, with their names after the prefix. */
+/** Returns the meta's records of one kind, such as messages. The names lack the prefix of that kind. */
 export function ofKind(meta: Meta | null, kind: keyof Records): readonly (readonly [name: string, json: string])[] {
   const prefix = prefixes[kind]
   const found: (readonly [string, string])[] = []
@@ -77,6 +81,7 @@ export function ofKind(meta: Meta | null, kind: keyof Records): readonly (readon
   return found
 }
 
+/** Returns the meta with each of these messages rewritten. `restOf` maps the record's text after `sentMs`. */
 function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: (rest: string) => string): Meta | null {
   return patched(
     meta,
@@ -84,6 +89,10 @@ function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: 
   )
 }
 
+/**
+ * Returns the messages that are still as they were sent. `areReceived` chooses those that a wait has received, or the
+ * others.
+ */
 function unmarkedOf(meta: Meta | null, areReceived: boolean, unreadFrom: number | undefined): readonly KeptMessage[] {
   if (meta === null || meta.messages === 0) return noMessages
   const endOf = (json: string) => fieldsOf<Records['anyEnd']>(parseJson(json))

@@ -1,5 +1,5 @@
-// The limits of one job, from `since.resultLimits` on. They also count what the store will write without asking: each
-// open wait leaves a record in the meta. So the start and the end of a job never take it over a limit.
+// The limits on one job's meta and waits, from `since.resultLimits` on. Each open wait counts in advance for the record
+// that it will leave in the meta. So starting or ending a job never takes it over a limit.
 
 import { maxWaits } from '../../../common/workflow.ts'
 import { limits } from '../commands/limits.ts'
@@ -20,6 +20,7 @@ export function outgrowsLimits(before: Details, after: Details): boolean {
   return measures.some((measure) => load[measure] > most[measure] && load[measure] > loadOf(before)[measure])
 }
 
+/** Returns what a job uses of each of its limits: meta entries, bytes and open waits. */
 export function loadOf({ meta, waits }: Details): Readonly<Record<keyof typeof most, number>> {
   const open = waits?.open ?? []
   let bytes = meta === null ? metaOverheadBytes : meta.bytes + meta.surplusBytes

@@ -1,5 +1,5 @@
-// The jobs of one queue, in every order that the queue needs. `replace` is the only change, so the orders always agree.
-// Only life.ts calls it.
+// The jobs of one queue, with every sorted index that the queue needs. Jobs change only through `replace`, so the
+// indexes always agree. Only life.ts calls `replace`.
 
 import { Ordered } from '../../../common/ordered.ts'
 import { type JobState, jobStates } from '../commands/job-changes.ts'
@@ -23,22 +23,25 @@ import { OpenVersions } from './versions.ts'
 export interface JobPlace extends Pick<Job, 'atMs' | 'sequence'> {}
 
 export class JobTable {
-  /** Oldest first, and delayed jobs by their due time. */
+  /** The jobs of each state, oldest first. Delayed jobs are sorted by their due time. */
   readonly byState = perState(() => new Ordered<Job, JobPlace>(byTime))
   readonly bytesByState = perState(() => 0)
   /** Delayed jobs that pause after a failed attempt. */
   readonly pausing = new Ordered<Job, JobPlace>(byTime)
   /** Other delayed jobs with a step that pauses between its tries. Only the status reads them. */
   readonly backingOff = new Ordered<Job, JobPlace>(byTime)
-  /** Waiting jobs that are exempt from the queue's `expires`. `ownExpiring` has the jobs with their own expiry. */
+  /** Waiting jobs that the queue's `expires` does not apply to, because they have started or have their own expiry. */
   readonly exempt = new Ordered<Job, JobPlace>(byTime)
   readonly ownExpiring = new Ordered<Job>((a, b) => expiryMsOf(a) - expiryMsOf(b) || a.sequence - b.sequence)
-  /** Running jobs in the order in which the queue's `maxRun` ends them. `ownTimed` has those with their own limit. */
+  /** Running jobs under the queue's `maxRun`, earliest start first. Jobs with their own `maxRun` are in `ownTimed`. */
   readonly timed = new Ordered<Job>(byClusterTime)
   readonly ownTimed = new Ordered<Job>(
     (a, b) => ownEndMs(a, 'maxRunMs') - ownEndMs(b, 'maxRunMs') || a.sequence - b.sequence,
   )
-  /** Ended jobs, in the order in which they are deleted. A pinned child is in none of these. */
+  /**
+   * Done and cancelled jobs with generated ids, in the order of their deletion. The next three indexes hold the other
+   * ended jobs. A child that its parent may still read is in none of the four.
+   */
   readonly results = new Ordered<Job>(byClusterTime)
   readonly namedResults = new Ordered<Job>(byClusterTime)
   readonly ownKept = new Ordered<Job>(
@@ -55,15 +58,18 @@ export class JobTable {
   readonly begun: Begun
   readonly groups: Groups
   readonly uniqueKeys: UniqueKeys
-  /** The jobs without a group take turns as one more group. See groups.ts. */
+  /**
+   * With `fair`, groups take turns, and all jobs without a group count as one group. This is the sequence number of
+   * that group's last start, or 0. See groups.ts.
+   */
   turnOfUngrouped = 0
-  /** Whether the last job that started was a held job: a workflow that could not continue. See assignment.ts. */
+  /** Whether the job that started last was held, which means a workflow that could not continue. See assignment.ts. */
   wasTurnOfHeld = false
   /** While the queue is being deleted: jobs up to this sequence count as gone. Otherwise 0. */
   deletedThrough = 0
   /**
-   * The jobs without a group that may start. Jobs that were lost twice have their own line, so that they delay no
-   * others.
+   * The jobs without a group that may start, in starting order. Jobs that have lost their worker twice are in
+   * `#suspectsLine` instead, so that they delay no others.
    */
   readonly #line = new Ordered<Job>(byPriority)
   readonly #suspectsLine = new Ordered<Job>(byPriority)
@@ -90,13 +96,16 @@ export class JobTable {
     return this.#stopping
   }
 
-  /** All waiting jobs, in lines in the order of their start. Null when some are in groups, held, or may not start. */
+  /**
+   * All waiting jobs, as lists that are each in starting order. Null if any waiting job has a group, is a held
+   * workflow, or may not start.
+   */
   get waitingLines(): readonly Ordered<Job>[] | null {
     const lines = [this.#line, this.#suspectsLine].filter((line) => line.size > 0)
     return this.#line.size + this.#suspectsLine.size === this.byState.waiting.size ? lines : null
   }
 
-  /** An empty line, for a reader that must sort the waiting jobs itself. */
+  /** Returns an empty list that sorts jobs in starting order, for a reader that must sort the waiting jobs itself. */
   newLine(): Ordered<Job> {
     return new Ordered<Job>(byPriority)
   }
@@ -139,14 +148,14 @@ export class JobTable {
   }
 
   /**
-   * `old` is the job in the table, or null for a new job. `next` is null for a deleted one. Both have the same id
-   * and unique key.
+   * Adds, changes or deletes a job in every index. `old` is null for a new job, and `next` is null for a deleted job.
+   * Both have the same id and unique key.
    */
   replace(old: Job | null, next: Job | null): void {
     const { group, details } = (old ?? next) as Job
     if (old !== null) {
       this.byState[old.state].remove(old)
-      this.#clockOf(old)?.remove(old)
+      this.#timeIndexOf(old)?.remove(old)
       if (hasOwnExpiry(old)) this.ownExpiring.remove(old)
       this.#waitingLineOf(old)?.remove(old)
       this.begun.count(old, -1)
@@ -161,7 +170,7 @@ export class JobTable {
     this.versions.replace(old, next)
     if (next !== null) {
       this.byState[next.state].add(next)
-      this.#clockOf(next)?.add(next)
+      this.#timeIndexOf(next)?.add(next)
       if (hasOwnExpiry(next)) this.ownExpiring.add(next)
       this.#waitingLineOf(next)?.add(next)
       this.begun.count(next, 1)
@@ -180,7 +189,7 @@ export class JobTable {
 
   /** Adds or removes a stopping attempt: one that has ended, but whose handler may still run. */
   setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
-    // A new job may have got the id meanwhile, in another group.
+    // A new job may have reused the attempt's id, and may be in another group than the attempt.
     const job = this.getStored(attempt.id)
     if (job !== undefined) {
       this.#waitingLineOf(job)?.remove(job)
@@ -205,7 +214,7 @@ export class JobTable {
     return isSuspect(job) ? this.#suspectsLine : this.#line
   }
 
-  #clockOf(job: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
+  #timeIndexOf(job: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
     const { state, details } = job
     if (state === 'waiting') return isExempt(job) ? this.exempt : null
     if (state === 'blocked') return null
@@ -223,7 +232,7 @@ export function startsBefore(a: Turn, b: Turn): boolean {
   return (b.job.priority - a.job.priority || a.place - b.place || a.job.sequence - b.job.sequence) < 0
 }
 
-/** Cluster time at which the job's own limit for its present state is reached. */
+/** Returns the cluster time at which the job's own `maxRun` or `keep` ends. Infinity without that setting. */
 export function ownEndMs({ runs, details }: Job, limit: 'maxRunMs' | 'keepMs'): number {
   return runs.clusterTimeMs + (details.settings?.[limit] ?? Number.POSITIVE_INFINITY)
 }

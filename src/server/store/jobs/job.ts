@@ -11,7 +11,10 @@ import type { Meta } from './meta.ts'
 
 export const maxHistory = 10
 
-/** `lost`: the session of its worker broke off. `released`, `snoozed` and `blocked` spend no attempt. */
+/**
+ * How an attempt can end. `lost` means that the worker's session broke off. `released`, `snoozed` and `blocked` do not
+ * count against the job's limit of attempts.
+ */
 export const outcomes = ['done', 'failed', 'released', 'lost', 'timed-out', 'cancelled', 'snoozed', 'blocked'] as const
 
 const Attempt = object({
@@ -29,22 +32,22 @@ const Attempt = object({
 })
 export type Attempt = ValueOf<typeof Attempt>
 
-/** Why and since when a workflow cannot continue. See holds.ts. */
+/** Why and since when a workflow is held: it cannot continue, for example because its code changed. See holds.ts. */
 const Hold = object({
-  /** Missing, like the step, if the store was short of room. */
+  /** Why the workflow cannot continue. `reason` and `step` are missing if the store had no room for them. */
   reason: optional(holdReason),
   step: optional(stepName),
   forNewerWorker: optional(oneOf(true)),
-  /** When the first of these holds in a row began. */
+  /** Since when the workflow has been unable to continue, over all consecutive attempts. */
   sinceMs: unixMs,
-  /** Whether the hold is unlikely to end unless a person acts. */
+  /** Whether the workflow is unlikely to continue unless a person acts. */
   isStuck: flag,
-  /** Number of the session that has held the job last. */
+  /** Number of the session whose worker last reported that the workflow cannot continue. */
   worker: isIndex,
 })
 export type Hold = ValueOf<typeof Hold>
 
-/** What has happened to a job since it was added. New jobs share one of these, to save memory. */
+/** A job's running attempt and its past attempts. All new jobs share the object `noRuns`, to save memory. */
 export const Runs = object({
   /** Number of started attempts that count against the job's limit of attempts. */
   attempts: isIndex,
@@ -56,11 +59,17 @@ export const Runs = object({
   clusterTimeMs: isIndex,
   /** The last attempts that have ended, oldest first. */
   history: listOf(Attempt, maxHistory),
-  /** The last attempt, if the history or the store had no room for it. From cluster version 10 on. */
+  /**
+   * The token and outcome of the last attempt, if it was left out of `history` for lack of room. From cluster version
+   * 10 on.
+   */
   unrecorded: optional(object({ token: isIndex, outcome: oneOf(...outcomes) })),
   /** The job was cancelled because of `expires`. From cluster version 10 on. */
   hasExpired: optional(oneOf(true)),
-  /** The hold that ended the last attempt. It stays set while the next attempt runs. From cluster version 12 on. */
+  /**
+   * Set if the last attempt found that the workflow cannot continue. It stays set while the next attempt runs. From
+   * cluster version 12 on.
+   */
   held: optional(Hold),
 })
 export type Runs = ValueOf<typeof Runs>
@@ -74,9 +83,12 @@ const Parent = object({
   family: isIndex,
   step: name,
   position: isIndex,
-  /** The parent may still read this job, so no limit deletes it. */
+  /** Whether the parent may still read this child. While that is so, no retention limit deletes the child. */
   isPinned: flag,
-  /** The family of its highest ancestor, if that is not `family`. From cluster version 10 on. See begun.ts. */
+  /**
+   * The family number of the job's topmost ancestor, if it differs from `family`. From cluster version 10 on. See
+   * begun.ts.
+   */
   root: optional(isIndex),
   /**
    * Set while the job is cancelled only until its parent's retry. The job then continues as `blocked`, or is due at
@@ -143,21 +155,24 @@ export const SavedDetails = object({
    * failure-mark.ts.
    */
   hasFailureJob: optional(flag),
-  /** The job is in no line of jobs that may start, and holds up no job of its group. `phaseOf` in life.ts tells why. */
+  /**
+   * Set while the job sleeps, is blocked, or waits for its unique key. Such a job cannot start, and does not hold up
+   * the later jobs of its group. See `phaseOf` in life.ts.
+   */
   isAway: optional(flag),
   /** How the job continues after its signals. Set while signals block the job. */
   awaiting: optional(Awaiting),
   /** Counts the updates, for `jobVersion`. */
   edits: optional(isIndex),
   /**
-   * Whether the job asks for the front or the back of its line, or the sequence number with which it went to the front.
-   * See places.ts.
+   * A request to put the job at the front or the back of the waiting jobs. Once the job is at the front, this is the
+   * sequence number with which it went there. See places.ts.
    */
   place: optional(either(oneOf('front', 'back'), isIndex)),
   waits: optional(Waits),
   /**
-   * Number of the first wait outcome that no run is known to have seen. Set only if a message is among those outcomes.
-   * See unseen.ts.
+   * Number of the first wait outcome that no handler is known to have acted on. Set only if that outcome or a later one
+   * received a message, which then still counts as unread. See unseen.ts.
    */
   unseen: optional(isIndex),
 })
@@ -166,7 +181,7 @@ type Saved = ValueOf<typeof SavedDetails>
 /** The optional parts of a job, such as its own settings, its parent and its meta. */
 export type Details = { readonly [Name in keyof Saved]-?: Saved[Name] | undefined } & { readonly meta: Meta | null }
 
-/** Plain jobs share this. Other details begin as a copy of it, so that all have one layout in memory. */
+/** The empty details, which all plain jobs share. Other details begin as a copy, so that all have one memory layout. */
 export const noDetails: Details = {
   name: undefined,
   addedMs: undefined,
@@ -190,7 +205,7 @@ export interface Job {
   readonly id: string
   /** Whether a client has chosen the id. */
   readonly isNamed: boolean
-  /** Order of adding. A job that returns to its group gets a new one. */
+  /** A number that orders the jobs as they were added. A job gets a new number when it goes to the end of its group. */
   readonly sequence: number
   readonly group: string | null
   /** Jobs with a higher priority start first. */
@@ -269,7 +284,7 @@ export function isAwaitedResult(job: Job): boolean {
   return (job.state === 'done' || isShelved(job)) && job.details.parent?.isPinned === true
 }
 
-/** How the last attempt has ended. For a job that runs, it is the last one that the history has. */
+/** Returns the token and outcome of the last ended attempt. For a running job, only the history is consulted. */
 export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' | 'outcome'> | undefined {
   return unrecorded ?? history.at(-1)
 }
@@ -301,7 +316,8 @@ export function addedMsOf(job: Job): number | null {
 }
 
 /**
- * A text that changes whenever the job does. It holds no index, because `recover` changed indexes until release 0.8.
+ * Returns a text that changes whenever the job changes. The text contains no log index, because `recover` renumbered
+ * log indexes until release 0.8.
  */
 export function jobVersion(job: Job): string {
   const { sequence, atMs, runs, details } = job
@@ -309,7 +325,7 @@ export function jobVersion(job: Job): string {
   return [sequence, details.edits ?? 0, state, runs.attempts, atMs].map((n) => n.toString(36)).join('-')
 }
 
-/** Approximate memory of the parts of a job, without their texts. */
+/** Approximate memory of a job without its texts. The constants below give the same for its optional parts. */
 export const jobOverheadBytes = 256
 const attemptOverheadBytes = 192
 const holdOverheadBytes = 128
@@ -323,7 +339,8 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
   let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
   if (isNamed) bytes += size.countName(id, sign)
-  // An id without a time needs details for the time of adding. The overhead covers them only without runs and a group.
+  // A chosen id does not contain the time of adding, so the job needs `details` to store that time. `jobOverheadBytes`
+  // covers those details only for a job that has not run and has no group.
   const needsTime = isNamed || details.addedMs !== undefined
   if (needsTime && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
   if (group !== null) bytes += size.countName(group, sign)
@@ -353,7 +370,10 @@ export function detailsBytes({ name, settings, unique, parent, place, waits, met
   return bytes
 }
 
-/** A wait counts for more than the record that it leaves in the meta, so the start of its job needs no room for it. */
+/**
+ * Returns the approximate memory of a job's open waits. Each wait counts for more than the record that will replace it
+ * in the meta, so starting the job needs no extra room.
+ */
 export function waitsBytes({ open }: Waits): number {
   let bytes = partOverheadBytes.waits
   for (const { name, anyOf } of open) {

@@ -1,6 +1,6 @@
 // The life of a job: its phases, the transitions between them, and one method for each transition. Every change of a
-// job passes here. The callers decide which transition happens. The simulator checks each one against the table, and
-// docs/reference/job-life.md is generated from it.
+// job passes here. The callers decide which transition happens. The simulator checks each transition against the table
+// `transitions`, from which docs/reference/job-life.md is generated.
 
 import { since } from '../../../common/cluster-version.ts'
 import type { FailureTarget } from '../../../common/failure-target.ts'
@@ -56,7 +56,7 @@ export interface TransitionRule {
   readonly from: readonly (Phase | 'none')[]
   readonly to: readonly (Phase | 'none')[] | 'same'
   readonly about: string
-  /** A transition of the usual course has a label, and is drawn in the manual's picture. */
+  /** The transition's label in the manual's diagram. Only the common transitions have a label and are drawn. */
   readonly label?: string
 }
 
@@ -182,7 +182,7 @@ interface QueueOfJobs {
   readonly attempts: { stop(job: Job, outcome: 'cancelled'): Runs }
 }
 
-/** What a job's life needs from all queues together. queues.ts describes the members. */
+/** The state and callbacks that all queues share, as far as `Life` needs them. queues.ts describes the members. */
 export interface AllQueues {
   readonly families: Families
   readonly names: QueueNames
@@ -211,7 +211,10 @@ export class Life {
     return this.#enqueue('becomeDue', job, job.atMs, noEdit)
   }
 
-  /** Returns the job to its group, at the end, because a later job of the group may be running. */
+  /**
+   * Puts a job that has slept or was blocked back into its group. The job goes to the end, because a later job of the
+   * group may be running.
+   */
   returnToGroup(job: Job): Job {
     const sequence = job.group === null ? job.sequence : ++this.#queues.sequence
     return this.#move('returnToGroup', job, { sequence, details: { ...job.details, isAway: undefined } })
@@ -237,6 +240,7 @@ export class Life {
     return this.#enqueue('tryAgain', job, this.#nowMs + pauseMs, edit)
   }
 
+  /** Puts a running job back among the waiting jobs, so that another job gets its slot in a full store. */
   evict(job: Job, runs: Runs): Job {
     return this.#enqueue('evict', job, this.#nowMs, { runs })
   }
@@ -249,6 +253,7 @@ export class Life {
     return this.#move('block', job, { ...edit, state: 'blocked', atMs: this.#nowMs, details })
   }
 
+  /** Wakes a parent that waits for its children. */
   resume(job: Job): Job {
     return this.#enqueue('resume', job, this.#nowMs, noEdit)
   }
@@ -264,7 +269,7 @@ export class Life {
     const details = { ...(edit.details ?? job.details), awaiting: undefined }
     if (forChildren) return this.#move('unblock', job, { ...edit, state: 'blocked', details })
     const next = this.#enqueue('unblock', job, Math.max(atMs, this.#nowMs + delayMs), { ...edit, details })
-    // A started job returns to its group only when it is due, and a job with a unique key only when that key is free.
+    // A job that has started rejoins its group only when it is due. A job with a unique key waits for that key first.
     return hasStarted(next) || details.unique !== undefined ? next : this.returnToGroup(next)
   }
 
@@ -293,7 +298,7 @@ export class Life {
           ? given
           : { ...given, failedStep: undefined, otherFailedSteps: undefined, isAway: family && true },
     })
-    // Read the family again, because the change of state may have begun a pass over its children.
+    // Read the family again, because the parent's change of state may have begun to continue its shelved children.
     const moved = families.get(family?.number)
     if (moved !== undefined) families.set({ ...moved, task: retryTaskOf(withChildren) })
     return next
@@ -318,8 +323,8 @@ export class Life {
     const { parent, waits, awaiting, meta } = job.details
     const edit = { sequence: ++this.#queues.sequence, details: withShelved(job, undefined) }
     if (typeof parent?.shelved === 'number') {
-      // A suspended job keeps its due time. That time says when its children ended, which may decide a race between
-      // waits.
+      // A suspended workflow keeps its due time, even in the past. That time says when its children ended, which may
+      // decide which of its waits ended first.
       const dueMs = waits?.nextOutcome === undefined ? Math.max(parent.shelved, this.#nowMs) : parent.shelved
       return this.#enqueue('continue', job, dueMs, edit)
     }
@@ -328,22 +333,23 @@ export class Life {
   }
 
   cancel(job: Job): Job {
-    const runs = job.state === 'running' ? this.#queue.attempts.stop(job, 'cancelled') : this.#endedRuns(job)
+    const runs = job.state === 'running' ? this.#queue.attempts.stop(job, 'cancelled') : this.#runsAtJobEnd(job)
     const details = isShelved(job) ? withShelved(job, undefined) : seenByCancel(job)
     return this.#close('cancel', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null', details })
   }
 
   expire(job: Job): Job {
-    // With the new field after the spread, V8 would give each object its own hidden class.
-    const runs = { hasExpired: true, ...this.#endedRuns(job) } as const
+    // `hasExpired` comes before the spread, because otherwise V8 would give each object its own hidden class.
+    const runs = { hasExpired: true, ...this.#runsAtJobEnd(job) } as const
     return this.#close('expire', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
   }
 
+  /** Drops a failed job's data by cancelling the job, so that its id stays in use. Only before cluster version 9. */
   keepId(job: Job): Job {
     return this.#move('keepId', job, {
       state: 'cancelled',
       atMs: this.#nowMs,
-      runs: this.#endedRuns(job),
+      runs: this.#runsAtJobEnd(job),
       json: 'null',
     })
   }
@@ -352,7 +358,7 @@ export class Life {
   delete(job: Job): void {
     const last = job.state === 'running' ? this.cancel(job) : job
     this.#replace('delete', last, null)
-    if (canRead(last) && this.#mayLeaveUnread(last.details))
+    if (canRead(last) && this.#mayHaveUnreadMessages(last.details))
       this.#queues.reportUnread(this.#queue.name, last, unreadOf(last.details))
   }
 
@@ -367,11 +373,13 @@ export class Life {
     return this.#store.now.timestampMs
   }
 
-  #endedRuns({ runs }: Job): Runs {
+  #runsAtJobEnd({ runs }: Job): Runs {
     return { ...withoutHold(runs), clusterTimeMs: this.#store.now.clusterTimeMs }
   }
 
-  /** Lets the job wait until it is due. A job that has slept or was blocked returns to its group then. */
+  /**
+   * Makes the job waiting, or delayed until `dueMs`. A job that has slept or was blocked rejoins its group once due.
+   */
   #enqueue(transition: Transition, job: Job, dueMs: number, edit: Edit): Job {
     const next = this.#move(transition, job, {
       ...edit,
@@ -384,7 +392,7 @@ export class Life {
   /** The job becomes done or cancelled, and receives no more messages. See unread.ts. */
   #close(transition: Transition, job: Job, changes: Partial<Job>): Job {
     const { details = job.details } = changes
-    if (!this.#mayLeaveUnread(details)) return this.#move(transition, job, changes)
+    if (!this.#mayHaveUnreadMessages(details)) return this.#move(transition, job, changes)
     const unread = unreadOf(details)
     const meta = this.#queue.settings.onUnread === null ? details.meta : withMoved(details.meta, unread)
     const closed = this.#move(transition, job, { ...changes, details: { ...details, meta } })
@@ -392,10 +400,11 @@ export class Life {
     return closed
   }
 
-  #mayLeaveUnread({ meta }: Details): boolean {
+  #mayHaveUnreadMessages({ meta }: Details): boolean {
     return meta !== null && meta.messages > 0 && this.#store.version >= since.unreadMessages
   }
 
+  /** Applies the changes to the job as this transition, and returns the changed job. */
   #move(transition: Transition, job: Job, changes: Partial<Job>): Job {
     const next = placed(job, jobWith(job, this.#keepingAddedMs(job, changes)), this.#queues)
     this.#replace(transition, job, next)
@@ -403,8 +412,8 @@ export class Life {
   }
 
   /**
-   * A new job with a chosen id has the time of its adding only in `atMs`, which saves memory in a large backlog. Its
-   * first transition may overwrite `atMs`, so the time moves into the details then. `addedMsOf` reads both places.
+   * Adds `addedMs` to the changes of a new job with a chosen id. Such a job has the time of its adding only in `atMs`,
+   * which saves memory in a large backlog. Its first transition may overwrite `atMs`.
    */
   #keepingAddedMs(job: Job, changes: Partial<Job>): Partial<Job> {
     if (!job.isNamed || job.state !== 'waiting' || hasStarted(job) || this.#store.version < since.jobDetails)
@@ -413,6 +422,7 @@ export class Life {
     return details.addedMs === undefined ? { ...changes, details: { ...details, addedMs: job.atMs } } : changes
   }
 
+  /** Replaces the job in the queue's table, and reports the change to the state that all queues share. */
   #replace(transition: Transition, old: Job | null, next: Job | null): void {
     this.#queue.jobs.replace(old, next)
     this.#queues.noteChange(this.#queue.name, transition, old, next)
@@ -421,6 +431,7 @@ export class Life {
 
 const noEdit: Edit = {}
 
+/** Returns the details of a job that becomes blocked. `awaiting` is undefined if it waits only for children. */
 export function blockedWith(details: Details, awaiting: Awaiting | undefined): Details {
   return { ...details, isAway: true, awaiting }
 }

@@ -1,6 +1,7 @@
 // Messages to a job. A message is a record in the job's meta, so it is kept even if the handler does not wait for it
-// yet. The first message of a name counts, and none is kept once its `waitFor` has timed out. So such a wait has
-// received its message exactly if the record exists. A `waitForAny` closes no message, and so notes its winner.
+// yet. Only the first message of a name is kept, and only until the `waitFor` of that name has timed out. So a
+// `waitFor` has received its message exactly if the record exists. A `waitForAny` does not shut out later messages, so
+// it records which message it received.
 
 import { since } from '../../../common/cluster-version.ts'
 import { type MessageStatus, prefixes } from '../../../common/workflow.ts'
@@ -30,7 +31,7 @@ interface Receiver {
   readonly store: { readonly now: Now; readonly version: number }
 }
 
-/** Before `since.resultLimits`: the bytes that the message alone adds, or why it is impossible. */
+/** Returns the bytes that this message alone adds to the store, or a refusal. Used before `since.resultLimits`. */
 export function growthOfSend(queue: Queue, job: Job, message: SendMessage): number | RefusalCode {
   const { now } = queue.store
   return statusOf(queue, job, message.name) === 'accepted' ? growthOfMeta(job, metaWith(job, message, now)) : 0
@@ -49,13 +50,14 @@ export function send(queues: Queues, message: SendMessage, now: Now): SendResult
       : { id, status }
   const told = { ...job.details, meta: metaWith(job, message, now), edits: (job.details.edits ?? 0) + 1 }
   const ended = new Set(waitsFor(job, name).filter((wait) => isInTime(queue, wait)))
-  const details = ended.size === 0 ? told : withWon(told, ended, arrivalMsOf(queue, job))
+  const details = ended.size === 0 ? told : withWaitsEndedByMessage(told, ended, arrivalMsOf(queue, job))
   const atMs = ended.size === 0 ? undefined : wakeMsOf(details)
   const edit = { details: atMs !== undefined && isShelved(job) ? withShelvedWake(details, atMs) : details }
   applyEdit(queues.change(message.queue), job, { op: 'update-job', queue: message.queue, id, atMs }, edit)
   return { id, status }
 }
 
+/** Returns whether a message with this name would be accepted by the job, a duplicate, or late. */
 export function statusOf(queue: Receiver, job: Job, name: string): MessageStatus {
   const entries = job.details.meta?.entries
   if (entries?.has(prefixes.message + name)) return 'duplicate'
@@ -66,13 +68,14 @@ export function statusOf(queue: Receiver, job: Job, name: string): MessageStatus
   return own === undefined || isInTime(queue, own) ? 'accepted' : 'late'
 }
 
+/** Returns the job's open waits that ask for a message with this name and have not received a message. */
 function waitsFor({ details: { waits, meta } }: Job, name: string): readonly Wait[] {
   // The quick substring search rules out most waits, before their lists are split into names.
   const lists = (wait: Wait) => wait.anyOf?.includes(name) !== false && awaitedNamesOf(wait).includes(name)
   return waits?.open.filter((wait) => lists(wait) && lacksMessage(wait, meta)) ?? []
 }
 
-function withWon(details: Details, won: ReadonlySet<Wait>, atMs: number): Details {
+function withWaitsEndedByMessage(details: Details, won: ReadonlySet<Wait>, atMs: number): Details {
   const order = logOrderOf(details.meta)
   return withEachWait(details, (wait) =>
     won.has(wait) ? wonBy(wait, firstMessageFor(wait, details.meta, order), atMs) : wait,
@@ -102,6 +105,7 @@ function arrivalMsOf(queue: Queue, { details: { waits, meta } }: Job): number {
   return Math.min(nowMs, Math.max(deadlineMs - 1, 0))
 }
 
+/** Returns the job's meta with the message added. */
 export function metaWith({ details }: Job, { name, json }: SendMessage, now: Now): Meta | null {
   return patched(details.meta, [[prefixes.message + name, messageJson(json, now.timestampMs)]])
 }

@@ -20,7 +20,9 @@ export interface Meta {
   readonly pinnedVersion: number | undefined
   /** Approximate memory. */
   readonly bytes: number
-  /** What counts against the limit of the meta in addition to `bytes`. See `surplusOf`. */
+  /**
+   * Bytes that count against the meta's limit besides `bytes`, because entries may need them later. See `surplusOf`.
+   */
   readonly surplusBytes: number
 }
 
@@ -30,7 +32,8 @@ const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
   (prefix) => prefix !== prefixes.anyEnd && prefix !== prefixes.passed,
 )
 /**
- * Prefixes of the records that show new progress. A handler writes them only after it has replayed all saved outcomes.
+ * Prefixes of the meta records that prove a workflow's progress. A handler writes these records only after it has
+ * replayed all saved outcomes.
  */
 const progressPrefixes = [prefixes.success, prefixes.failure, prefixes.tries, prefixes.childList]
 /** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
@@ -38,7 +41,7 @@ export const signalPrefix = 'awaits:'
 export const metaOverheadBytes = 256
 /** The longest record of a message that has moved to a job of `onUnread`. See inbox.ts. */
 const movedMessageBytes = `{"sentMs":${limits.unixMs},"movedToOnUnread":true}`.length
-/** Entries that are gone may stay in memory, up to this share of the counted bytes. */
+/** Deleted or replaced entries of a meta may stay in memory, up to this share of the meta's bytes. */
 const staleShare = 1 / 8
 
 /** Returns the meta with the patch applied. Null stands for a meta without entries. */
@@ -69,24 +72,29 @@ export function savesStep(patch: MetaPatch = []): boolean {
   return patch.some(([name, json]) => json !== null && progressPrefixes.some((prefix) => name.startsWith(prefix)))
 }
 
+/** Returns the meta without the records of steps and waits and the pinned workflow version. Messages stay. */
 export function withoutSteps(meta: Meta | null, version: number): Meta | null {
-  if (version >= since.workflowVersions) return without(meta, [...namesWith(meta, stepPrefixes), prefixes.pin])
+  if (version >= since.workflowVersions) return without(meta, [...namesWithPrefixes(meta, stepPrefixes), prefixes.pin])
   const earlier = version >= since.workflows ? stepPrefixesBeforeWaitForAny : [prefixes.success]
-  return without(meta, namesWith(meta, version >= since.waitForAny ? stepPrefixes : earlier))
+  return without(meta, namesWithPrefixes(meta, version >= since.waitForAny ? stepPrefixes : earlier))
 }
 
 /** Returns the meta for a retry: without any step's count of tries, and without the outcomes of the failed steps. */
 export function withoutFailures(meta: Meta | null, failedSteps: readonly string[]): Meta | null {
   const outcomes = failedSteps.flatMap((step) => [prefixes.failure + step, prefixes.childrenEnd + step])
-  return without(meta, [...namesWith(meta, [prefixes.tries]), ...outcomes])
+  return without(meta, [...namesWithPrefixes(meta, [prefixes.tries]), ...outcomes])
 }
 
-/** The entries that the last `replacedWith` has given to a large meta, so that a repeat need not search for them. */
+/**
+ * For each large meta that `replacedWith` returned, the names of the entries that the add supplied. The next
+ * replacement deletes those entries without scanning the whole meta.
+ */
 const givenNames = new WeakMap<Meta, readonly string[]>()
 
 /**
- * The meta after an add with `replace`: the given entries, and the signals and messages, which other calls have given.
- * One entry may hold 1,000 such adds, so a large meta is patched and not copied. That gives its entries another order.
+ * Returns a job's meta after an add with `replace`: the `given` entries, plus the job's existing signals and messages.
+ * One log entry may hold 1,000 such adds, so a large meta is patched and not copied. Patching leaves the meta's entries
+ * in another order than copying would.
  */
 export function replacedWith(meta: Meta | null, given: Meta | null, version: number): Meta | null {
   if (meta === null) return given
@@ -102,10 +110,11 @@ export function replacedWith(meta: Meta | null, given: Meta | null, version: num
   return next
 }
 
-function namesWith(meta: Meta | null, starts: readonly string[]): readonly string[] {
+function namesWithPrefixes(meta: Meta | null, starts: readonly string[]): readonly string[] {
   return [...namesOf(meta?.entries)].filter((name) => starts.some((start) => name.startsWith(start)))
 }
 
+/** Returns the meta without the entries of these names. */
 function without(meta: Meta | null, names: readonly string[]): Meta | null {
   return patched(
     meta,
@@ -135,8 +144,8 @@ function bytesOf(name: string, json: string | null): number {
 }
 
 /**
- * Returns the extra bytes that an entry may need later. A snapshot escapes its name, and the job's end may replace a
- * short message with a longer record.
+ * Returns the extra bytes that a meta entry may need later. A snapshot escapes the entry's name. The end of the job may
+ * replace a short message with the longer mark `movedToOnUnread`.
  */
 function surplusOf(name: string, json: string | null): number {
   if (json === null) return 0

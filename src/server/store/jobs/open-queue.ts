@@ -1,4 +1,4 @@
-// The interfaces between a queue, its parts and the rest of the store.
+// The interfaces between a queue, its helper classes such as `Attempts`, and the rest of the store.
 
 import type { Now } from '../entry-context.ts'
 import type { Sessions } from '../sessions.ts'
@@ -28,7 +28,7 @@ export interface StoreState {
   addJob(added: Added): void
 }
 
-/** What all queues share. queues.ts describes it. */
+/** The state that all queues share. The class `Queues` in queues.ts implements and describes it. */
 export interface Shared extends AllQueues {
   readonly memory: Size
   pendingCascadeOf(job: Job): 'cancel' | 'shelve' | undefined

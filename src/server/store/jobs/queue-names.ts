@@ -1,6 +1,6 @@
-// The names that count against the limit of queues, from `since.resultLimits` on. The store never refuses the job of a
-// schedule, of `onFailure` or of `onUnread`. So the queue of such a job counts from the moment at which it is named.
-// The counts follow from the queues, jobs and schedules, so a snapshot does not hold them.
+// The queue names that count against the limit on the number of queues, from `since.resultLimits` on. The store never
+// refuses a job that a schedule, `onFailure` or `onUnread` adds. So the queue of such a job counts as soon as a setting
+// names it. A snapshot does not hold the counts, because they are rebuilt from the queues, jobs and schedules.
 
 import { limits } from '../commands/limits.ts'
 import type { Job } from './job.ts'

@@ -1,5 +1,5 @@
-// One queue: its limits, and what time does to its jobs. Only `#assign` starts jobs, and it runs once, at the end of an
-// entry. So no job gets the same token twice.
+// One queue: its limits, and the changes that time causes to its jobs. Only `#assignJobsToWorkers` starts jobs, and it
+// runs once per log entry. An attempt's token is the index of that entry, so no job gets the same token twice.
 
 import { since } from '../../../common/cluster-version.ts'
 import { isIndex } from '../../json/json.ts'
@@ -57,7 +57,7 @@ export interface QueueCopy {
 const never = Number.POSITIVE_INFINITY
 /** Results are deleted this much later than they could be, so that one entry deletes many. */
 const lazyMs = 1000
-/** Limits for the search in `numberAfter`. They are enough to skip 80 million consecutive ids that are in use. */
+/** Limits for the search for a free job number in `numberAfter`. They allow it to skip 80 million used ids in a row. */
 const numberSearch = { singleSteps: 100, tries: 200, longestLeap: 2 ** 20 }
 
 export class Queue implements OpenQueue {
@@ -70,7 +70,7 @@ export class Queue implements OpenQueue {
   /** Counts jobs since the queue exists. `retried` counts failed attempts after which another one follows. */
   readonly totals = { added: 0, done: 0, failed: 0, retried: 0, expired: 0 }
   keptIds: KeptIds
-  /** `restore --paused` has paused it, so resuming all queues resumes this one. */
+  /** Whether `restore --paused` has paused this queue. Only such queues are resumed by "resume all". */
   isPausedByRestore = false
   /** Failed jobs that were deleted because of `maxFailed`, and the timestamp of the last deletion. */
   droppedFailed: QueueHead['droppedFailed']
@@ -80,8 +80,8 @@ export class Queue implements OpenQueue {
   /** Cluster times of the last starts, while there is a rate. */
   #startsMs: number[] = []
   /**
-   * The last group to which a changed group setting was applied, or null when all groups have it. No job starts until
-   * then, because a node that loads a snapshot meanwhile would order its jobs differently.
+   * While a changed group setting is applied to one group after another: the last group done. Otherwise null. No job
+   * starts meanwhile, because a node that loads a snapshot at that time would order its jobs differently.
    */
   #reviewedThrough: string | null = null
   /** The id of the last numbered job. */
@@ -132,7 +132,7 @@ export class Queue implements OpenQueue {
     return this.limitedUntilMs > this.#store.now.clusterTimeMs ? 'rate' : null
   }
 
-  /** Whether nothing is lost when the queue is forgotten. */
+  /** Whether the queue has no jobs, workers, settings or other state, so that the store can drop it. */
   get isUnused(): boolean {
     const { jobs } = this
     return (
@@ -142,7 +142,7 @@ export class Queue implements OpenQueue {
     )
   }
 
-  /** Whether `maxWaiting` and `maxBytes` allow so many more jobs, of so many bytes together. */
+  /** Whether `maxWaiting` and `maxBytes` allow `count` more jobs with a total size of `bytes`. */
   hasRoomFor(count: number, bytes: number): boolean {
     const { maxWaiting, maxBytes } = this.#settings
     const { byState, bytesByState } = this.jobs
@@ -154,18 +154,18 @@ export class Queue implements OpenQueue {
   }
 
   configure(changed: SomeQueueSettings): void {
-    const before = ofGroups(this.#settings)
-    this.#countTargets(-1)
+    const before = groupSettingsKey(this.#settings)
+    this.#countTargetQueueNames(-1)
     this.#settings = { ...this.#settings, ...knownSettings(changed, this.#store.version) } as QueueSettings
-    this.#countTargets(1)
+    this.#countTargetQueueNames(1)
     if (changed.paused !== undefined) this.isPausedByRestore = false
     if (this.#settings.rate === null) this.#startsMs = []
     if (!this.#settings.fair) this.jobs.turnOfUngrouped = 0
     if (this.#settings.wholeJobs) this.#freeKeptIds()
-    if (ofGroups(this.#settings) !== before) this.#reviewedThrough = ''
+    if (groupSettingsKey(this.#settings) !== before) this.#reviewedThrough = ''
   }
 
-  #countTargets(sign: number): void {
+  #countTargetQueueNames(sign: number): void {
     this.#shared.names.count(this.#settings.onFailure?.queue, sign)
     this.#shared.names.count(this.#settings.onUnread?.queue, sign)
   }
@@ -202,8 +202,8 @@ export class Queue implements OpenQueue {
   }
 
   /**
-   * Whether the job's unique key allows a retry. No other job may have that key, or a handler that is still stopping
-   * with it.
+   * Whether the job's unique key allows a retry. The key must belong to no other job, and to no handler of another job
+   * that is still stopping.
    */
   mayRetry({ id, details: { unique } }: Job): boolean {
     if (unique === undefined) return true
@@ -260,12 +260,12 @@ export class Queue implements OpenQueue {
     const { clusterTimeMs } = this.#store.now
     this.workers.resume(clusterTimeMs)
     if (this.#pausedUntilMs <= clusterTimeMs) this.#pausedUntilMs = 0
-    // Half of the budget stays for starts. Otherwise a million due jobs would keep all workers idle until the last one
-    // waits.
+    // Keep half of the entry's work budget for starting jobs. Otherwise the workers would idle while a million delayed
+    // jobs become due.
     const kept = budget.left >> 1
     if (this.isBeingDeleted) this.#continueDeletion(budget)
     while (budget.left > kept && !this.isBeingDeleted && (this.#doNextChore() || this.#doNextDue())) budget.left--
-    this.#assign(budget)
+    this.#assignJobsToWorkers(budget)
     if (!this.takes.isEmpty) this.takes.settle(this.#nextStart())
   }
 
@@ -331,7 +331,7 @@ export class Queue implements OpenQueue {
     return true
   }
 
-  #assign(budget: Budget): void {
+  #assignJobsToWorkers(budget: Budget): void {
     const { sessions, now } = this.#store
     for (; budget.left > 0; budget.left--) {
       const next = this.#nextAssignment(now.clusterTimeMs)
@@ -343,8 +343,8 @@ export class Queue implements OpenQueue {
       }
       const { job, session } = next
       const cascade = this.#shared.pendingCascadeOf(job)
-      // Wait until the parent's pass shelves this job. If it were shelved here, ahead of its parent, it might never be
-      // continued.
+      // An ancestor is shelving its children (shelving.ts), and will reach this job. If the job were shelved here,
+      // before its parent, it might never be continued.
       if (cascade === 'shelve') return
       if (!sessions.isOpen(session)) this.workers.dismiss(session)
       else if (cascade === 'cancel') this.life.cancel(job)
@@ -356,7 +356,7 @@ export class Queue implements OpenQueue {
           budget.left = Math.max(budget.left - (job.details.waits.open.length >> 3), 1)
         this.jobs.wasTurnOfHeld = isHeld(job)
         this.takes.noteStart(session, job.id)
-        this.#noteStart(job, now.clusterTimeMs)
+        this.#recordStartForRateAndFairness(job, now.clusterTimeMs)
       }
     }
   }
@@ -366,7 +366,7 @@ export class Queue implements OpenQueue {
     this.life.expire(job)
   }
 
-  #noteStart({ group }: Job, clusterTimeMs: number): void {
+  #recordStartForRateAndFairness({ group }: Job, clusterTimeMs: number): void {
     const { rate, fair, groupRate } = this.#settings
     if (rate !== null && this.#startsMs.push(clusterTimeMs) >= 2 * rate.jobs)
       this.#startsMs = this.#startsMs.slice(-rate.jobs)
@@ -390,12 +390,12 @@ export class Queue implements OpenQueue {
   }
 
   /**
-   * The running job whose `maxRun` is over.
+   * Returns a running job whose `maxRun` is over, if any.
    *
-   * While the store or the disk refuses finishes, a worker may hold a result that it cannot save. A timeout would then
-   * run finished work again, so no job is overdue. `runsCountFromMs` is the time at which workers could resend. The
-   * queue's `maxRun` begins again from then, because the jobs in `timed` stay in order that way. A job's own `maxRun`
-   * only waits until then.
+   * While the store or the disk refuses finishes, a worker may hold a result that it cannot save. A timeout would run
+   * finished work again, so no job is overdue before `runsCountFromMs`, when workers have had time to resend. The
+   * queue's `maxRun` restarts at that time, which keeps the jobs in `timed` in order. A job's own `maxRun` does not
+   * restart, but cannot end the job earlier than that.
    */
   #nextOverdue(clusterTimeMs: number): Job | undefined {
     const latestStartMs = clusterTimeMs - this.#settings.maxRunMs
@@ -467,8 +467,8 @@ export function holdsId(job: Job, clusterTimeMs: number): boolean {
 }
 
 /**
- * Skips the numbers that clients have chosen as ids. Trying a million of them would block every node, so from
- * `since.leapingNumbers` on, it leaps over a long run of them. Even that may end at a number that is not free.
+ * Returns the next job number after `last` that no client has chosen as an id. Trying a million numbers would block
+ * every node, so from `since.leapingNumbers` on, the search leaps and is bounded. `isFree` is false if it gives up.
  */
 export function numberAfter(last: number, usesId: (id: string) => boolean, version: number) {
   const isBounded = version >= since.leapingNumbers
@@ -481,6 +481,6 @@ export function numberAfter(last: number, usesId: (id: string) => boolean, versi
   return { number, isFree: false }
 }
 
-function ofGroups({ fair, groupConcurrency, groupRate }: QueueSettings): string {
+function groupSettingsKey({ fair, groupConcurrency, groupRate }: QueueSettings): string {
   return [fair, groupConcurrency, groupRate?.jobs, groupRate?.perMs].join()
 }

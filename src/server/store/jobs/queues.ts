@@ -49,7 +49,7 @@ export interface JobObserver {
 }
 
 export class Queues implements Shared {
-  /** The last number that a job, a turn of a group or a family has got. */
+  /** The last sequence number that was given out. Jobs, families and the starts of `fair` groups share this counter. */
   sequence = 0
   readonly memory = new Size()
   readonly families = new Families(this.memory)
@@ -57,10 +57,7 @@ export class Queues implements Shared {
   readonly room: Room
   /** While this is a list, it receives every change of a job and every publication. It is not replicated. */
   jobChanges: (JobChange | Publication)[] | null = null
-  /**
-   * Is told of the start and the end of each attempt, and of each message. The observer is not part of the replicated
-   * state.
-   */
+  /** An observer of the start and end of each attempt, and of each message. It is not part of the replicated state. */
   observer: JobObserver | null = null
   readonly #store: StoreState
   readonly #byName = new Map<string, Queue>()
@@ -82,7 +79,7 @@ export class Queues implements Shared {
     return this.#sorted
   }
 
-  /** The number of queues that count against the limit, although they do not exist now. */
+  /** The number of queues that do not exist but count against the limit, because a schedule or setting names them. */
   get onlyNamed(): number {
     return this.names.size - this.#byName.size
   }
@@ -126,6 +123,7 @@ export class Queues implements Shared {
     this.endChanges()
   }
 
+  /** Forgets which queues the current log entry, or the loading of a snapshot, has changed. */
   endChanges(): void {
     if (this.#changed.size > 0) this.#changed.clear()
   }
@@ -173,7 +171,7 @@ export class Queues implements Shared {
   /** Whether an ancestor is about to cancel or shelve the job. Such a job must not start. */
   pendingCascadeOf(job: Job): 'cancel' | 'shelve' | undefined {
     if (job.details.parent === undefined || this.families.nextDue === undefined) return undefined
-    // The bound keeps a long line of ancestors, or a circle in a forged snapshot, from blocking the node.
+    // The depth limit keeps a long chain of ancestors, or a cycle in a forged snapshot, from blocking the node.
     for (let { parent } = job.details as Details, depth = 0; parent?.isPinned && depth < 100; depth++) {
       const family = this.families.get(parent.family)
       if (family?.task.kind === 'cancel') return 'cancel'
@@ -184,8 +182,8 @@ export class Queues implements Shared {
   }
 
   /**
-   * Returns the linked child, or undefined if it was deleted. `isStoredEnough` also accepts a job that its deleted
-   * queue has yet to remove.
+   * Returns the linked child, or undefined if it was deleted. With `isStoredEnough`, a child is also returned while the
+   * deletion of its queue has not removed it yet.
    */
   childOf({ queue, id, family }: FamilyLink, isStoredEnough = false): Job | undefined {
     const jobs = this.get(queue)?.jobs
@@ -213,7 +211,9 @@ export class Queues implements Shared {
     }
   }
 
-  /** Marks the workers of each queue as silent or not, according to their sessions. */
+  /**
+   * Copies to the workers of each queue whether their sessions are silent. Call it when a session's silence changes.
+   */
   followSilence(): void {
     for (const { name, workers } of this.#sorted) {
       if (workers.setSilent((session) => this.#store.sessions.isSilent(session))) this.change(name)
@@ -228,6 +228,7 @@ export class Queues implements Shared {
   }
 }
 
+/** Whether no job of the queue waits or runs. */
 function isIdle(queue: Queue | undefined): boolean {
   return queue === undefined || queue.jobs.byState.waiting.size + queue.jobs.byState.running.size === 0
 }

@@ -1,7 +1,7 @@
-// Shelves the open children of a failed job, because its `onFailure` job or its parent may undo their work. Users see
-// shelved children as cancelled, but they keep their data, steps, waits, messages and children. A retry of the parent
-// continues them, so no saved step runs again. When the parent is deleted or starts over, they are cancelled for good,
-// and only then are their messages unread.
+// Shelving cancels the open children of a failed job until that job is retried. The job's `onFailure` job or its own
+// parent may undo their work, so they must not go on. Users see shelved children as cancelled, but they keep their
+// data, steps, waits, messages and children. A retry of the parent continues them, so no saved step runs again. When
+// the parent is deleted or starts over, they are cancelled for good. Only then do their messages count as unread.
 //
 // A pass over the family shelves or continues one child at a time (cascades.ts), and each child begins a pass over its
 // own family. No job below a family starts while that family is being shelved. A shelved child counts as open for its
@@ -16,7 +16,7 @@ export function newPass(kind: Pass['kind']): Pass {
   return { kind, step: '', position: 0 }
 }
 
-/** Begins to shelve or to continue the children of a job, if its change from `old` to `next` requires that. */
+/** Starts to shelve a failed or shelved parent's children, or to continue them when the parent is open again. */
 export function followParent(
   families: Families,
   old: Job,
@@ -28,7 +28,7 @@ export function followParent(
   if (family === undefined || family.task.kind === 'cancel' || version < since.shelvedChildren) return
   const { pass } = family
   // One transaction may fail a job and then add its first child.
-  if (shelvesChildren(next, settings) && (old.state !== next.state || old.details.family !== next.details.family))
+  if (mustShelveChildren(next, settings) && (old.state !== next.state || old.details.family !== next.details.family))
     families.set({ ...family, pass: newPass('shelve') })
   else if (!hasEnded(next) && pass?.kind === 'shelve')
     // Finish shelving first. Otherwise the children that are not shelved yet would overtake the others in their groups.
@@ -37,8 +37,8 @@ export function followParent(
     families.set({ ...family, pass: newPass('continue') })
 }
 
-function shelvesChildren(job: Job, settings: SettingsOfQueue): boolean {
-  // The mark `hasFailureJob` would not do, because it may be from an earlier failure.
+function mustShelveChildren(job: Job, settings: SettingsOfQueue): boolean {
+  // Check the setting and not the job's flag `hasFailureJob`, because that flag may be from an earlier failure.
   const addsFailureJob = failureTargetOf(job.details, settings) !== null
   return isShelved(job) || (job.state === 'failed' && (addsFailureJob || job.details.parent?.isPinned === true))
 }

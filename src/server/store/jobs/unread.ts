@@ -1,6 +1,7 @@
 // Unread messages, and `onUnread`. A message is unread when its job is done, cancelled or deleted, and no wait has
-// received it. With `onUnread`, its value moves to a new job in the same entry. So a retry of the old job can neither
-// use a payment that is being refunded, nor report it again. The value needs no new room, and no limit refuses the job.
+// received it. With `onUnread`, the message's value moves to a new job in the same log entry. So a retry of the old job
+// cannot use or report the message again, such as a payment that is being refunded. The value only moves, so no limit
+// refuses the new job.
 
 import type { FailureTarget } from '../../../common/failure-target.ts'
 import { isoTextOf, type UnreadMessage } from '../../../common/workflow.ts'
@@ -20,7 +21,7 @@ export function unreadOf(details: Details): readonly KeptMessage[] {
   return unreceivedOf(details.meta, details.unseen)
 }
 
-/** The names of the unread messages of large metas. One transaction may repeat a message 128 times. */
+/** Caches the names of a large meta's unread messages, because one transaction may repeat a message 128 times. */
 const unreadNames = new WeakMap<Meta, ReadonlySet<string>>()
 
 /** Returns a function that tells whether the job's message with a name is unread. */
@@ -32,6 +33,7 @@ export function unreadTestOf(job: Job): (name: string) => boolean {
   return (name) => names.has(name) || hasMoved(meta, name)
 }
 
+/** Returns the job that `onUnread` adds for one unread message. */
 export function unreadJobOf(
   target: FailureTarget,
   { queue, job }: { readonly queue: string; readonly job: Job },

@@ -1,23 +1,26 @@
-// Messages whose waits have ended, but on which no handler has acted. The store ends a wait when it starts the job, and
-// the worker may then hold the job without running its handler that far. Such a message is still unread.
+// Tracks messages that have ended a wait, but on which no handler has acted. The store ends a wait when it starts the
+// job, but the worker may give the job back before the handler reaches that wait. Such a message is still unread.
 //
-// A run has seen the message once it saves a step, or ends in its own way. A run that is held, lost, released,
-// timed out or cancelled proves nothing. To report a message that such a run had got is better than to lose one.
-// `seenByCancel` has the one exception.
+// An attempt has seen the message once it saves a step, or its handler returns, throws, snoozes or waits. An attempt
+// that is held (holds.ts), lost, released, timed out or cancelled proves nothing. Reporting a message as unread by
+// mistake is better than losing it. `seenByCancel` has the one exception.
 
 import type { FinishJob, MetaPatch } from '../commands/job-changes.ts'
 import type { Details, Job } from './job.ts'
 import { savesStep } from './meta.ts'
 import { suspends } from './waits.ts'
 
+/** Returns the details with all messages that have ended a wait marked as seen by the handler. */
 function asSeen(details: Details): Details {
   return details.unseen === undefined ? details : { ...details, unseen: undefined }
 }
 
+/** Marks the messages that have ended a wait as seen by the handler, if the patch saves a step. */
 export function seenByPatch(details: Details, patch: MetaPatch | undefined): Details {
   return details.unseen !== undefined && savesStep(patch) ? asSeen(details) : details
 }
 
+/** Marks the messages that have ended a wait as seen, if the finish proves that the handler has got them. */
 export function seenByFinish(given: Details, finish: FinishJob): Details {
   const details = seenByPatch(given, finish.meta)
   const { outcome, held } = finish
@@ -27,8 +30,8 @@ export function seenByFinish(given: Details, finish: FinishJob): Details {
 }
 
 /**
- * Marks messages as seen when the first run after their wait is cancelled, if the job has no pinned version. A worker
- * without a version never holds a job, so its handler has got the messages.
+ * Marks received messages as seen when the first attempt after their wait is cancelled, if the workflow has no pinned
+ * version. A worker without versions always runs the handler, so the handler has got the messages.
  */
 export function seenByCancel({ state, runs, details }: Job): Details {
   if (state !== 'running' || details.meta?.pinnedVersion !== undefined || runs.held !== undefined) return details

@@ -1,5 +1,6 @@
-// Whether the parent of a failed child has gone on without it. The parent may have refunded the order that a retry of
-// the child would ship. All of this follows from the jobs, so it also holds for those of earlier releases.
+// Tells whether the parent of a failed child has gone on without that child. The parent may have refunded the order
+// that a retry of the child would ship. The answer is derived from the jobs, so it also works for jobs of earlier
+// releases.
 
 import { isFixed } from './fixed-outcomes.ts'
 import type { Job } from './job.ts'
@@ -30,8 +31,8 @@ export function failureUseOf(queues: JobsByQueue, { state, details }: Job): Fail
 }
 
 /**
- * Whether the job is a failed child that its parent no longer needs. A large family takes several entries to release
- * its children. See cascades.ts.
+ * Whether the job is a failed child that its parent no longer needs. In a large family this becomes true some log
+ * entries after the parent's end, because cascades.ts detaches the children gradually.
  */
 export function isReleasedFailure({ state, details }: Job): boolean {
   return state === 'failed' && details.parent?.isPinned === false

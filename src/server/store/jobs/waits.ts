@@ -19,6 +19,7 @@ import { canReceive, logOrderOf, type MessageOrder, sentMsOf } from './inbox.ts'
 import { type Details, detailsBytes, hasEnded, type Job, type Wait } from './job.ts'
 import { type Meta, patched } from './meta.ts'
 
+/** Whether the finish suspends the workflow until one of the waits that it lists ends. */
 export function suspends({ outcome, waits }: FinishJob): boolean {
   return waits !== undefined && waits.length > 0 && (outcome === 'snoozed' || outcome === 'blocked')
 }
@@ -69,6 +70,7 @@ export function withEnd(details: Details, wait: Wait, untilMs: number): Details 
   return withEachWait(details, (one) => (one === wait ? { ...one, untilMs } : one))
 }
 
+/** Returns the details with every pause between the tries of a step ending at `nowMs` at the latest. */
 export function withEndedBackoffs(details: Details, nowMs: number): Details {
   return withEachWait(details, (wait) =>
     wait.kind === 'backoff' ? { ...wait, untilMs: Math.min(wait.untilMs ?? nowMs, nowMs) } : wait,
@@ -96,8 +98,8 @@ export function lacksMessage(wait: Wait, meta: Meta | null): boolean {
 }
 
 /**
- * Whether the job has an open wait that lacks its message. That stays true after the wait's deadline, until the job
- * starts.
+ * Whether the job has an open wait for a message that has not come. That stays true after the wait's deadline, until
+ * the job next starts.
  */
 export function waitsForMessage(job: Job): boolean {
   const { waits, meta } = job.details
@@ -111,6 +113,7 @@ export function firstMessageFor(wait: Wait, meta: Meta | null, order: MessageOrd
     .sort(order)[0]
 }
 
+/** Returns the wait as ended at `untilMs` by a message. A `waitForAny` also records the message's name, `winner`. */
 export function wonBy(wait: Wait, winner: string | undefined, untilMs: number): Wait {
   return wait.anyOf === undefined ? { ...wait, untilMs } : { ...wait, untilMs, winner }
 }
@@ -151,6 +154,7 @@ function withMessagesInOrder(ended: readonly Wait[], meta: Meta | null): readonl
   return ended.map((wait) => (isWon(wait) ? (won.shift() as Wait) : wait))
 }
 
+/** Returns the meta entry that records the outcome of an ended wait. `n` is the outcome's number. */
 function recordOf(wait: Wait & { untilMs: number }, n: number, meta: Meta | null) {
   const { kind, name, startedMs, untilMs, anyOf, winner } = wait
   // A message may have come before its wait began.
@@ -161,6 +165,7 @@ function recordOf(wait: Wait & { untilMs: number }, n: number, meta: Meta | null
   return entryOf('waitEnd', name, { n, ms, received: canReceive(meta, name) })
 }
 
+/** Returns the name and JSON text under which the meta stores a record of this kind. */
 function entryOf<Kind extends keyof Records>(
   kind: Kind,
   name: string,
@@ -169,12 +174,14 @@ function entryOf<Kind extends keyof Records>(
   return [prefixes[kind] + name, JSON.stringify(record)]
 }
 
+/** Returns the open wait for a wait that a handler has asked for, with its deadline counted from `startedMs`. */
 function begun({ kind, name, durationMs = 0, messages = [] }: AskedWait, startedMs: number): Wait {
   const untilMs = kind === 'children' ? null : startedMs + durationMs
   if (kind !== 'message' || messages.length === 0) return { kind, name, startedMs, untilMs }
   return { kind, name, startedMs, untilMs, anyOf: messages.join('\n'), winner: undefined }
 }
 
+/** Returns a new wait as already ended, if its message came before the wait began. */
 function withEarlyMessage(wait: Wait, meta: Meta | null, order: MessageOrder): Wait {
   const early = firstMessageFor(wait, meta, order)
   return early === undefined ? wait : wonBy(wait, early, Math.min(sentMsOf(meta, early) as number, wait.startedMs))
