@@ -23,9 +23,10 @@ type JobEvent[Result any] struct {
 	Error    string          `json:"error"`
 	Progress json.RawMessage `json:"progress,omitempty"`
 	Result   Result          `json:"result"`
-	// Held is set while the job's last attempt has ended with a hold.
+	// Held says why the job's workflow cannot continue. It is nil unless the job's last attempt ended for that reason.
 	Held *Hold `json:"held,omitempty"`
-	// TooLarge says that the progress or the result was left out. Get has it.
+	// TooLarge says that the progress or the result was too large for an event, and was left out. Read the job with
+	// Get.
 	TooLarge bool `json:"tooLarge,omitempty"`
 	// WrongType says that the result was left out, because it does not fit the type of the queue.
 	WrongType bool `json:"-"`
@@ -45,6 +46,7 @@ func (q Queue[Data, Result]) EventsOf(ctx context.Context, id string, take func(
 	return q.follow(ctx, newRequest("GET", "/v1/queues/*/events", q.name).with("job", id), take)
 }
 
+// follow subscribes to the event stream of the request, and passes each decoded event to `take`.
 func (q Queue[Data, Result]) follow(ctx context.Context, r *request, take func(JobEvent[Result]) error) error {
 	return endOfWatch(q.client.caller.subscribe(ctx, r, func(name string, data []byte) error {
 		var event struct {

@@ -17,21 +17,23 @@ type JobFilter struct {
 	Name, Group, Unique *string
 	// Search is a text in the data, the result or the error. Case, accents and the escapes of JSON do not matter.
 	Search *string
-	// From and To limit the job's At. To is excluded.
+	// From and To select the jobs whose JobInfo.At is in this range. To is excluded.
 	From, To time.Time
 	// WaitsForMessage chooses the jobs with or without an open wait for a message.
 	WaitsForMessage *bool
 	// HasFailureJob, if true, selects the failed jobs for which OnFailure has added a job. False selects all other
 	// jobs.
 	HasFailureJob *bool
-	// Held, if true, selects the held jobs, even while they try again. False selects all other jobs.
+	// Held, if true, selects the jobs whose workflow cannot continue, even while they try again. False selects all
+	// other jobs.
 	Held *bool
 }
 
 // JobListing chooses and sorts jobs.
 type JobListing struct {
 	JobFilter
-	// Order is "oldest" or "newest", over all states. By default, one state follows the other.
+	// Order is "oldest" or "newest", and sorts the jobs regardless of their state. By default, jobs are grouped by
+	// state.
 	Order    string
 	PageSize int
 }
@@ -39,8 +41,8 @@ type JobListing struct {
 // JobCount is the answer to a change of jobs.
 type JobCount struct {
 	Count int `json:"count"`
-	// Skipped jobs have changed after they matched, or their unique key is in use. RetryAll also skips a child whose
-	// parent has ended, or has used its failure.
+	// Skipped counts the jobs that were left alone: they changed after they matched, or their unique key is in use.
+	// RetryAll also skips a failed child whose parent has ended or has read the failure.
 	Skipped int `json:"skipped,omitempty"`
 	// MessageWaits counts the jobs that waited for a message when RunAllNow made them due.
 	MessageWaits int `json:"messageWaits,omitempty"`
@@ -48,6 +50,7 @@ type JobCount struct {
 	WithFailureJob int `json:"withFailureJob,omitempty"`
 }
 
+// requestOf builds a request with the filter's fields as query parameters. An empty text makes the request invalid.
 func (f JobFilter) requestOf(method, path, queue string) *request {
 	r := newRequest(method, path, queue).with("state", string(f.State))
 	r.isLong = true
@@ -90,8 +93,9 @@ func (q Queue[Data, Result]) Count(ctx context.Context, filter JobFilter) (int, 
 	return answer.Count, err.orNil()
 }
 
-// RetryAll is like Retry, for the jobs that match and have failed, or pause after a failed attempt.
-// That does not undo a job that OnFailure has added, such as a refund. HasFailureJob: Ptr(false) leaves such jobs out.
+// RetryAll is like Retry, for the matching jobs that have failed or that pause after a failed attempt. A retry does not
+// undo a job that OnFailure has added, such as a refund. HasFailureJob: Ptr(false) skips the failed jobs that have such
+// a job.
 func (q Queue[Data, Result]) RetryAll(ctx context.Context, filter JobFilter) (JobCount, error) {
 	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/retry", q.name))
 }
@@ -101,8 +105,8 @@ func (q Queue[Data, Result]) CancelAll(ctx context.Context, filter JobFilter) (J
 	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/cancel", q.name))
 }
 
-// RunAllNow makes the delayed jobs that match due now. The filter must not be empty.
-// That times out their waits for messages. WaitsForMessage: Ptr(false) leaves such jobs out.
+// RunAllNow makes the delayed jobs that match due now. The filter must not be empty. If a job waits for a message, that
+// wait times out. WaitsForMessage: Ptr(false) leaves such jobs out.
 func (q Queue[Data, Result]) RunAllNow(ctx context.Context, filter JobFilter) (JobCount, error) {
 	return q.client.changeJobs(ctx, filter.requestOf("POST", "/v1/jobs/*/run", q.name))
 }
@@ -112,10 +116,11 @@ func (q Queue[Data, Result]) RemoveAll(ctx context.Context, filter JobFilter) (J
 	return q.client.changeJobs(ctx, filter.requestOf("DELETE", "/v1/jobs/*", q.name))
 }
 
-// changeJobs repeats only a request that had no effect. It has no idempotency key, so a repeat could hit later jobs.
+// changeJobs sends a change of many jobs, and retries only if the request had no effect. The request has no idempotency
+// key, so a repeat could change jobs that arrived later.
 func (c *Client) changeJobs(ctx context.Context, r *request) (count JobCount, _ error) {
 	deadline := c.caller.deadlineOf(ctx)
-	// The request gets no second chance, so it must not go to a node that hangs.
+	// Probe the node first. A request without an answer is not repeated, so it must not go to a node that hangs.
 	if c.caller.nodes.areSeveral() && r.err == nil {
 		c.caller.askNow(ctx, "/v1/leader", probeEvery, &Leader{})
 	}

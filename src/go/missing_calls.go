@@ -1,11 +1,13 @@
-// Keeps a job with a version on its path: a run may do nothing new until it has repeated the calls of earlier runs.
+// Makes a versioned workflow repeat the steps and waits of its earlier runs before it may start a new one.
 //
 // Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
-// reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
-// Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
+// reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held: it
+// pauses and tries again later. Unchanged code waits too, when one branch has new work and another still replays. In
+// that case, the replaying branch soon makes the missing calls.
 //
-// They cannot come if the waiting branch has a lock or a semaphore that the other branch needs. So a run is not held
-// while each missing call belongs to a branch that is still active. After a while, the other branches overtake those.
+// The replaying branch cannot make them if the waiting branch has a lock or a semaphore that the other branch needs. So
+// a run is not held while each missing call belongs to a branch that is still active. After a while, the waiting
+// branches continue without the missing calls.
 
 package raftsidecar
 
@@ -22,18 +24,21 @@ type callKey struct{ kind, name string }
 
 var kindsOfRecords = map[string]string{successPrefix: "step", failurePrefix: "step", triesPrefix: "step", childListPrefix: "children"}
 
-// missingCalls tracks the calls of earlier runs that this run has not repeated yet. The steps' mutex guards it.
+// missingCalls tracks the steps and waits of earlier runs that this run has not repeated yet. steps.mutex guards its
+// fields.
 type missingCalls struct {
 	// sure maps each call that this run must still repeat to the id of the branch that made it.
 	sure map[callKey]string
-	// forked has the calls that earlier runs made in the application's own goroutines. Repeating any one of them
-	// satisfies all.
+	// forked has the calls that earlier runs made in the application's own goroutines. Once this run repeats any of
+	// these calls, none of them counts as missing.
 	forked map[callKey]string
-	// isDoubtful says that the saved Sure marks may be wrong, because the job has no pin or its goroutines have raced.
+	// isDoubtful says that the records may wrongly mark calls as ones that every run repeats. That is so if the job has
+	// no saved workflow version, or if its goroutines have raced.
 	isDoubtful bool
-	// over is closed and becomes nil when no call is missing any more.
+	// over is closed, and then set to nil, once this run has no call of an earlier run left to repeat.
 	over chan struct{}
-	// watcher is a semaphore of size one. The blocked call that holds it times how long the run has stalled.
+	// watcher is a semaphore of size one. Of the calls that wait for missing calls, only its holder measures how long
+	// the run has stalled.
 	watcher chan struct{}
 	// moves counts the starts and ends of calls.
 	moves int
@@ -69,7 +74,8 @@ func (a *attempt) findMissingCalls() {
 		}
 	}
 	for _, name := range a.pin.Waits {
-		// Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+		// Skip a listed wait that has no record. Before cluster version 12, a job that starts over loses its waits, but
+		// keeps this list.
 		if a.hasSaved(name) {
 			m.sure[callKey{"wait", name}] = a.pin.Branches[name]
 		}
@@ -77,8 +83,10 @@ func (a *attempt) findMissingCalls() {
 	m.releaseIfNone()
 }
 
+// exist says whether this run must still repeat any call of an earlier run.
 func (m *missingCalls) exist() bool { return m.over != nil }
 
+// releaseIfNone wakes the blocked steps and waits if no call is missing any more.
 func (m *missingCalls) releaseIfNone() {
 	if m.exist() && len(m.sure)+len(m.forked) == 0 {
 		close(m.over)
@@ -86,11 +94,13 @@ func (m *missingCalls) releaseIfNone() {
 	}
 }
 
+// dropForked stops waiting for the calls that earlier runs made in the application's own goroutines.
 func (m *missingCalls) dropForked() {
 	m.forked = nil
 	m.releaseIfNone()
 }
 
+// clear forgets all missing calls, and wakes the steps and waits that they block.
 func (m *missingCalls) clear() {
 	m.sure = nil
 	m.dropForked()
@@ -113,7 +123,7 @@ func (m *missingCalls) belongToActiveBranches() bool {
 		return false
 	}
 	for _, id := range m.sure {
-		// An outer branch may not have reached its Together yet.
+		// Check the enclosing branch instead, because it may not have reached the Together that starts this branch yet.
 		for !m.active[id] && strings.Contains(id, "/") {
 			id = id[:strings.LastIndex(id, "/")]
 		}
@@ -124,7 +134,8 @@ func (m *missingCalls) belongToActiveBranches() bool {
 	return true
 }
 
-// first returns the missing call to name in a hold. The choice is the same in each run, and prefers a step to a wait.
+// first returns the missing call to name in the reason why the job is held. The choice is the same in each run, and
+// prefers a step to a wait.
 func (m *missingCalls) first() (first callKey) {
 	calls := m.sure
 	if len(calls) == 0 {
@@ -186,7 +197,8 @@ func (c *stepCall) awaitMissing(name string) error {
 	if !m.exist() {
 		return a.steps.holdError.orNil()
 	}
-	// The error of a short deadline would look like a failure of the step. But an errgroup must be able to cancel.
+	// A call from the handler or a branch ignores its own context here, because a short deadline would look like a
+	// failed step. Calls from other goroutines keep their context, so that an errgroup can cancel them.
 	ctx := c.ctx
 	if c.origin == originDirect {
 		ctx = a.ctx
@@ -207,8 +219,9 @@ func (c *stepCall) awaitMissing(name string) error {
 	return Reason(c.ctx)
 }
 
-// awaitMissingAtEnd holds the job if its handler has returned without repeating the calls of earlier runs. A failure
-// that will be retried causes no hold. The caller holds the steps' mutex, which is released meanwhile.
+// awaitMissingAtEnd marks the job as held (unable to continue) if its handler has returned without repeating the calls
+// of earlier runs. A failure that will be retried is exempt. The caller holds the steps' mutex, which is released
+// meanwhile.
 func (a *attempt) awaitMissingAtEnd(err error) {
 	m := &a.steps.missing
 	if m.dropForked(); !m.exist() {
@@ -223,13 +236,15 @@ func (a *attempt) awaitMissingAtEnd(err error) {
 	m.clear()
 }
 
-// isSequential says that unchanged code has no goroutine that could still make a missing call. It needs the mutex.
+// isSequential says whether the handler runs on a single goroutine, so that no other goroutine could still make a
+// missing call. The caller holds the steps' mutex.
 func (a *attempt) isSequential() bool {
 	m, path := &a.steps.missing, &a.steps.path
 	return len(m.active)+len(m.forked) == 0 && !m.isDoubtful && !path.hasGoroutines && len(path.direct) <= 1
 }
 
-// stop says where a run has stopped: what the handler has done, the call that it has reached, and more words for the hold.
+// stop describes where a run has stalled, for the message that says why the job is held. `action` is "reached",
+// "returned" or "failed", `call` names the step or wait that was reached, and `detail` is extra text.
 type stop struct{ action, call, detail string }
 
 // newCallBeside returns the name of a blocked call or wait that no earlier run has saved, or `call` if there is none.
@@ -250,8 +265,9 @@ func (a *attempt) newCallBeside(call string) string {
 	return call
 }
 
-// holdIfStalled waits for the missing calls, and holds the job if they do not come. It also returns when a context
-// ends. The caller holds the steps' mutex, which is released meanwhile.
+// holdIfStalled waits until the run has repeated the calls of earlier runs. If the run stalls instead, it marks the job
+// as held (unable to continue). It also returns when a context ends. The caller holds the steps' mutex, which is
+// released meanwhile.
 func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 	m, patience := &a.steps.missing, &a.worker.patience
 	await := func(turn chan<- struct{}, tick <-chan time.Time) bool {
@@ -277,7 +293,8 @@ func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 	for ticks := 0; m.exist(); {
 		if (m.hasOvertaken || ticks >= maxTicks) && m.belongToActiveBranches() {
 			m.hasOvertaken = true
-			// The records of a job without a pin name no branches, so later runs must doubt them too.
+			// A job without a saved workflow version has records that name no branches. So later runs must not insist
+			// on these calls either.
 			a.doubtMarks()
 			return
 		}

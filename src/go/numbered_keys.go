@@ -1,5 +1,5 @@
-// Idempotency keys of the form ~CLIENT.NUMBER.FLOOR. The floor is the oldest request in progress, so the cluster can
-// forget all earlier ones.
+// Idempotency keys of the form ~CLIENT.NUMBER.FLOOR. FLOOR is the number of the client's oldest request in progress, so
+// the cluster can forget the keys with lower numbers.
 
 package raftsidecar
 
@@ -17,18 +17,21 @@ const (
 	maxCommandsAboveFloor = 20_000
 )
 
+// numberedKeys issues the idempotency keys of one client.
 type numberedKeys struct {
 	mutex  sync.Mutex
 	series *keySeries
 }
 
+// keySeries is a sequence of idempotency keys that share one random client id.
 type keySeries struct {
 	client                  string
 	number, floor, commands int
-	// open has the requests in progress, each with the number of commands before it.
+	// open maps the number of each request in progress to the count of commands in all earlier requests of this series.
 	open map[int]int
 }
 
+// randomName returns a random id of 16 URL-safe characters.
 func randomName() string { return base64.RawURLEncoding.EncodeToString(randomBytes(12)) }
 
 // noteError starts a new series of keys if the sidecar says that a key was reused. That happens when two processes are
@@ -44,7 +47,8 @@ func (k *numberedKeys) noteError(key string, err *Error) {
 	}
 }
 
-// take returns the key for a request of so many commands. After `done`, the key must not be sent again.
+// take returns a new idempotency key for a request with this number of commands. Call `done` when the request has
+// ended, and do not send the key again afterwards.
 func (k *numberedKeys) take(commands int) (key string, done func()) {
 	k.mutex.Lock()
 	defer k.mutex.Unlock()

@@ -1,4 +1,4 @@
-// What an attempt sends to the cluster, and what it does when the sidecar refuses that.
+// The outcomes with which an attempt ends its job, and the simpler outcomes to send if the sidecar refuses one.
 
 package raftsidecar
 
@@ -26,11 +26,13 @@ type outcomeKind int
 const (
 	outcomeDone outcomeKind = iota
 	outcomeFailed
-	// outcomeSuspended ends the attempt for a wait, a snooze or a hold. It does not count against the job's attempts.
+	// outcomeSuspended ends the attempt because the job waits, snoozes or cannot continue (is held). It does not count
+	// against the job's attempts.
 	outcomeSuspended
 	outcomeReleased
 )
 
+// outcome is how an attempt has ended, as the worker reports it to the cluster.
 type outcome struct {
 	kind outcomeKind
 
@@ -40,8 +42,8 @@ type outcome struct {
 
 	// Fields for outcomeFailed:
 	error, stack, retryIn string
-	// step names the step that caused the failure. If failedStep is set, the job fails for good, and a retry runs that
-	// step or its children again.
+	// step names the step that caused the failure. failedStep is set only if the job fails permanently, and names the
+	// step or Children call that a retry of the job runs again.
 	step, failedStep string
 	deleteMeta       []string
 
@@ -51,7 +53,8 @@ type outcome struct {
 
 	// forOlderCluster is what to send instead to a cluster that does not know the fields of this outcome.
 	forOlderCluster *outcome
-	// plain is a simpler suspension to send if the sidecar refuses this one. If plain is nil, a refusal fails the job.
+	// plain is a simpler outcome that also suspends the job. It is sent if the sidecar refuses this outcome. If plain
+	// is nil, a refusal fails the job.
 	plain *outcome
 }
 
@@ -90,6 +93,7 @@ func (o *outcome) transactionOf(key attemptKey) *object {
 	return changes.transactionOf()
 }
 
+// failureOf converts an error into a failed outcome, with its message, stack and retry delay.
 func failureOf(err error) *outcome {
 	// Sprint survives an Error method that panics, as that of a nil pointer may.
 	failure := &outcome{kind: outcomeFailed, error: cut(fmt.Sprint(err), maxErrorBytes)}
@@ -124,7 +128,8 @@ func cut(text string, size int) string {
 func isFinal(err *Error) bool {
 	return err != nil && (err.isInvalid() || err.Status == 413 ||
 		err.has(ErrKeyNotFound, ErrSessionEnded, "meta-too-large", ErrInvalidArgument) ||
-		// These errors may go away, but the job would exceed maxRun and run again while the worker waits.
+		// These errors may go away, but count as final. While the worker kept resending, the job would exceed maxRun
+		// and run again.
 		err.has("too-many-queues", "job-ambiguous", ErrJobNotFound, "job-not-failed", "job-not-waiting") ||
 		err.has("job-running", "job-ended", "unique-in-use"))
 }
@@ -169,6 +174,7 @@ func unstorable(reason string) *outcome {
 	return failureOf(Permanent(errors.New("The handler has succeeded, but " + reason)))
 }
 
+// keptBecause returns err with a note that the worker keeps resending `what` until the cluster accepts it.
 func keptBecause(what string, err *Error) *Error {
 	return err.after("The worker keeps " + what + ", and sends it until it is accepted. ")
 }

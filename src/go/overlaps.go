@@ -1,4 +1,5 @@
-// Warns of calls that overlap outside Together. Such a goroutine may continue after the handler has undone its work.
+// Warns of steps and waits that run in parallel outside Together. If one fails, the other may still take effect after
+// the handler has compensated for the failure.
 
 package raftsidecar
 
@@ -10,7 +11,8 @@ var overlappedQueues sync.Map
 // overlaps says whether this call runs in parallel with another call outside Together. An open wait counts, although
 // its call has returned. The caller holds the steps' mutex.
 func (c *stepCall) overlaps() bool {
-	// A step's function or a branch may have passed an outer context, whose open calls are no real overlap.
+	// A step's function or a branch may pass the context of an enclosing caller. That caller's open calls contain this
+	// call, so they are no overlap.
 	if c.work != c.enclosingWork || c.branch == nil && c.branchID() != "" {
 		return false
 	}

@@ -45,7 +45,7 @@ func (s JobState) HasEnded() bool { return s == Done || s == Failed || s == Canc
 // Added is the result of adding a job.
 type Added struct {
 	ID string `json:"id"`
-	// Existed says that the id or the unique key had a job, so nothing was added. ID is that job.
+	// Existed says that a job with this id or unique key existed already, so nothing was added. ID names that job.
 	Existed bool `json:"existed"`
 }
 
@@ -75,7 +75,8 @@ type JobInfo[Data, Result any] struct {
 	Expired bool `json:"expired,omitempty"`
 	// HasFailureJob says that the job has failed, and OnFailure has added a job for it.
 	HasFailureJob bool `json:"hasFailureJob,omitempty"`
-	// IsFailureUsed says that the job is a failed child whose parent has ended, or has used its failure.
+	// IsFailureUsed says that the job is a failed child whose parent has ended or has read the failure. A retry does
+	// not undo what the parent has done since.
 	IsFailureUsed bool `json:"isFailureUsed,omitempty"`
 	// Error says why the last failed attempt has failed.
 	Error string `json:"error"`
@@ -83,7 +84,7 @@ type JobInfo[Data, Result any] struct {
 	FailedStep string `json:"failedStep,omitempty"`
 	// WorkflowVersion is the version that a workflow keeps once it has begun.
 	WorkflowVersion int `json:"workflowVersion,omitempty"`
-	// Held says why the job is held. It is nil unless the job's last attempt ended with a hold.
+	// Held says why the job's workflow cannot continue. It is nil unless the job's last attempt ended for that reason.
 	Held *Hold `json:"held,omitempty"`
 	// Waits has the job's open waits, the earliest first.
 	Waits    []WaitInfo    `json:"waits,omitempty"`
@@ -118,7 +119,7 @@ type WaitInfo struct {
 	Messages *[]string `json:"messages,omitempty"`
 }
 
-// MessageInfo is a message that a job has got. Its value is in the meta.
+// MessageInfo describes a message that was sent to a job. The message's value is in JobInfo.Meta.
 type MessageInfo struct {
 	Name   string    `json:"name"`
 	SentAt time.Time `json:"sentAt"`
@@ -141,7 +142,7 @@ type TimelineEntry struct {
 	// Messages has the names that an open WaitForAny lists, and Message the one that it has received.
 	Messages *[]string `json:"messages,omitempty"`
 	Message  string    `json:"message,omitempty"`
-	// PassedBy says that a later run of the handler has left this step out.
+	// PassedBy says that this step was saved, but that a later run of the handler did not call it.
 	PassedBy bool `json:"passedBy,omitempty"`
 }
 
@@ -239,8 +240,9 @@ func (q Queue[Data, Result]) Update(ctx context.Context, id string, update JobUp
 	return err
 }
 
-// Send keeps a message for the job's waits, also before they have begun. It returns ErrJobNotFound for an unknown id.
-// To learn whether a duplicate is unread, give a SendMessage to Transact.
+// Send delivers a message to a job, which keeps it even if no wait has begun. It returns ErrJobNotFound for an unknown
+// id. To learn whether the job has ended without receiving an earlier message of this name, give a SendMessage to
+// Transact.
 func (q Queue[Data, Result]) Send(ctx context.Context, id, name string, value any) (MessageStatus, error) {
 	answer, err := q.client.Transact(ctx, Transaction{Then: []Change{SendMessage{q.name, id, name, value}}})
 	if err == nil && len(answer.Results) != 1 {

@@ -20,7 +20,7 @@ const (
 	childrenEndPrefix = "kids!"
 	messagePrefix     = "sent!"
 	pinEntry          = "path!"
-	// The name of an entry of the meta has at most 200 characters.
+	// maxStepNameLength leaves room for a prefix, because the name of a meta entry has at most 200 characters.
 	maxStepNameLength = 195
 )
 
@@ -51,14 +51,14 @@ type errorRecord struct {
 	Stack string          `json:"stack,omitempty"`
 }
 
-// recordOf returns the record as it was at the start of the attempt, or nil.
+// recordOf returns the saved record of a step or wait, as the job's meta had it when the attempt began, or nil.
 func (a *attempt) recordOf(prefix, name string) *record {
 	text := a.job.Meta[prefix+name]
 	if text == nil {
 		return nil
 	}
 	var saved record
-	// An application may have written the entry. What does not fit stays zero.
+	// Ignore the error, because an application may have written this meta entry. Fields of the wrong type stay zero.
 	_ = json.Unmarshal(text, &saved)
 	return &saved
 }
@@ -76,7 +76,8 @@ func (a *attempt) nameFor(kind, name string) string {
 	return string(kept) + suffix
 }
 
-// takeNumber returns the number of the next outcome. It needs the mutex of the steps.
+// takeNumber returns the next sequence number, which records the order in which steps and waits have ended. The caller
+// holds the steps' mutex.
 func (a *attempt) takeNumber() int64 {
 	if a.steps.lastNumber == 0 {
 		for entry := range a.job.Meta {

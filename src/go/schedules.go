@@ -16,7 +16,7 @@ type Schedule struct {
 	Timezone string // for Cron; UTC by default
 	Every    time.Duration
 	At       time.Time
-	// SkipMissed drops due times that are more than 60 s late. By default, they run once together.
+	// SkipMissed drops due times that are more than 60 s late. By default, all missed due times cause a single run.
 	SkipMissed bool
 	// Job may have a name, a group, a priority, a unique key and its own settings.
 	Job     *AddJob
@@ -54,6 +54,7 @@ func (c *Client) Schedule(ctx context.Context, name string, schedule Schedule) (
 	return answer, err.orNil()
 }
 
+// schedule is like Schedule, but returns the concrete *Error.
 func (c *Client) schedule(ctx context.Context, name string, schedule Schedule) (answer Scheduled, err *Error) {
 	var body object
 	body.maybeString("cron", schedule.Cron)
@@ -106,7 +107,7 @@ func (c *Client) SetSchedules(ctx context.Context, prefix string, schedules map[
 	return removed, nil
 }
 
-// Unschedule returns whether the schedule existed.
+// Unschedule deletes a schedule, and returns whether it existed.
 func (c *Client) Unschedule(ctx context.Context, name string) (bool, error) {
 	existed, err := c.caller.delete(ctx, "/v1/schedules/*", name)
 	return existed, err.orNil()
@@ -124,6 +125,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) (bool, error) 
 	return c.changePause(ctx, "/v1/schedules/*/resume", name)
 }
 
+// changePause posts to the route that pauses or resumes a schedule, and returns whether the schedule has changed.
 func (c *Client) changePause(ctx context.Context, path, name string) (bool, error) {
 	var answer struct{ Count int }
 	err := c.caller.write(ctx, newRequest("POST", path, name), &answer)

@@ -1,7 +1,8 @@
-// What the context of a handler knows of its attempt, and how waits and snoozes end that attempt.
+// The workflow state that a handler's context carries, and how waits and snoozes end that attempt.
 //
 // A wait ends the attempt as soon as no step and no branch of Together is in progress. The cluster learns of the end
-// only when the handler has returned. So the job never runs twice at once, and its slot is free.
+// only when the handler has returned. So the job never runs twice at once, and takes no room in the worker while it
+// waits.
 
 package raftsidecar
 
@@ -14,42 +15,45 @@ import (
 
 const lingersAfter = 10 * time.Second
 
+// scopeKey is the context key under which the current *scope is stored.
 type scopeKey struct{}
 
-// scope is a handler, the work of a step, or a branch of Together.
+// scope is the state of one piece of code that can call steps: the handler, a step's function, or a branch of Together.
 type scope struct {
 	attempt *attempt
 	// step names the step whose function this scope runs in. It is empty outside a step.
 	step string
-	// branch is the context of a branch of Together, and ends when the branch begins to wait. `outer` is the scope that
-	// called Together.
+	// branch is the context of a branch of Together, or nil outside a branch. It ends when the branch begins to wait.
+	// `outer` belongs to the code that called Together.
 	branch *abortable
 	outer  *scope
-	// enclosingWork is the scope of the step's function that contains this scope, even if Together got an outer
-	// context.
+	// enclosingWork belongs to the step function in which this code runs, and is nil outside a step. It is set even if
+	// that function has passed the handler's context to Together.
 	enclosingWork *scope
 
 	// The mutex of the steps guards these:
 	changes *finishChanges
-	// waiting is the error of a wait that has begun in this scope or its branches. Later calls get it too, so that code
-	// that mistakes the wait for a failure starts no step.
+	// waiting is the ErrJobSuspended of a wait that this code or one of its branches has begun. Later calls return it
+	// too, so that code that mistakes the wait for a failure starts no step.
 	waiting *Error
 	// unsavedStep is the last step whose error was not saved.
 	unsavedStep string
-	// undoable has the meta entries of the step failures that this branch has seen since its last call. A retry may
-	// delete them.
+	// undoable has the meta entries of the step failures that this branch has seen since its last step or wait. A retry
+	// of the job may delete these entries, to run those steps again.
 	undoable []string
-	// claims counts the steps and waits that have got the context of this scope, and openCalls the calls in progress.
+	// claims counts all steps and waits that were called with this scope's context. openCalls counts the calls that
+	// have not returned yet.
 	claims, openCalls int
 	// calls has the steps and waits that this scope has made, and those of its finished branches.
 	calls []callKey
-	// workInterruption is an unsaved error that has ended a branch of Together within this step's function. It fails
-	// the step.
+	// workInterruption is the error that ended a branch of Together inside this step's function without being saved.
+	// The step fails with it, even if its function ignores the error.
 	workInterruption error
 	// isSpoiled says that this step's function has made an invalid call, so its result must not be saved.
 	isSpoiled bool
-	// These fields detect a race between the handler and its own goroutines: see sure_calls.go. The numbers count calls
-	// in progress.
+	// These fields detect a race between the handler and goroutines that it has started: see sure_calls.go. forkedCalls
+	// counts those goroutines' calls in progress, and callsAfterFork the handler's calls in progress that began after
+	// such a call.
 	hasForked                   bool
 	forkedCalls, callsAfterFork int
 }
@@ -61,15 +65,16 @@ type stepCall struct {
 	// name is the name of the step or wait. It stays empty until the name has passed validation.
 	name   string
 	origin origin
-	// direct is set if the handler's goroutine or a branch makes the call. `work` is set if a step's function makes it.
+	// direct is the calling goroutine, if that is the handler's or a branch's. `work` is the scope of the calling step
+	// function, if a step's function makes the call.
 	direct *directGoroutine
 	work   *scope
-	// isRepeated says that later runs get as far as this call.
+	// isRepeated says that later runs of the same code are expected to reach this call too.
 	isRepeated              bool
 	isTogether, followsFork bool
 }
 
-// steps is what the scopes of one attempt share.
+// steps is the workflow state of one attempt, which its handler, step functions and branches share.
 type steps struct {
 	mutex   sync.Mutex
 	names   map[string]bool
@@ -77,24 +82,26 @@ type steps struct {
 	running []runningWork
 	path    runPath
 	missing missingCalls
-	// holdError is what calls get once the job is held.
+	// holdError is the error that steps and waits return once the job is held, which means that it cannot continue.
 	holdError       *Error
 	reportedMistake atomic.Pointer[error]
-	// pinning guards savedPin. Take it before the mutex.
+	// pinning guards savedPin, the saved record of the job's workflow version. Lock pinning before `mutex`.
 	pinning  sync.Mutex
 	savedPin pin
-	// lastNumber is 0 until the first outcome needs a number.
+	// lastNumber is the highest sequence number of a finished step or wait. It is 0 until takeNumber first runs.
 	lastNumber int64
 	unsaved    []unsavedError
 	// undoable has the meta entries of the step failures that a retry may delete, because no later call relies on them.
-	// Its key is the enclosing step, or empty for the handler.
+	// The key names the step whose function got the failures, and is empty for the handler.
 	undoable map[string][]string
-	// futile has the failed steps that a retry must not run again, because another branch would fail nonetheless.
+	// futile has the failed steps that a retry must not run again, because another branch of their Together would still
+	// fail.
 	futile []string
 	// unsavable is the error of a step that ran, but could not be saved. Later calls get it too, so that they do not
 	// compensate that step as if it had failed.
 	unsavable error
-	// interruption is an error that is not saved, and has ended a branch of Together. It fails the attempt.
+	// interruption is the error that ended a branch of Together without being saved. It fails the attempt, and no
+	// further step may begin.
 	interruption error
 	// inProgress counts the steps, waits and Together calls that have not returned. `working` leaves out the Together
 	// calls.
@@ -136,7 +143,7 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 	if err := Reason(own.attempt.ctx); err != nil {
 		return nil, err
 	}
-	// The work of a step that still runs may call further steps.
+	// A held job may begin no new call. The exception is a running step's function, unless it has made an invalid call.
 	if steps.holdError != nil && (c.work == nil || c.work.isSpoiled) {
 		return nil, steps.holdError
 	}
@@ -147,7 +154,8 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 		}
 		return nil, err
 	}
-	// A snooze is safe, because the next run repeats the step.
+	// After a branch has ended with an unsaved error, only Snooze is allowed. It is safe, because the next run repeats
+	// the failed step.
 	if err := *c.interruption(); err != nil && call != "Snooze" {
 		return nil, err
 	}
@@ -164,7 +172,8 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 // leave ends the call, and returns the error for the caller. The last call in progress suspends the job for its open
 // waits, unless that call failed.
 func (c *stepCall) leave(err error) error {
-	// A refused save is wrapped, and is not a wrong call.
+	// Check only the outermost error. A refused save wraps an error with isMistake too, but is no misuse by the
+	// handler.
 	if own, _ := err.(*Error); own != nil && own.isMistake {
 		err = c.mistaken(err)
 	}
@@ -173,8 +182,9 @@ func (c *stepCall) leave(err error) error {
 	isSaved := !mayWait && c.attempt.finalFailureIn(err) != nil
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
-	// A failure in a goroutine may stop the others, in each run at another call.
-	// Of a nested call, the handler sees only the outcome of the outer step.
+	// The next run may make other calls after an unsaved failure, or after a failure in a goroutine, which may stop
+	// other goroutines anywhere. A failure inside a step does not count, because the handler sees only the outer step's
+	// outcome.
 	if !mayWait && c.origin != originNested && (!isSaved || c.origin == originForked) {
 		steps.path.mayDiffer = true
 	}
@@ -193,12 +203,13 @@ func (c *stepCall) leave(err error) error {
 	return err
 }
 
+// allowsWait says whether err is no failure: it is nil, or only reports that the job is being suspended.
 func allowsWait(err error) bool { return err == nil || is(err, ErrJobSuspended) }
 
 // addWait registers a wait for the job, and returns the error that the handler must pass on.
 func (c *stepCall) addWait(one wait) error {
-	// Branches do not wait for missing calls here, because one may depend on the end of another. Together waits for
-	// them.
+	// A branch does not block here until the calls of earlier runs are repeated, because another branch may need it to
+	// end first. Together blocks instead.
 	if c.branch == nil || c.origin == originForked {
 		if err := c.awaitMissing(one.Name); err != nil {
 			return err
@@ -229,8 +240,8 @@ func suspendedError(what string) *Error {
 	return newError(ErrJobSuspended, "The attempt has ended for %s: return this error", what)
 }
 
-// beginWaits suspends the job if it has registered waits, and the run is not held, interrupted or missing calls. The
-// caller holds the steps' mutex.
+// beginWaits suspends the job for its registered waits. It does nothing if the attempt is ending for another reason, or
+// must still repeat calls of earlier runs. The caller holds the steps' mutex.
 func (s *scope) beginWaits() {
 	if a := s.attempt; len(a.steps.waits) > 0 && a.endError() == nil && !a.steps.missing.exist() && a.steps.interruption == nil {
 		a.suspend(suspensionFor(a.steps.waits, a.takeNumber(), a.metaOfSuspension()))

@@ -1,7 +1,7 @@
 // The errors of steps, and what each means for the job if the handler returns it.
 //
-// A retry of the job should run a step again that has failed finally, but not after a refund that relies on the failure.
-// So a saved failure may be undone only if the handler, or the work that got it, has begun no step or wait since.
+// A retry of the job should run a permanently failed step again, unless a later step, such as a refund, relies on the
+// failure. So a retry deletes a saved failure only if the code that got it has begun no step or wait since.
 
 package raftsidecar
 
@@ -16,13 +16,14 @@ import (
 
 const (
 	maxWarnings = 100
-	// maxUndone is the most saved step failures that one write deletes, because a change takes a limited number of meta
-	// entries.
+	// maxUndone limits how many saved step failures one write deletes, because one change may name only a limited
+	// number of meta entries.
 	maxUndone = 1000
 )
 
 // StepError is the saved failure of a step. Every run gets it, also the first, within a *JobError that fails the job at
-// once. The error of the work cannot be saved. To tell failures apart, wrap a Code in the work, and test it with errors.Is.
+// once. The original Go error cannot be saved. To tell failures apart, wrap a Code in the step's error, and test for it
+// with errors.Is.
 type StepError struct {
 	Step    string
 	Name    string // the type of the error
@@ -50,6 +51,7 @@ func mistake(format string, values ...any) *Error {
 	return invalid(format, values...).asMistake()
 }
 
+// asMistake marks the error as a misuse of the API, which fails the job without further attempts or holds it.
 func (e *Error) asMistake() *Error { return e.with(func(e *Error) { e.isMistake = true }) }
 
 // as is like errors.As, and survives an Unwrap method that panics.
@@ -115,6 +117,7 @@ func (s *scope) finalError(step string, saved *errorRecord) error {
 	return Permanent(failure)
 }
 
+// noteUndoable records that a retry of the job may delete this step's saved failure. It locks the steps' mutex itself.
 func (s *scope) noteUndoable(step string) {
 	steps := &s.attempt.steps
 	steps.mutex.Lock()
@@ -122,8 +125,7 @@ func (s *scope) noteUndoable(step string) {
 	s.addUndoable(failurePrefix + step)
 }
 
-// addUndoable notes a saved step failure that a retry may delete. The caller holds the steps' mutex, as for the four
-// methods below.
+// addUndoable notes a saved step failure that a retry may delete. The caller holds the steps' mutex.
 func (s *scope) addUndoable(entry string) {
 	all := s.attempt.steps.undoable
 	if len(all[s.step]) < maxUndone && !contains(all[s.step], entry) {
@@ -135,13 +137,14 @@ func (s *scope) addUndoable(entry string) {
 }
 
 // relyOnFailures is called when the scope begins a step or a wait. That call may rely on earlier step failures, so a
-// retry must keep them.
+// retry must keep them. The caller holds the steps' mutex.
 func (s *scope) relyOnFailures() {
 	s.claims++
 	s.keepFailures()
 }
 
 // keepFailures makes the step failures that are saved so far permanent, so that a retry does not run those steps again.
+// The caller holds the steps' mutex.
 func (s *scope) keepFailures() {
 	delete(s.attempt.steps.undoable, s.step)
 	for ; s != nil; s = s.outer {
@@ -149,8 +152,9 @@ func (s *scope) keepFailures() {
 	}
 }
 
-// keepUndoable passes the branches' undoable failures to this scope when Together ends. The later calls of one branch
-// do not rely on the failures of another.
+// keepUndoable takes over the step failures of the branches that a retry may still delete, when Together ends. They
+// stay deletable, because the later calls of one branch do not rely on the failures of another. The caller holds the
+// steps' mutex.
 func (s *scope) keepUndoable(branches []*scope) {
 	for _, inner := range branches {
 		for _, entry := range inner.undoable {
@@ -159,6 +163,8 @@ func (s *scope) keepUndoable(branches []*scope) {
 	}
 }
 
+// claimsAround counts the steps and waits that were called with the context of this scope or of an enclosing one. The
+// caller holds the steps' mutex.
 func (s *scope) claimsAround() (count int) {
 	for ; s != nil; s = s.outer {
 		count += s.claims

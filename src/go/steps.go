@@ -21,12 +21,14 @@ const (
 // errPanicked is the placeholder error of a step whose function has panicked instead of returning.
 const errPanicked Code = "panicked"
 
-// StepOptions give a step its own attempts. They spend none of the job's attempts, and the pauses free its slot.
+// StepOptions give a step its own attempts, which spend none of the job's attempts. Between two attempts, the job takes
+// no room in its worker.
 type StepOptions struct {
 	// Attempts is the most tries of the step. The last failure is saved, and every run gets it as a *StepError. With 0,
 	// StepWith behaves like Step.
 	Attempts int
-	// The pause doubles from MinBackoff to MaxBackoff: by default from 1 s to 1 h. RetryIn chooses another one.
+	// The pause between attempts doubles from MinBackoff to MaxBackoff: by default from 1 s to 1 h. An error from
+	// RetryIn overrides the pause.
 	MinBackoff, MaxBackoff time.Duration
 }
 
@@ -54,8 +56,9 @@ func Step[Value any](ctx context.Context, name string, work func(context.Context
 	return StepWith(ctx, name, StepOptions{}, work)
 }
 
-// StepWith is like Step, and repeats the work when it fails. Between two tries, it waits like Sleep: return its error.
-// Use it for each step whose failure the handler deals with, and test for a *StepError.
+// StepWith is like Step, and repeats the work when it fails. Between two tries, StepWith suspends the job like Sleep,
+// so the handler must return its error. Use StepWith for each step whose failure the handler deals with, and test for a
+// *StepError.
 func StepWith[Value any](ctx context.Context, name string, options StepOptions, work func(context.Context) (Value, error)) (value Value, err error) {
 	own, err := enterScope(ctx, "Step")
 	if err != nil {
@@ -142,8 +145,8 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 			own.Attempts = 0
 		}
 		return own.Result, c.saveStep(successPrefix, name, &own, &inner.changes.list)
-	// The end of the attempt or of the call may be the cause of the error, and says nothing about the step.
-	// A connection may notice the deadline of maxRun before the context does.
+	// Do not save an error that a cancellation, a suspension or a misuse may have caused, because it says nothing about
+	// the step. Check the maxRun deadline too, because a connection may notice it before the context does.
 	case a.ctx.Err() != nil || a.endsWithin(0) || ctx.Err() == context.Canceled || is(err, ErrJobSuspended) || isMistake(err):
 		return nil, err
 	case options.Attempts == 0 && !isPermanent:
@@ -163,6 +166,8 @@ func (c *stepCall) try(ctx context.Context, name string, options StepOptions, wo
 	return nil, c.finalError(name, own.Error)
 }
 
+// saveStep writes the step's record to the job's meta, in one transaction with the `further` changes. `prefix` says
+// whether the record is a success, a final failure or a failed try.
 func (s *scope) saveStep(prefix, name string, own *record, further *changeList) error {
 	a := s.attempt
 	conditions, deleted := []Condition{a.isRunning()}, []string(nil)
@@ -174,7 +179,7 @@ func (s *scope) saveStep(prefix, name string, own *record, further *changeList) 
 		}
 		a.steps.mutex.Lock()
 		own.N = a.takeNumber()
-		// A retry of this step must also run the steps that have made its work fail.
+		// Delete the saved failures of nested steps, so that a retry of this step runs them again too.
 		if prefix == failurePrefix {
 			deleted = append(deleted, a.steps.undoable[name]...)
 		}
@@ -199,6 +204,7 @@ func (s *scope) saveStep(prefix, name string, own *record, further *changeList) 
 	return err
 }
 
+// checkStepName returns an error if the name is not valid for a step or wait. `cannot` begins the error's message.
 func checkStepName(cannot, name string) error {
 	if name == "" || !utf8.ValidString(name) || len(utf16.Encode([]rune(name))) > maxStepNameLength ||
 		strings.IndexFunc(name, unicode.IsControl) >= 0 {
@@ -207,6 +213,7 @@ func checkStepName(cannot, name string) error {
 	return nil
 }
 
+// claim checks that this step or wait is allowed here, and reserves its name, which a run may use only once.
 func (c *stepCall) claim(call, name string) error {
 	steps, cannot := &c.attempt.steps, fmt.Sprintf("Cannot call %s with the name %.200q", call, name)
 	if err := checkStepName(cannot, name); err != nil {
@@ -231,6 +238,7 @@ func (c *stepCall) claim(call, name string) error {
 	return nil
 }
 
+// isRunning returns the transaction condition that this attempt still owns the job.
 func (a *attempt) isRunning() Condition {
 	return JobIs{Queue: a.key.Queue, ID: a.key.ID, Token: a.key.Token}
 }
@@ -242,8 +250,9 @@ func (a *attempt) metaChange(name string, value any, deleted ...string) *object 
 	return &change
 }
 
-// write sends a transaction whose repeat changes nothing, until the cluster has it or the attempt is over. Its first
-// condition is that the attempt runs. Work that is done is saved even if the context of its call has ended.
+// write sends a transaction until the cluster has it or the attempt is over. The transaction must be safe to repeat,
+// and its first condition must be isRunning. write ignores the context of the step's call, so that finished work is
+// saved even after a cancellation.
 func (a *attempt) write(what string, body *object) error {
 	ctx := withoutCallOptions{a.ctx}
 	for wait := firstPause; a.ctx.Err() == nil; wait = clamp(2*wait, 0, longestPause) {
@@ -258,7 +267,8 @@ func (a *attempt) write(what string, body *object) error {
 		case err.has(ErrClosed, ErrUpgradePending):
 			return err
 		case isFinal(err) || err.has(ErrJobPassedOn, ErrJobFinished):
-			// Another attempt would repeat the work, and most likely end the same way.
+			// Fail the job permanently. Another attempt would repeat the work, and its save would most likely be
+			// refused too.
 			return Permanent(mistake("Cannot save %s: %s", what, err.Message))
 		default:
 			if wait == firstPause {

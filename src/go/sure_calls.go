@@ -1,11 +1,13 @@
-// Decides which calls are sure: every later run of the same code makes them too, before it needs any new work.
+// Decides which steps and waits are "sure": every later run of the same code calls them too, before it starts new work.
 //
-// Only direct calls can be sure. The goroutine of the handler makes them, or that of a branch of Together. Calls of other
-// goroutines are forked. A later run may skip them, or make them only after new work, as in an errgroup with a limit.
+// Only "direct" calls can be sure, which come from the goroutine of the handler or of a branch of Together. Calls from
+// other goroutines are "forked". A later run may skip forked calls, or make them only after new work, as in an errgroup
+// with a limit.
 //
-// Direct calls after forked ones are sure if the handler has waited for those, and none has failed. A handler that
-// continues beside a forked call may have used `select`, and the next run may see another winner. A replay is too quick
-// to show that again, so the pin remembers the race. Such a job is compared only up to its first forked call.
+// Direct calls after forked ones are sure if the handler has waited for the forked calls, and none has failed. A
+// handler that continues beside a forked call may have used `select`, and the next run may see another winner. A replay
+// is too quick to show the race again, so the job's version record (its pin) remembers it. The runs of such a job are
+// compared only up to the first forked call.
 
 package raftsidecar
 
@@ -15,6 +17,7 @@ import (
 	"runtime"
 )
 
+// origin says who makes a call: the handler or a branch (direct), another goroutine (forked), or a step (nested).
 type origin int
 
 const (
@@ -24,6 +27,8 @@ const (
 	originNested
 )
 
+// directGoroutine is the goroutine of the handler or of a branch of Together, as opposed to one that the application
+// has started.
 type directGoroutine struct {
 	// branchID is the same in every run: "/0.2" is the third branch of the first Together. The handler's is empty.
 	branchID  string
@@ -37,7 +42,8 @@ func (c *stepCall) branchID() string {
 	return c.direct.branchID
 }
 
-// callHandler marks the stack of the handler's goroutine. Reading its id instead would slow down jobs without steps.
+// callHandler calls the handler from a stack frame that isGoroutineOfHandler can find. Reading the goroutine's id for
+// every job instead would slow down jobs without steps.
 //
 //go:noinline
 func callHandler(ctx context.Context, handler RawHandler, job *RawJob) (any, error) {
@@ -55,8 +61,8 @@ func isGoroutineOfHandler() bool {
 	return false
 }
 
-// newCall creates a call, and finds its origin: direct, forked or nested. The caller holds the steps' mutex, as for the
-// methods below.
+// newCall creates a call, and finds who makes it: the handler or a branch, another goroutine, or a step's function. The
+// caller holds the steps' mutex, as for the methods below.
 func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 	a, path := s.attempt, &s.attempt.steps.path
 	c := &stepCall{scope: s, ctx: ctx, work: s.enclosingWork, origin: originForked}
@@ -84,7 +90,8 @@ func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 		}
 		a.steps.missing.dropForked()
 		a.doubtMarks()
-		// The work of a direct step may have started this goroutine.
+		// If a step is in progress, its function may have started this goroutine. Later runs skip that function, and
+		// this call with it.
 		c.isRepeated = !path.mayDiffer && path.directCalls == 0
 	}
 	return c
@@ -111,16 +118,19 @@ func (c *stepCall) count(change int) {
 	}
 }
 
+// noteRace records that the handler has raced with one of its goroutines, so the next run may make other calls.
 func (p *runPath) noteRace() { p.hasRaced, p.mayDiffer = true, true }
 
-// doubtMarks stops comparing this run with earlier runs if the job's Sure marks are doubtful. It is called where the
-// order of goroutines begins to matter, because release 0.7 marked later calls as sure.
+// doubtMarks stops requiring the calls of earlier runs if the job's records may wrongly mark calls as Sure (repeated by
+// every run). It is called where the order of goroutines begins to matter, because release 0.7 marked even the calls
+// after that point.
 func (a *attempt) doubtMarks() {
 	if a.steps.missing.isDoubtful {
 		a.stopComparing()
 	}
 }
 
+// stopComparing stops requiring that this run repeats the calls of earlier runs, and records a race for later runs.
 func (a *attempt) stopComparing() {
 	a.steps.path.noteRace()
 	a.steps.missing.clear()
@@ -134,6 +144,7 @@ func (a *attempt) noteCancellation(ctx context.Context) {
 	}
 }
 
+// isSure says whether every later run of the same code must make this call too.
 func (c *stepCall) isSure() bool {
 	return c.isRepeated && c.origin == originDirect && !(c.followsFork && c.attempt.steps.path.hasRaced)
 }

@@ -1,4 +1,5 @@
-// Branches of a handler that run side by side. Unlike other goroutines, each runs to its end in every run.
+// Together, which runs branches of a handler in parallel. Unlike other goroutines, each branch runs to its end in every
+// run of the handler.
 
 package raftsidecar
 
@@ -44,7 +45,8 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 	})
 	mutex.Lock()
 	own.setActive(own.branchID(), true)
-	// A call with an outer context may rely on the failure in any branch.
+	// A branch has called a step or wait with an outer context. That call may rely on a failure in any branch, so a
+	// retry must keep all their failures.
 	if own.claimsAround() != claims {
 		for _, inner := range scopes {
 			inner.undoable = nil
@@ -112,7 +114,7 @@ func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ erro
 	for at, inner := range branches {
 		err := errs[at]
 		c.interruptIfUnsaved(inner, err, branches)
-		// Nothing that a branch does after its wait counts.
+		// If a branch has begun a wait, that wait is its outcome, whatever the branch has returned.
 		if inner.waiting != nil {
 			err, awaited = inner.waiting, steps.waits[0].Name
 		}
@@ -139,9 +141,10 @@ func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ erro
 	case failure == nil || suspended != nil && !hasPassed:
 		return awaited, suspended
 	}
-	// The caller may deal with the failure in further steps.
+	// Clear the wait of any branch, so that the caller can deal with the failure in further steps.
 	c.waiting = nil
-	// In a later run, the waiting branch continues before those steps, and may fail too.
+	// If a branch still waits, a later run continues it before the caller's further steps. That branch may fail too,
+	// and change the path.
 	steps.path.mayDiffer = steps.path.mayDiffer || awaited != ""
 	return "", failure
 }
@@ -157,7 +160,7 @@ func (c *stepCall) interruptIfUnsaved(inner *scope, err error, branches []*scope
 		return
 	}
 	if *interruption = err; c.work == nil {
-		// The other branches can no longer make their calls.
+		// Stop waiting for the calls of earlier runs, because the other branches may no longer begin any step.
 		a.steps.missing.clear()
 	}
 }

@@ -35,6 +35,7 @@ export const adding = {
   },
 } satisfies Methods
 
+/** Whether the job can be added without reading first: it has no parent and no deduplication. */
 function isSimple({ parentKey, deduplicationId }: JobJson): boolean {
   return !parentKey && !deduplicationId
 }
@@ -62,11 +63,16 @@ function* partsOfBulk(queue: SidecarQueue, entries: readonly Entry[]) {
   yield* endRun()
 }
 
+/** Adds a job that needs a read first, because it has a parent or a deduplication id. Resolves with the job's id. */
 function addAfterReading(queue: SidecarQueue, job: JobJson, id: string | undefined): Promise<string> {
   if (!job.parentKey) return addDeduplicated(queue, job, id || undefined)
   return queue.connection.orderOf(queue.storeName).alone(() => addChild(queue, job, id || undefined))
 }
 
+/**
+ * Adds jobs in one transaction and resolves with their ids. A job whose id exists gets a `duplicated` event instead. If
+ * the existing job is in a partly added flow, the add is repeated once that flow is complete or removed.
+ */
 async function addTogether(queue: SidecarQueue, changes: readonly string[]): Promise<string[]> {
   const { connection, storeName, callOptions } = queue
   const { results } = await connection

@@ -55,14 +55,14 @@ export const cleaning = {
     await metadataWritten(queue)
     await connection.kv.deletePrefix(queue.key(''), callOptions)
     while ((await queue.info()).isBeingDeleted) await pause(deletionPollMs)
-    // Workers that still run must not get the limits of an ordinary queue.
+    // Deleting the queue has reset its settings. Raise its limits again for the BullMQ workers that still run.
     if (info.workers > 0) await connection.limits.lift(storeName, callOptions)
     return 0
   },
 
   /**
-   * Removes partly added flows, and claims whose job is gone. A job itself is always in a state, so it is never
-   * orphaned.
+   * Removes partly added flows, and deduplication keys whose job is gone. Jobs themselves are never orphaned, because
+   * the store keeps each job in a state.
    */
   async removeOrphanedJobs(queue) {
     await settleFlows(queue, 'after its lease')
@@ -94,10 +94,12 @@ export const cleaning = {
   },
 } satisfies Methods
 
+/** Narrows a listing of jobs to those that entered their state at or before `latestMs`. */
 function until(section: Section, latestMs: number): Section {
   return { ...section, to: timeTextOf(Math.floor(latestMs) + 1) }
 }
 
+/** Returns a filter for the jobs that last started by `latestMs`, or were created by then if they never started. */
 function usedUntil(latestMs: number): (record: JobRecord) => boolean {
   return (record) => {
     const { processedOn, timestamp } = jobJsonOf(record)
@@ -116,6 +118,7 @@ async function unscheduled(queue: SidecarQueue, records: readonly JobRecord[]): 
 /** The records of parent jobs, by the `parentKeyOf` of their children. */
 type Parents = ReadonlyMap<string, JobRecord | null>
 
+/** Returns BullMQ's key of the job's parent, or an empty string if the job has no parent. */
 function parentKeyOf({ meta }: JobRecord): string {
   return meta?.parent === undefined ? '' : `${meta.parent.queueKey}:${meta.parent.id}`
 }
@@ -131,6 +134,7 @@ async function readParents(queue: SidecarQueue, children: readonly JobRecord[], 
   return new Map(await Promise.all([...oneOfEach].map(read)))
 }
 
+/** Retries a listed job that has ended. Resolves with `[id]`, or with `[]` if the job has left its state. */
 function retry(queue: SidecarQueue, listed: JobRecord, parent: JobRecord | null): Promise<string[]> {
   return changeListed(queue, listed, async (record, plan, round) => {
     plan.changes.push({
@@ -145,6 +149,7 @@ function retry(queue: SidecarQueue, listed: JobRecord, parent: JobRecord | null)
   })
 }
 
+/** Makes a listed delayed job due now. Resolves with `[id]`, or with `[]` if the job has left its state. */
 function promote(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
   return changeListed(queue, listed, ({ id }, plan) =>
     plan.changes.push({ updateJob: id, queue: queue.storeName, delay: '0s', toBack: true, meta: { delay: 0 } }),
@@ -160,6 +165,7 @@ async function removeAll(queue: SidecarQueue, records: readonly JobRecord[]): Pr
   return records.map(({ id }) => id).filter((id) => removed.has(id))
 }
 
+/** Deletes a listed job without a parent. Resolves with `[id]`, or with `[]` if the job has left its state. */
 function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
   return changeListed(queue, listed, async (record, plan) => {
     plan.changes.push({ deleteJob: record.id, queue: queue.storeName })

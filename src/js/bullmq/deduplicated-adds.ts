@@ -50,8 +50,10 @@ export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: str
   return await promise
 }
 
+/** Runs one group of deduplicated adds and settles each add's promise. Adds whose conditions fail are planned again. */
 async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> {
-  // In a new queue, each transaction would otherwise check the limits first, and those checks end in any order.
+  // Raise the queue's limits first. In a new queue, each transaction would otherwise wait for its own check of the
+  // limits, and the adds could lose their order.
   await queue.connection.limits.lift(queue.storeName, queue.callOptions)
   // Get the job numbers first, because the transaction that adds a job also writes its id into the deduplication key.
   const unnamed = adds.filter(({ id }) => id === undefined)
@@ -95,7 +97,8 @@ async function planAdd(queue: SidecarQueue, { job, addition, id = '', hasFailed 
   }
   const holder = await planDeduplication(queue, job, id, plan)
   if (holder === undefined) plan.changes.push({ ...addition, id, numbered: undefined })
-  // If this wait removes the job that holds the deduplication key, a condition of the plan fails.
+  // The job that holds the deduplication key may be in a partly added flow. If waiting for that flow removes the job, a
+  // condition of the plan fails, and the add is planned again.
   else await awaitFlowOf(queue, holder.record)
   return { id: holder?.id ?? id, plan }
 }

@@ -42,7 +42,9 @@ const maxNotesLength = 128 * 1024
 /** One change sets or deletes at most 2,000 entries. */
 const maxDeleted = 1800
 
-/** The batches of notes that further calls can still join, by the function that will send the batch. */
+/**
+ * The batches of log lines and progress values that further calls can still join, by the function that will send them.
+ */
 const open = new WeakMap<object, Notes>()
 /**
  * The state of each running job's log after this process last wrote to it. So a handler does not reread the whole log
@@ -118,7 +120,8 @@ async function save(
   const job = { job: id, queue: queue.storeName }
   const update = { updateJob: id, queue: queue.storeName }
   const meta = progress.length === 0 ? {} : { progress: progress.at(-1) }
-  // Listeners get each value. The last one goes after the others, so that it stays even if a request is repeated.
+  // Listeners get every progress value. The last value is sent after the others, so that a repeated request cannot
+  // overwrite it.
   await Promise.all(progress.slice(0, -1).map((value) => report(queue, id, value)))
   if (keep === null) return (await report(queue, id, progress.at(-1))) ? 0 : null
   const hold = queue.connection.holds.find(queue.storeName, id)
@@ -158,6 +161,9 @@ async function report(queue: SidecarQueue, id: string, progress: unknown): Promi
   return (ofAttempt ?? (await queue.transact(plan))).succeeded
 }
 
+/**
+ * Returns the log after appending `added` and dropping the oldest lines beyond the limits, and the patch of the meta.
+ */
 function changed({ first, sizes }: Lines, added: readonly string[], keep: number) {
   const all = [...sizes, ...added.map(sizeOf)]
   let bytes = all.reduce((sum, size) => sum + size, 0)
@@ -172,6 +178,7 @@ function changed({ first, sizes }: Lines, added: readonly string[], keep: number
   return { after, patch: { meta, deleteMeta } }
 }
 
+/** Returns the conditions that the job's log still begins and ends at the same line numbers. */
 function conditionsOf({ first, sizes: { length } }: Lines): readonly ApiFields[] {
   if (length === 0) return [{ lacksMeta: 'logs' }]
   return [
@@ -180,11 +187,13 @@ function conditionsOf({ first, sizes: { length } }: Lines): readonly ApiFields[]
   ]
 }
 
+/** Returns the number of the oldest log line in the job's meta, and the size of each line. */
 function linesOf(meta: BullMeta | undefined): Lines {
   const { first, texts } = textsOf(meta)
   return { first, sizes: texts.map(sizeOf) }
 }
 
+/** Returns the log lines in the job's meta, oldest first, and the number of the oldest. */
 function textsOf(meta: BullMeta = {}): { readonly first: number; readonly texts: string[] } {
   const numbers = Object.keys(meta).flatMap((name) => (/^log:\d+$/.test(name) ? Number(name.slice(prefix.length)) : []))
   numbers.sort((a, b) => a - b)

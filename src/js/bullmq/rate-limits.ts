@@ -13,15 +13,16 @@ import { warnOfIgnored } from './warnings.ts'
 const checkEveryMs = 30_000
 
 /**
- * A worker's `limiter` is the rate of its queue, unless that has a global rate limit. A key says that such a worker
- * runs. When it has expired, any other worker removes the rate. So a deployment can also remove a limiter.
+ * Keeps the queue's rate in line with this worker's `limiter`, unless the queue has a global rate limit. A worker with
+ * a limiter keeps renewing a key. Once that key has expired, a worker without a limiter removes the rate, so a
+ * deployment can remove a limiter too.
  */
 export async function followLimiter(queue: SidecarQueue): Promise<void> {
   refuseUnknownFields('limiter', queue.options.limiter, limiterFields)
   await applyLimiter(queue)
   const check = () => {
     cancel = inBackgroundAfter(checkEveryMs, check)
-    // The next check tries again.
+    // Ignore an error, because the next periodic check applies the limiter again.
     applyLimiter(queue).catch(() => {})
   }
   let cancel = inBackgroundAfter(checkEveryMs, check)
@@ -48,7 +49,8 @@ async function applyLimiter(queue: SidecarQueue): Promise<void> {
   if (asked !== rate || shown !== current)
     changes.push({ set: rateKey, value: [rate, (await queue.configure({ rate })).settings.rate] })
   await queue.transact({ changes }).catch((error) => {
-    // Only workers can empty a full store. The rate is set, and a later check adds the keys.
+    // A full store must not stop the worker, because only workers can free room. The rate is set already, and a later
+    // check writes the keys.
     if (!failedWith(error, 'store-full')) throw error
   })
 }

@@ -59,6 +59,7 @@ export async function openBackup(caller: Caller, options: SnapshotOptions = {}):
   return { ...about, body: whole(body, about.sizeBytes) }
 }
 
+/** Passes the backup's bytes on, and throws if the stream does not end after exactly `sizeBytes`. */
 async function* whole(body: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
   let received = 0
   function truncated(cause?: SidecarError): SidecarError {

@@ -28,11 +28,13 @@ export function nowMs(): number {
 
 const { bigint: hostNs } = process.hrtime
 /**
- * Reads the machine's clock minus `nowMs`. `nowMs` is read first, so a delay between the readings only makes locks end
- * earlier.
+ * Returns the machine's monotonic clock minus `nowMs`. `nowMs` is read first, so a delay between the readings errs on
+ * the safe side: the client takes its locks to expire earlier.
  */
 const readOffsetMs = () => -nowMs() + Number(hostNs()) / 1e6
-/** Under Bun, Deno and fake timers, `hrtime` begins with the process. */
+/**
+ * Whether `hrtime` is the machine's clock. Under Bun, Deno and fake timers, it starts at 0 with the process instead.
+ */
 const hasHostClock = readOffsetMs() > 1000
 
 /** CLOCK_MONOTONIC, which all processes of a machine share, minus `nowMs`. Null when `hrtime` is another clock. */
@@ -50,12 +52,13 @@ export function inBackgroundAfter(delayMs: number, act: () => void): Cancel {
   return start(delayMs, act, false)
 }
 
-/** Calls the function when the event loop has read what has arrived. */
+/** Calls the function like `setImmediate`, after the event loop has handled pending I/O, even under fake timers. */
 export function afterTurn(act: () => void): void {
   if (areReal) setImmediate(act)
   else void scheduler.yield().then(act)
 }
 
+/** Resolves after the event loop has handled pending I/O, like `setImmediate`. */
 export function nextTurn(): Promise<void> {
   return new Promise(afterTurn)
 }
@@ -67,6 +70,7 @@ export function keepProcessAlive(): Cancel {
   return () => cancel()
 }
 
+/** Starts a timer that works even under fake timers, and returns the function that cancels it. */
 function start(delayMs: number, act: () => void, keepsAlive: boolean): Cancel {
   if (delayMs > longestTimerMs) return () => {}
   if (!areReal) return startWithoutTimers(delayMs, act, keepsAlive)

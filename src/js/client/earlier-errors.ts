@@ -3,6 +3,9 @@
 
 import type { ProblemResponse } from '../../server/api/http/problem.ts'
 
+/**
+ * Derives `reason` and `field` from the message of an error, for nodes of release 0.8 or earlier, which send neither.
+ */
 export function reasonInText(code: string, detail: string): Pick<ProblemResponse, 'reason' | 'field'> {
   if (code === 'not-found' && detail === 'There is nothing at this path.') return { reason: 'unknown-path' }
   if (code !== 'invalid-command' && code !== 'invalid-parameter') return {}

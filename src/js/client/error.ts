@@ -124,11 +124,11 @@ export interface OwnCodes {
    */
   'step-passed-by': true
   /**
-   * A handler with a `version` has left the path of its job, or has made a wrong call. The job uses no attempt, and
-   * runs again every 30 seconds.
+   * A handler with a `version` has skipped a step or wait that an earlier run called, or has made an invalid call. The
+   * job uses no attempt, and runs again every 30 seconds.
    *
-   * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs.
-   * If some have taken the new path meanwhile, recognise them with `saved`.
+   * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs. If
+   * some jobs have taken the new path meanwhile, recognise them with `saved`.
    */
   'job-held': true
   /**
@@ -234,8 +234,8 @@ export class ConditionFailedError extends SidecarError {
 }
 
 /**
- * A handler or a step throws it to choose the pause before the next attempt. A step that has failed finally rejects
- * with it, too. It then has the `name`, `message` and `code` of the error that the work threw.
+ * The error that a handler or a step throws to choose the pause before the next attempt. A step that has failed finally
+ * also rejects with a JobError, which has the `name`, `message` and `code` of the error that its work threw.
  */
 export class JobError extends Error {
   /**
@@ -270,8 +270,9 @@ export interface FailedChild {
 }
 
 /**
- * `children` rejects with it when all children have ended, and some are not done. If it ends the handler, also as the
- * cause of another error, the job fails at once. A retry of the job then tries only these children again.
+ * The error that `children` rejects with when all children have ended, and some are not done. If this error ends the
+ * handler, also as the cause of another error, the job fails at once. A retry of the job then tries only the failed
+ * children again.
  */
 export class ChildrenError extends Error {
   readonly step: string
@@ -302,10 +303,12 @@ export function ownError(code: keyof OwnCodes | 'no-leader', message: string): S
   return new SidecarError(message, { code, outcome: null, status: 0 })
 }
 
+/** Returns the error `client-closed`, for a call on a client that is closed. */
 export function closedError(): SidecarError {
   return ownError('client-closed', 'The client is closed')
 }
 
+/** Whether the error is a SidecarError with this code. */
 export function failedWith(error: unknown, code: string): boolean {
   return error instanceof SidecarError && error.code === code
 }
@@ -334,11 +337,15 @@ export function errorOf(
   return new SidecarError(detail, details)
 }
 
+/** Returns the error `malformed-answer`. With `proposes`, the request was a write, so its outcome is unknown. */
 export function malformed(message: string, status: number, proposes: boolean, cause?: unknown): SidecarError {
   return new SidecarError(message, { code: 'malformed-answer', outcome: proposes ? 'unknown' : null, status, cause })
 }
 
-/** A proxy answers like this while the sidecar restarts, or when it limits requests. A later attempt may succeed. */
+/**
+ * Whether the error looks like a proxy's own answer, as during a restart of the sidecar or under a rate limit. A later
+ * attempt may succeed.
+ */
 export function isFromProxy({ code, status }: Pick<SidecarError, 'code' | 'status'>): boolean {
   return code === 'malformed-answer' && (status >= 500 || status === 408 || status === 429)
 }

@@ -1,4 +1,4 @@
-// The calls for locks, queues and schedules, around the one session of a client.
+// The client's calls for locks, queues and schedules. Its locks and workers share one session with the node.
 
 import type { ScheduleRequest } from '../../server/api/jobs/schedules.ts'
 import type { LockInfo, QueueInfo, ScheduleInfo, SessionInfo } from './answers.ts'

@@ -1,4 +1,4 @@
-// The calls around backups and restores, instances that differ, deliveries, and the audit record.
+// The client's calls for operators: backups, restores, comparing and repairing instances, deliveries, and the audit.
 
 import type { ActionResponse } from '../../server/api/cluster/audit.ts'
 import type { BackupReportRequest, DataDiskResponse } from '../../server/api/cluster/backups.ts'
@@ -37,9 +37,9 @@ export interface Operations {
   /** Resumes the queues and schedules that `restore --paused` has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
   /**
-   * Gives the application of this member the state of another instance, after it has saved its own to a file. Check
-   * `state`: the repair may have failed. After `timeoutMs`, at most a minute, it is still `running`, and
-   * `machine.repairs` of `status` shows its end. The request is sent only once.
+   * Replaces the state of this member's application with that of another instance. The old state is first saved to a
+   * file. Check `state`, because the repair may have failed. If the repair outlasts `timeoutMs` (at most a minute),
+   * `state` is `running`, and `machine.repairs` of `status` shows its end. The request is sent only once.
    */
   repair(id: string, options?: RepairOptions): Promise<Repair>
   /**
@@ -54,17 +54,18 @@ export interface Operations {
   /** The last 100 requests with commands that this node has sent to its application since it started, newest first. */
   deliveries(options?: OnceOptions): Promise<Deliveries>
   /**
-   * Sends this node's listener all commands after this position again: 0, or the index of a command in the log. Check
-   * `outcome`, which is the listener's first answer. The request is sent only once. Without an answer, `deliveries`
-   * shows what happened.
+   * Sends all commands after the index `after` to this node's listener again. `after` is 0, or the index of a command
+   * in the log. Check `outcome`, which is the listener's first answer. The request is sent only once. Without an
+   * answer, `deliveries` shows what happened.
    */
   redeliver(after: number, options?: OnceOptions): Promise<Redelivery>
 }
 
 export function createOperations(caller: Caller): Operations {
   /**
-   * Posts a request without retries, because it has no idempotency key. A second repair would name a file that lacks
-   * the replaced state. A second acceptance would hide a difference that the operator has never seen.
+   * Posts a request without retries, because it has no idempotency key. A repeated `repair` would report a file with
+   * the repaired state instead of the old one. A repeated `acceptAnswers` could hide a difference that the operator has
+   * never seen.
    */
   async function postOnce<Answer, Options extends CallOptions>(
     name: string,

@@ -1,5 +1,6 @@
-// What a parent knows of its children. Each child is one entry of the parent's meta, so children that end together
-// never compete for a value. The entries of open and of failed children are signals, which the store counts.
+// Tracks the children of a BullMQ parent job. Each child is one entry of the parent's meta, so children that end
+// together never write the same value. The entries of unprocessed and failed children begin with `awaits:`, so the
+// store blocks the parent while any exists.
 
 import { createHash } from 'node:crypto'
 import type { DependenciesOpts, ParentKeys } from 'bullmq'
@@ -9,7 +10,10 @@ import type { ApiFields } from '../plan.ts'
 import { type BullMeta, type JobRecord, jobJsonOf } from '../records.ts'
 import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 
-/** `failed` is a child with `failParentOnFailure`. It keeps its parent from completing until it is tried again. */
+/**
+ * The prefix of a child's entry in its parent's meta, by the child's status. `failed` is a failed child with
+ * `failParentOnFailure`, which keeps its parent from completing until the child is retried.
+ */
 const prefixes = { unprocessed: 'awaits:child ', failed: 'awaits:failed ', processed: 'done ', ignored: 'ignored ' }
 export type Bucket = keyof typeof prefixes
 export const kinds = Object.keys(prefixes) as readonly Bucket[]
@@ -29,27 +33,35 @@ interface Entry {
 
 const storableKey = /^[^\p{Surrogate}\p{Cc}\uFEFF]{1,90}$/u
 
+/** Returns BullMQ's key of the job: the qualified name of its queue, a colon, and its id. */
 export function keyOf({ queue, id }: JobName): string {
   return `${queue.qualifiedName}:${id}`
 }
 
+/** Parses BullMQ's key of a job into its queue and id. `from` is any queue of the same connection. */
 export function jobNamed(from: SidecarQueue, key: string): JobName {
   const [qualifiedName, id] = splitLast(key)
   return { queue: from.sibling(qualifiedName), id }
 }
 
+/**
+ * Returns the queue and id of the parent that BullMQ's `ParentKeys` name. `from` is any queue of the same connection.
+ */
 export function parentNamed(from: SidecarQueue, { queueKey, id = '' }: ParentKeys): JobName {
   return { queue: from.sibling(queueKey), id: String(id) }
 }
 
+/** Returns a transaction condition on the job. Without `fields`, it requires only that the job exists. */
 export function conditionOn({ queue, id }: JobName, fields?: ApiFields): ApiFields {
   return { job: id, queue: queue.storeName, ...fields }
 }
 
+/** Returns the transaction change that updates the job with these fields. */
 export function jobUpdateOf({ queue, id }: JobName, fields: ApiFields): ApiFields {
   return { updateJob: id, queue: queue.storeName, ...fields }
 }
 
+/** Returns the name of a child's entry in its parent's meta. A key that is too long or not storable is hashed. */
 export function entryName(kind: Bucket, key: string): string {
   return prefixes[kind] + (storableKey.test(key) ? key : createHash('sha256').update(key).digest('hex'))
 }
@@ -59,6 +71,7 @@ export function entryOf(kind: Bucket, key: string, value?: unknown): Record<stri
   return { [entryName(kind, key)]: { key: storableKey.test(key) ? undefined : key, value } }
 }
 
+/** Whether the parent's meta lists the child with this key under this status. */
 export function hasEntry(record: Pick<JobRecord, 'meta'> | null, kind: Bucket, key: string): boolean {
   return record?.meta?.[entryName(kind, key)] !== undefined
 }
@@ -113,7 +126,7 @@ export const dependencies = {
     return Object.fromEntries(childrenOf(await metaOf(queue, id), 'ignored')) as Record<string, string>
   },
 
-  /** `key` is that of the parent, followed by `:processed` or `:dependencies`. */
+  /** Returns a page of a parent's children. `key` is the parent's key, followed by `:processed` or `:dependencies`. */
   async paginate(queue, key, { start, end, fetchJobs }) {
     const [parentKey, set] = splitLast(key)
     const parent = jobNamed(queue, parentKey)

@@ -1,5 +1,6 @@
-// Removes jobs that have parents or children. A job leaves its parent in the transaction that deletes it. A tree that
-// needs several transactions loses its root last. So no job within it starts early, and the removal can be repeated.
+// Removes jobs that have parents or children. The transaction that deletes a job also removes it from its parent's
+// list. If a tree needs several transactions, its root is deleted last. So no job in the tree starts early, and an
+// interrupted removal can be repeated.
 
 import type { ParentKeys } from 'bullmq'
 import { pushAll } from '../../../common/lists.ts'
@@ -70,6 +71,7 @@ export async function removeTreeWhere(root: JobName, includes: (job: Found) => b
   return isRemoved
 }
 
+/** Repeats `act` until it resolves with true, with a random pause after repeated conflicts. */
 async function untilDone(act: () => Promise<boolean>): Promise<void> {
   for (let round = 0; !(await act()); round++) await yieldToRivals(round)
 }
@@ -78,6 +80,7 @@ function isUnprocessed({ record: { state } }: Found): boolean {
   return state !== 'running' && state !== 'failed' && state !== 'done'
 }
 
+/** Reads these jobs, and returns those that exist, each with its record. */
 async function find(jobs: readonly JobName[]): Promise<Found[]> {
   const records = await inGroups(jobs, ({ queue, id }) => queue.job(id))
   return jobs.flatMap((job, at) => (records[at] ? { ...job, record: records[at] } : []))
@@ -121,6 +124,7 @@ function listOf(record: JobRecord): string {
   return stateOf(record) === 'waiting' ? 'wait' : stateOf(record)
 }
 
+/** Adds the job's deletion to the plan, on the condition that the job is unchanged, or still running if it was. */
 async function planDeletion({ queue, id, record }: Found, plan: Plan): Promise<void> {
   const { state, version } = record
   plan.if.push(conditionOn({ queue, id }, state === 'running' ? { state } : { version }))
@@ -150,29 +154,32 @@ export async function deleteChildren(queue: SidecarQueue, records: readonly JobR
   return deleted.flat()
 }
 
+/** Deletes children of one parent in one transaction, except those whose state has changed. Resolves with their ids. */
 async function deleteSiblings(parent: JobName, given: readonly Found[]): Promise<readonly string[]> {
   const { value } = await parent.queue.optimistically(async (plan, round) => {
     const isUnchanged = ({ id, record }: Found) => given.find((job) => job.id === id)?.record.state === record.state
     const siblings = round === 0 ? given : (await find(given)).filter(isUnchanged)
     for (const job of siblings) await planDeletion(job, plan)
-    await planLoss(parent, siblings, plan)
+    await planParentAfterDeletion(parent, siblings, plan)
     return siblings.map(({ id }) => id)
   })
   return value
 }
 
-async function planLoss(name: JobName, children: readonly Found[], plan: Plan): Promise<void> {
+async function planParentAfterDeletion(name: JobName, children: readonly Found[], plan: Plan): Promise<void> {
   const [parent] = await find([name])
   const lost = new Set(children.map(keyOf).filter((key) => hasEntry(parent?.record ?? null, 'unprocessed', key)))
   if (parent === undefined || lost.size === 0) return
   const { state, meta } = parent.record
   const goesWithLast = state === 'blocked' && parent.queue.storeName === children[0]?.queue.storeName
   const other = childKeysOf(meta, 'unprocessed').findLast((key) => !lost.has(key))
-  // The deletion of ancestors stops when the transaction is full. The first parent that is left then stays blocked.
+  // Delete the parent with its last child, and so on up the tree. If the transaction is full, the next parent is not
+  // deleted, and stays blocked.
   if (goesWithLast && other === undefined) {
     if (plan.changes.length > 120) return
     await planDeletion(parent, plan)
-    if (meta?.parent !== undefined) await planLoss(parentNamed(parent.queue, meta.parent), [parent], plan)
+    if (meta?.parent !== undefined)
+      await planParentAfterDeletion(parentNamed(parent.queue, meta.parent), [parent], plan)
     return
   }
   const hasMeta = goesWithLast && other !== undefined ? entryName('unprocessed', other) : undefined

@@ -1,13 +1,14 @@
 // A flow that needs several transactions runs wholly or not at all, also when its producer dies.
 //
-// Each of its jobs is held: it has one more signal, whose value names the key of the flow. That key decides:
+// Each of its jobs is held: an extra `awaits:` entry in its meta blocks it, and names the flow's key in the store. That
+// key holds the state of the flow:
 //
-//   adding   Each part is sent on the condition that the key is unchanged, and renews a lease.
-//   added    All jobs exist. The signals are sent, and then the key is deleted.
+//   adding   Each transaction is sent on the condition that the key is unchanged, and renews a lease.
+//   added    All jobs exist. The blocking entries are removed, and then the key is deleted.
 //   lost     The held jobs are removed, and then the key is deleted.
 //
-// Any process may settle a flow, which means to finish one of the last two steps. When the lease has expired, it first
-// changes `adding` to `lost`. Workers look for such flows, and so does an add that meets a held job.
+// Any process may settle a flow, which means to finish one of the last two steps. When the lease has expired, the
+// process first changes `adding` to `lost`. Workers look for such flows, and so does an add that meets a held job.
 
 import { randomUUID } from 'node:crypto'
 import { pushAll } from '../../../common/lists.ts'
@@ -53,7 +54,7 @@ export class PartialFlow {
   /** The version of the flow's key. It is 0 before the first transaction. */
   #version = 0
 
-  /** The key belongs to the queue of the first job, so the workers of that queue find it. */
+  /** Chooses the flow's key in the store. The key belongs to the first job's queue, so that queue's workers find it. */
   constructor(jobs: readonly JobName[]) {
     this.#queue = (jobs[0] as JobName).queue
     this.#queues = [...new Set(jobs.map(({ queue }) => queue.qualifiedName))]
@@ -71,10 +72,14 @@ export class PartialFlow {
     plan.changes.push({ set: this.key + leaseSuffix, value: true, ttl: apiDuration(leaseMs) })
   }
 
+  /** Remembers the version of the flow's key, from the results of the flow's first transaction. */
   notePart(results: readonly PlanResult[]): void {
     this.#version ||= results[0]?.modifiedIndex as number
   }
 
+  /**
+   * Marks the flow as fully added, and unblocks its jobs. Throws if another process has given the flow up meanwhile.
+   */
   async complete(held: readonly JobName[]): Promise<void> {
     const { succeeded } = await this.#queue.transact({
       if: [{ key: this.key, modifiedIndex: this.#version }],
@@ -85,11 +90,13 @@ export class PartialFlow {
     await forget(this.#queue, this.key)
   }
 
+  /** Removes the jobs added so far. If the flow is already marked as fully added, it unblocks them instead. */
   async abandon(): Promise<void> {
     await settle(this.#queue, this.key, 'now')
   }
 }
 
+/** Returns the error for a flow that was removed while this process was still adding it. */
 function givenUp(): Error {
   return new Error(
     `Cannot add the flow: it was removed, because its queue was obliterated or because adding it paused for more than ${leaseMs / 1000} s. Add it again.`,
@@ -97,8 +104,8 @@ function givenUp(): Error {
 }
 
 /**
- * Lets the held jobs of a flow run, by removing the signal that each waits for. The transactions go out together, to
- * share requests.
+ * Unblocks the jobs of a fully added flow, by deleting the meta entry that each waits for. The transactions go out
+ * together, to share requests.
  */
 export async function release(jobs: readonly JobName[]): Promise<void> {
   async function send(some: readonly JobName[]): Promise<void> {
@@ -113,8 +120,8 @@ export async function release(jobs: readonly JobName[]): Promise<void> {
 }
 
 /**
- * A held job may yet be removed, so it must not stand for a new one. This waits until its flow is settled, unless the
- * flow is the caller's own. Resolves with true if the record is outdated.
+ * Waits until the partly added flow of this job is completed or removed, unless the flow is `own`. Until then the job
+ * may still be removed, so a new job must not count as its duplicate. Resolves with true if `record` is outdated.
  */
 export async function awaitFlowOf(queue: SidecarQueue, record?: JobRecord | null, own?: PartialFlow): Promise<boolean> {
   const key = flowOf(record)
@@ -140,8 +147,8 @@ export function watchFlows(queue: SidecarQueue): void {
   let cancel = () => {}
   queue.atClose.push(() => cancel())
   check()
-  // Held jobs stay blocked, so they become the oldest blocked jobs. Checking only one page keeps a worker's start
-  // cheap.
+  // The jobs of an abandoned flow stay blocked, so they become the oldest blocked jobs. Checking only the first page
+  // keeps a worker's start cheap.
   removeKeylessFlows(queue, 1).catch(() => {})
 }
 
@@ -180,8 +187,9 @@ async function settle(queue: SidecarQueue, key: string, when: When): Promise<boo
 }
 
 /**
- * Release 0.5 sends the signal of a parent first. So a held job below a parent that has never started may belong to a
- * flow that is partly running. It stays until the flow is added again. Resolves with whether the job was removed.
+ * Removes a job tree of a flow that release 0.5 has partly added, and resolves with whether it did. That release
+ * unblocks parents first, so a job below a parent that has never started may belong to a partly running flow. Such a
+ * job stays until the flow is added again.
  */
 async function removeKeyless(top: Found): Promise<boolean> {
   const name = top.record.meta?.parent && parentNamed(top.queue, top.record.meta.parent)
@@ -191,11 +199,17 @@ async function removeKeyless(top: Found): Promise<boolean> {
   return true
 }
 
-/** The key of the flow that holds the job. True for a flow of release 0.5. */
+/**
+ * Returns the key of the partly added flow that blocks the job, if any. Returns true for a flow of release 0.5, which
+ * has no key.
+ */
 function flowOf(record: JobRecord | null | undefined): string | true | undefined {
   return record?.state === 'blocked' ? (record.meta?.[restOfFlow] as string | true | undefined) : undefined
 }
 
+/**
+ * Returns the jobs among `records` that the partly added flow with this key blocks. See `flowOf` for the key `true`.
+ */
 function heldBy(key: string | true, queue: SidecarQueue, records: readonly JobRecord[]): Found[] {
   return records.filter((record) => flowOf(record) === key).map((record) => ({ queue, id: record.id, record }))
 }
@@ -208,10 +222,12 @@ function topsOf(jobs: readonly Found[]): Found[] {
   )
 }
 
+/** Reads a flow's key, or its lease key, from the store. Resolves with null if the key does not exist. */
 function read(queue: SidecarQueue, key: string) {
   return queue.connection.kv.get<Flow>(key, queue.callOptions)
 }
 
+/** Deletes the flow's key and its lease from the store. */
 async function forget(queue: SidecarQueue, key: string): Promise<void> {
   await queue.change({ delete: key }, { delete: key + leaseSuffix })
 }

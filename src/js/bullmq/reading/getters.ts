@@ -49,7 +49,7 @@ export const getters = {
     const counts: number[] = []
     for (let at = 0; at < priorities.length; at += prioritiesPerRead) {
       const negated = priorities.slice(at, at + prioritiesPerRead).map((priority) => 0 - priority)
-      const { waitingByPriority = {} } = await infoWith(queue, negated)
+      const { waitingByPriority = {} } = await readInfoWithPriorityCounts(queue, negated)
       pushAll(
         counts,
         negated.map((priority) => waitingByPriority[priority] ?? 0),
@@ -77,6 +77,7 @@ async function getState(queue: SidecarQueue, id: string) {
   return record === null ? 'unknown' : stateOf(record)
 }
 
+/** Returns the job's status code for `isFinished`, with its return value or the reason why it failed or is missing. */
 async function endOf(queue: SidecarQueue, id: string): Promise<readonly [number, (string | undefined)?]> {
   const record = await readTogether(queue, String(id))
   if (record === null) return [missing, `Missing key for job ${queue.qualifiedName}:${id}. isFinished`]
@@ -85,7 +86,7 @@ async function endOf(queue: SidecarQueue, id: string): Promise<readonly [number,
 }
 
 async function getCounts(queue: SidecarQueue, types: JobType[], dueBeforeMs?: number): Promise<number[]> {
-  const info = await infoWith(queue, [0])
+  const info = await readInfoWithPriorityCounts(queue, [0])
   const plain = info.waitingByPriority?.[0] ?? 0
   const counts: Partial<Record<JobType, number | undefined>> = {
     wait: plain,
@@ -106,10 +107,11 @@ async function countDelayed(queue: SidecarQueue, dueBeforeMs: number): Promise<n
   return (await readPage(queue, query)).count ?? 0
 }
 
-function infoWith(queue: SidecarQueue, priorities: readonly number[]): Promise<QueueResponse> {
+function readInfoWithPriorityCounts(queue: SidecarQueue, priorities: readonly number[]): Promise<QueueResponse> {
   return queue.read(`GET /v1/queues/${queue.storeName}`, { priorities: priorities.join() })
 }
 
+/** Reads the ids of up to `count` jobs of a BullMQ job type, beginning at the offset `first`. */
 async function idsOf(queue: SidecarQueue, type: JobType, first: number, count: number, isAscending: boolean) {
   const ids: string[] = []
   let offset = first

@@ -10,6 +10,7 @@ const maxIdLength = 200
 const gathering = new WeakMap<SidecarQueue, { readonly ids: string[]; readonly records: Promise<Records> }>()
 type Records = readonly (JobRecord | null)[]
 
+/** Reads one job, or null. Calls for the same queue that begin in the same microtask share one request. */
 export async function readTogether(queue: SidecarQueue, id: string): Promise<JobRecord | null> {
   if (id.length > maxIdLength) return null
   let gathered = gathering.get(queue)
@@ -26,6 +27,7 @@ export async function readTogether(queue: SidecarQueue, id: string): Promise<Job
   return (await gathered.records)[at] ?? null
 }
 
+/** Reads these jobs in as few requests as possible. The result has their order, with null for a missing job. */
 export async function readAll(queue: SidecarQueue, ids: readonly string[]): Promise<Records> {
   const records: (JobRecord | null)[] = []
   while (records.length < ids.length) {

@@ -12,14 +12,20 @@ import type { Methods, SidecarQueue } from '../sidecar-queue.ts'
 import type { TakenJob } from './holds.ts'
 import type { Idler } from './takes.ts'
 
-/** The job, its id, the time for which a rate limit holds, and when to ask again. */
+/**
+ * BullMQ's answer to a request for a job: the job, its id, the milliseconds left of a rate limit, and when to ask
+ * again. Each is 0 if it does not apply.
+ */
 export type NextJob = [JobJson | 0, string | 0, number, number]
 
 /** How long a stopping worker waits for an unreachable cluster. */
 const patienceMs = 2000
 /** BullMQ asks again at once after a refusal. Without a pause, that floods the log, or blocks the event loop. */
 const pauseAfterErrorMs = 1000
-/** The result of an interrupted wait for a job. With this score, BullMQ does not ask for a job before its next wait. */
+/**
+ * The result of an interrupted wait for a job. BullMQ reads `score` as the due time of the next job, so Infinity makes
+ * it wait again before it asks for a job.
+ */
 const interrupted = { member: '0', score: Number.POSITIVE_INFINITY }
 
 const maxTake = 100
@@ -65,6 +71,7 @@ class Fetcher {
     })
   }
 
+  /** Returns the next job for BullMQ, locked with the token `lock`, or no job. After an error, the next call pauses. */
   async next(lock: string): Promise<NextJob> {
     if (this.#pausedUntilMs > nowMs() && (await this.#isInterruptedInPause())) return [0, 0, 0, 0]
     try {
@@ -84,6 +91,9 @@ class Fetcher {
     return isInterrupted ?? false
   }
 
+  /**
+   * Returns a job that was taken earlier, or else takes jobs from the cluster. `interrupt` ends the call without a job.
+   */
   async #fetch(lock: string): Promise<NextJob> {
     const { connection, storeName } = this.#queue
     const takes = connection.takesOf(storeName)
@@ -111,6 +121,9 @@ class Fetcher {
     return await promise.finally(() => this.#interrupts.delete(interrupt))
   }
 
+  /**
+   * Waits for a job, and keeps it for `next`. Resolves with null after the timeout, and otherwise with BullMQ's marker.
+   */
   async wait(timeoutMs: number): Promise<typeof interrupted | null> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
     if (this.#spare.length > 0) return { member: '0', score: 0 }
@@ -151,6 +164,7 @@ class Fetcher {
     this.#shortfall = result
   }
 
+  /** Ends the calls of `next` and `wait` in progress, and gives back the jobs that were taken but not started. */
   async interrupt(): Promise<void> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
     const withdrawn = takes.leave(this, this.#idler)
@@ -160,6 +174,7 @@ class Fetcher {
     await within(withdrawn, patienceMs)
   }
 
+  /** Takes jobs for the worker's free slots. Resolves with the jobs, the store's result, and the number asked for. */
   async #take(isWanted: () => boolean): Promise<readonly [TakenJob[], PlanResult | undefined, number]> {
     const { connection, storeName } = this.#queue
     const session = await this.#session()
@@ -195,6 +210,7 @@ class Fetcher {
     for (const hold of this.#spare.splice(0).reverse()) connection.takesOf(storeName).passOn(hold)
   }
 
+  /** Applies the queue's limits and the worker's limiter, and then resolves with the id of the client's session. */
   async #session(): Promise<string> {
     const { connection, storeName } = this.#queue
     await connection.limits.lift(storeName, patiently)
@@ -209,13 +225,17 @@ class Fetcher {
 
 const fetchers = new WeakMap<SidecarQueue, Fetcher>()
 
+/** Returns the object that fetches jobs for this worker's queue, and creates it on first use. */
 export function fetcherOf(queue: SidecarQueue): Fetcher {
   const fetcher = fetchers.get(queue) ?? new Fetcher(queue)
   fetchers.set(queue, fetcher)
   return fetcher
 }
 
-/** Hands a started job to BullMQ, under its lock. */
+/**
+ * Builds BullMQ's answer for a taken job, and locks the job with the token `lock`. If `hold` is null, the answer has no
+ * job, only the time left of a rate limit.
+ */
 export function nextOf(queue: SidecarQueue, hold: TakenJob | null, lock: string, result?: PlanResult): NextJob {
   if (hold === null) return [0, 0, result?.limited ? (result.nextInMs ?? 0) : 0, 0]
   const { name, maxStalledCount = 1 } = queue.options
@@ -223,8 +243,8 @@ export function nextOf(queue: SidecarQueue, hold: TakenJob | null, lock: string,
   const job = jobJsonOfStarted(hold.job)
   queue.connection.holds.lock(hold, lock, lockDurationOf(queue))
   hold.worker = queue
-  // Check the queue's limits here too, because a worker may get all its jobs from finishes and from its waiting take.
-  // After an error, the next job checks again.
+  // Raise the queue's limits here too, because a busy worker may get all its jobs without `#take`, which also raises
+  // them. After an error, the next job checks again.
   queue.connection.limits.lift(queue.storeName, patiently)?.catch(() => {})
   if (name) job.processedBy = name
   if (lost > maxStalledCount && lost > (meta?.stalls ?? 0) && job.repeatJobKey === undefined)
@@ -236,6 +256,7 @@ function lockDurationOf({ options }: SidecarQueue): number {
   return options.lockDuration ?? 30_000
 }
 
+/** Extends a running job's lock in this process. Returns false if the job is not here, or has another lock token. */
 function renew({ connection: { holds }, storeName }: SidecarQueue, id: string, lock: unknown, durationMs: number) {
   const hold = holds.find(storeName, id)
   if (hold === undefined || hold.lock !== lock) return false

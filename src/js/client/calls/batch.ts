@@ -31,7 +31,7 @@ export async function sendBatch(
   const errors = new Map<number, SidecarError>()
   const isDone = new Uint8Array(count)
   let hasResults = false
-  /** Whether an error of the whole request has said that its lines may have taken effect. */
+  /** Whether the sidecar has answered the whole request with an error that leaves open if its writes took effect. */
   let wasAccepted = false
 
   function note(at: number, error: SidecarError): void {
@@ -81,25 +81,30 @@ export async function sendBatch(
   }
 }
 
+/** Whether the sidecar has refused the request as invalid. */
 function isInvalid({ code }: SidecarError): boolean {
   return code === 'invalid-command' || code === 'invalid-parameter'
 }
 
 /**
- * Whether no repeat can change this line's error. A refused line may still take effect when the request is repeated for
- * another line.
+ * Whether no repeat can change the error of one write in the batch. A refusal is not final, because that write may
+ * still take effect when the batch is repeated for another write.
  */
 function isFinal(error: SidecarError): boolean {
   return error.code === 'command-skipped' || (error.outcome === 'committed' && !isTransient(error))
 }
 
+/** Returns the `results` of a batch's answer. Throws `malformed-answer` unless there is one for each write. */
 function resultsOf(answer: unknown, count: number): readonly object[] {
   const results = (answer as { readonly results?: readonly object[] } | null)?.results
   if (results?.length === count) return results
   throw malformed(`The sidecar did not answer with one result for each of ${count} commands`, 200, true)
 }
 
-/** Sends gathered writes to a route that takes lines. With `node`, only that node gets them. */
+/**
+ * Returns a function that sends several writes as one NDJSON request to `target`. With `node`, only that node gets
+ * them.
+ */
 export function writeTogether(
   caller: Caller,
   target: string,
@@ -113,8 +118,8 @@ export function writeTogether(
       const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': key }
       const request = { method, path, query, headers, body, node }
       const answered = (at: number, answer: unknown) => settle(calls[at] as Call, answer)
-      // Whether a refused call may succeed in its own request. The sidecar may accept fewer commands at a time, and a
-      // job's finish may have a form for older clusters.
+      // Whether a call that was refused in the batch may succeed in its own request. The sidecar may have room for
+      // fewer commands, or a job's outcome may have another form for an older cluster.
       const mayPassAlone = ({ status, code }: SidecarError) =>
         status === 429 || (code === 'upgrade-pending' && calls.some(({ isOfAttempt }) => isOfAttempt))
       const { errors } = await sendBatch(caller, request, calls.length, { timeoutMs }, answered, mayPassAlone)
@@ -132,8 +137,8 @@ function mayBeAboutAnotherLine(refusal: SidecarError): boolean {
 }
 
 /**
- * Returns `no-answer` for a call whose shared request was refused on a repeat. The refusal may be about another call,
- * so it must not mark this call as invalid.
+ * Returns a `no-answer` error for a call whose batch got no result at first, and was refused when repeated. The refusal
+ * may be about another call of the batch, so it must not mark this call as invalid.
  */
 function refusedRepeat(refusal: SidecarError): SidecarError {
   const message = 'The call got no result, and the sidecar refused the repeat of the request that it shared with others'
@@ -153,6 +158,7 @@ const statuses: Readonly<Record<string, number>> = {
   'malformed-answer': 200,
 }
 
+/** Resolves or rejects one call of a batch. An error gets the HTTP status that the call would have had alone. */
 function settle({ resolve, reject }: Call, answer: unknown): void {
   if (!(answer instanceof SidecarError)) resolve(answer)
   else

@@ -14,6 +14,7 @@ const longestAttemptMs = 10_000
 /** Shortest time-out that the sidecar accepts. */
 const shortestAttemptMs = 100
 
+/** The deadline and the backoff for the attempts of one call. */
 export class Retries {
   readonly #signal: AbortSignal | undefined
   readonly #deadlineMs: number
@@ -41,15 +42,15 @@ export class Retries {
     return true
   }
 
-  /** Call it after a success. */
+  /** Restarts the backoff at its shortest wait. Call it after a successful attempt. */
   reset(): void {
     this.#failures = 0
   }
 }
 
 /**
- * Waits as long as Retry-After says, plus the jitter. `failures` does not include the current one. `random` is uniform
- * in [0, 1).
+ * Returns how long to wait: the time of Retry-After, plus jitter. `failures` does not include the current failure.
+ * `random` is uniform in [0, 1).
  */
 export function backoffMs(failures: number, retryAfterMs: number | null, random: number): number {
   return (retryAfterMs ?? 0) + random * Math.min(capMs, baseMs * 2 ** failures)
@@ -73,7 +74,7 @@ const passing: ReadonlySet<string> = new Set([
   'index-not-reached',
 ])
 
-/** Whether the same request may succeed later. A request that proposes something must carry its key. */
+/** Whether the same request may succeed later. Repeat a write only with its original idempotency key. */
 export function isTransient({ code, status, retryAfterMs }: SidecarError): boolean {
   return (
     passing.has(code) || isFromProxy({ code, status }) || ((status === 429 || status === 503) && retryAfterMs !== null)

@@ -1,5 +1,6 @@
-// One attempt of a job: what its handler sees, and how its outcome reaches the cluster. A handler that has succeeded
-// never gets another attempt from here: its outcome is kept until it is accepted, or it fails the job for good.
+// One attempt of a job: what its handler sees, and how its outcome reaches the cluster. This code never asks for
+// another attempt after a handler has succeeded. It resends the result until the cluster accepts it, or fails the job
+// permanently.
 
 import type { SessionEvents } from '../../../server/api/sessions/session-stream.ts'
 import type { OnError } from '../calls/reports.ts'
@@ -41,9 +42,9 @@ interface Thrown {
 export class RunningAttempt implements JobContext {
   readonly job: SessionEvents['job']
   /**
-   * `aborted`: the worker stops, and releases the job when the handler has returned. `finishing`: the outcome is on its
-   * way. `cancelled`: the cluster wants no outcome, but keeps the place of the job until `freePlace`. `over`: nothing
-   * is left to send.
+   * The state of the attempt. `open`: the handler runs. `aborted`: the worker is stopping, and releases the job when
+   * the handler has returned. `finishing`: the outcome is being sent. `cancelled`: the cluster wants no outcome, but
+   * the job blocks its group until `freePlace`. `over`: nothing is left to send.
    */
   state: 'open' | 'aborted' | 'finishing' | 'cancelled' | 'over' = 'open'
   version = 1
@@ -71,6 +72,7 @@ export class RunningAttempt implements JobContext {
     return this.#abort.signal
   }
 
+  /** Returns the handler's function `saved`, which says whether an earlier run has saved a step or begun a wait. */
   get saved(): JobContext['saved'] {
     return (name) => hasSaved(this.job, name)
   }
@@ -112,6 +114,7 @@ export class RunningAttempt implements JobContext {
     return (...branches) => handled(this.#ownWorkflow().together(branches)) as Promise<never>
   }
 
+  /** Aborts the handler's signal with this reason. */
   abort(reason: SidecarError): void {
     this.#abort ??= new AbortController()
     this.#abort.abort(reason)
@@ -184,6 +187,9 @@ export class RunningAttempt implements JobContext {
     return retryIn === 'never' || this.job.lastAttempt ? { action: 'failed', detail: ` (${error})` } : undefined
   }
 
+  /**
+   * Turns what the handler has returned or thrown into the attempt's outcome. Null if the handler gives the job back.
+   */
   #outcomeOf(result: unknown, thrown: Thrown | undefined, { caller: { json }, report }: WorkerParts): RunResult | null {
     if (this.#workflow?.suspension) return this.#workflow.suspension
     if (thrown !== undefined) {
@@ -216,7 +222,8 @@ export class RunningAttempt implements JobContext {
     this.state = 'finishing'
     if (this.#marking !== undefined) await this.#marking
     const resends = new Resends('the outcome', (error) => report(error, this.job))
-    // On a full store, the attempt may have to give up its slot. That is not reported as a further error.
+    // Whether a send has failed on a full store. The cluster may then take the job away, which is not reported as a
+    // further error.
     let lacksRoom = false
     while (this.state === 'finishing') {
       try {
@@ -224,7 +231,8 @@ export class RunningAttempt implements JobContext {
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
-          // Send a failure instead. If the refusal was about this job after all, that failure is refused too.
+          // The refusal may be about another job that `onFinish` finishes, so send a failure instead. If it was about
+          // this job after all, the failure is refused too.
           outcome = replacementOf(outcome, error) as FailedOutcome
           continue
         }
@@ -253,6 +261,9 @@ export class RunningAttempt implements JobContext {
     }
   }
 
+  /**
+   * Ends the attempt once the cluster has its outcome, and warns of a follow-up job dropped for having this job's id.
+   */
   #accepted({ kind }: RunResult, report: OnError): void {
     this.state = 'over'
     const { queue, id } = this.job
@@ -289,8 +300,8 @@ export class RunningAttempt implements JobContext {
 const releaseField = ',"release":true'
 
 /**
- * Tells the cluster that the work of a cancelled attempt has stopped, so that the next job of its group may start. The
- * answer is always a refusal. Without this call, the cluster frees the place after 10 s.
+ * Tells the cluster that the handler of a cancelled attempt has stopped, so that the next job of its group may start.
+ * The cluster always answers with an error, which is ignored. Without this call, the group waits for 10 s.
  */
 export async function freePlace(transactions: Transactions, job: JobToken): Promise<void> {
   await transactions.sendForAttempt(finishJson(job, releaseField)).catch(() => {})

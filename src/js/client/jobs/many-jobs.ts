@@ -62,7 +62,7 @@ export interface ChangeJobsOptions extends JobFilter, CallOptions {}
 
 /**
  * The calls that find or change many jobs. A change is not repeated when its outcome is unknown. A job that stops
- * matching is `skipped`. One that only starts or saves a step is still changed. After an interruption,
+ * matching is `skipped`. A job that merely starts or saves a step meanwhile is still changed. After an interruption,
  * `raft-sidecar audit` shows how many jobs were changed. Repeat the call for the rest.
  */
 export interface ManyJobs<Data, Result> {

@@ -23,8 +23,8 @@ export type FailedOutcome = ErrorText & {
 }
 
 /**
- * An outcome that ends the attempt without spending it. `fields` go into the job's finish, and `what` names the call in
- * messages.
+ * An outcome that pauses the job for a wait, a snooze or a hold, without using up an attempt. `fields` go into the
+ * `finishJob` change, and `what` names the cause in messages.
  */
 export interface Suspension {
   readonly kind: 'suspended'
@@ -32,7 +32,10 @@ export interface Suspension {
   readonly fields: object
   /** What to send to a cluster that does not know these fields. */
   readonly forOlderCluster?: () => Suspension | FailedOutcome
-  /** What to send if the sidecar refuses these fields for another reason. Without it, the job fails. */
+  /**
+   * A simpler outcome to send if the sidecar refuses `fields` for a reason other than its version. Without `plain`, the
+   * job fails.
+   */
   readonly plain?: Suspension
 }
 
@@ -104,6 +107,7 @@ export function metaLineOf(job: JobToken, name: string, value: string): string {
   return `{"if":[${runningText(job)}],"then":[${update}]}`
 }
 
+/** Converts a thrown value into a failed outcome, with its message, stack and `retryIn`. */
 export function failureOf(error: unknown): FailedOutcome {
   return { kind: 'failed', ...errorTextOf(error), retryIn: retryInOf(error) }
 }
@@ -157,6 +161,7 @@ export function unstorable(reason: string): FailedOutcome {
   return forGood(`The handler has succeeded, but ${reason}`)
 }
 
+/** Returns a failure with this message that ends the job without further attempts. */
 function forGood(error: string): FailedOutcome {
   return { kind: 'failed', error: error.slice(0, maxErrorLength), stack: undefined, retryIn: 'never' }
 }

@@ -106,7 +106,8 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
    * Sends a message to the waits of the job. The job keeps the message, even if it has not begun to wait or has
    * failed. Only the first message with a name counts. Rejects with `job-not-found`.
    *
-   * On a full store, messages may use the reserve. When that is used up too, the call rejects with `store-full`.
+   * On a full store, messages may use the reserve, some extra room above the store's limit. When the reserve is used up
+   * too, the call rejects with `store-full`.
    */
   send(id: string, name: string, value?: unknown, options?: CallOptions): Promise<SentMessage>
   /**
@@ -212,7 +213,7 @@ export function createQueues(caller: Caller, transactions: Transactions, workers
     return transactions.send(`{"then":[${changes}]}`, own as CallOptions)
   }
 
-  /** The JSON of a change that adds a job, up to its data. */
+  /** Returns the beginning of the JSON of an `addJob` change: everything before the job's data. */
   function headOf(addJob: string, options: AddManyOptions<never> = {}, trace?: Trace): string {
     const { timeoutMs: _timeoutMs, signal: _signal, minIndex: _minIndex, each: _each, ...own } = options
     const text = jsonOf(caller.json, changeOf({ addJob, data: undefined, ...own }, trace))

@@ -25,6 +25,7 @@ export interface StreamConnection {
  */
 const clockToleranceMs = 500
 
+/** Returns the client's port for a response, and whether the response's headers show a proxy. */
 export function connectionOf({ headers, body }: Awaited<ReturnType<Send>>): StreamConnection {
   const namesProxy = headers.get('via') !== null || headers.get('server') !== null
   const socket = (body as Partial<IncomingMessage> | null | undefined)?.socket
@@ -51,6 +52,7 @@ export function offsetMsOf(greeting: Greeting, askedMs: number): number {
   return sentMs - greeting.nowMs
 }
 
+/** Returns when the sidecar sent its greeting, on the client's clock. Null unless both share the machine's clock. */
 function sentByMachineClock(greeting: Greeting, askedMs: number): number | null {
   const offsetMs = hostOffsetMs()
   if (offsetMs === null) return null

@@ -1,5 +1,5 @@
-// One call of `children`. It announces the list, adds the children that are missing, and waits. When all have ended,
-// the store fixes their outcomes, so every later run reads the same ones.
+// One call of `children`. It saves the count and hash of the list, adds the children that do not exist yet, and waits.
+// When all children have ended, the store freezes their outcomes, so every later run reads the same ones.
 
 import { createHash } from 'node:crypto'
 import { jsonOf } from '../../calls/request.ts'
@@ -33,15 +33,12 @@ export class OtherListError extends TypeError {}
  */
 const tag = 'ts2:'
 /**
- * The tag of hashes up to release 0.8, in which the order of keys counted. Those releases take the newer tag for
- * another language.
+ * The prefix of hashes up to release 0.8, which depended on the order of keys. Those releases take a hash with the
+ * newer prefix for another language's, and do not compare it.
  */
 const unsortedTag = 'ts:'
 const pageSize = 1000
-/**
- * Number of transactions with children that are sent at once. Together they hold about as many children as one log
- * entry takes.
- */
+/** Number of transactions that add children and are sent at once. Together they fill about one log entry. */
 const partsAtOnce = 7
 const adviceForList =
   "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `version`"
@@ -54,6 +51,7 @@ export function childrenHashOf(json: Json, jobs: readonly ChildJob[]): string {
   return tag + hashOf(jobs, (data) => sortedJsonOf(exactJson.parse(jsonOf(json, data))))
 }
 
+/** Hashes the queue, name and data of each child, in order. `textOf` turns the data into text. */
 function hashOf(jobs: readonly ChildJob[], textOf: (data: unknown) => string): string {
   const hash = createHash('sha256')
   for (const { queue, name, data } of jobs) hash.update(`${JSON.stringify([queue, name])}${textOf(data ?? null)}\n`)
@@ -67,6 +65,7 @@ function sortedJsonOf(value: unknown): string {
   return `{${keys.map((key) => `${JSON.stringify(key)}:${sortedJsonOf(Reflect.get(value, key))}`)}}`
 }
 
+/** Throws OtherListError if an earlier run has passed a different list of children to this call. */
 export function refuseOtherList(run: HandlerRun, call: ChildrenCall): void {
   // A worker with a higher version may pass a different list. The older job keeps the children that it has.
   if (run.owner.version < (run.parts.version ?? 1)) return
@@ -78,7 +77,7 @@ export function refuseOtherList(run: HandlerRun, call: ChildrenCall): void {
 function differenceOf(run: HandlerRun, { name, jobs, list }: ChildrenCall): string | undefined {
   const announced = run.records.get('childList', name)
   if (announced === undefined) return undefined
-  if (Number(announced.count) !== jobs.length) return otherCount(announced.count, jobs)
+  if (Number(announced.count) !== jobs.length) return countDifferenceText(announced.count, jobs)
   const saved = String(announced.list)
   const isOther = saved.startsWith(unsortedTag)
     ? saved !== unsortedTag + hashOf(jobs, (data) => jsonOf(run.parts.caller.json, data))
@@ -86,6 +85,7 @@ function differenceOf(run: HandlerRun, { name, jobs, list }: ChildrenCall): stri
   return isOther ? 'an earlier attempt has added other children, or the same in another order' : undefined
 }
 
+/** Runs one `children` call. Resolves with the children's results, or with a wait if some have not ended yet. */
 export async function children(run: HandlerRun, call: ChildrenCall): Promise<Next<unknown[]>> {
   const { records, order, owner } = run
   const { name, jobs } = call
@@ -98,22 +98,24 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
-  // Before cluster version 10, a replay of finished children gets here too, and must not count as new work.
+  // Before cluster version 10, replaying finished children gets here too. A replay is no new work, so it skips `admit`.
   if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
-  // If the list has changed, it cannot tell which children an older job still lacks.
+  // Children that do not exist yet cannot be added from a changed list, because it is not the list that the job began
+  // with.
   const difference = found.length < count ? differenceOf(run, call) : undefined
   if (difference !== undefined)
     throw otherList(run, name, `${difference}, but some are missing`, "Keep the old list for the job's version")
   if (found.length < count)
     await add(run, call, missingAdds(run.parts.caller.json, owner.job, name, jobs, found, trace))
-  // A cluster before version 10 sends no `waits`, and never writes the end.
+  // A cluster before version 10 sends no `waits`, and never records that all children have ended. So check them here.
   else if (owner.job.waits === undefined && !found.some(isOpenChild))
     return outcomeOf(run, call, await order.addNew(async () => found))
   return { wait }
 }
 
+/** Reads all children that the job has added under this step's name. */
 async function read({ owner: { job, signal }, parts }: HandlerRun, step: string): Promise<readonly ChildInfo[]> {
   const found: ChildInfo[] = []
   const path = `/v1/jobs/${encodeURIComponent(job.queue)}/${encodeURIComponent(job.id)}`
@@ -122,15 +124,19 @@ async function read({ owner: { job, signal }, parts }: HandlerRun, step: string)
   return found
 }
 
-/** Release 0.5 adds children without announcing them, so some may exist already. */
+/**
+ * Saves the count and hash of the list of children, so later runs can compare their list. `found` has the children that
+ * exist already, because release 0.5 added them without saving a list.
+ */
 async function announce(run: HandlerRun, call: ChildrenCall, found: readonly ChildInfo[]): Promise<void> {
   const { name, jobs, list, isSure } = call
   const count = (found.at(-1)?.position ?? -1) + 1
-  if (count > jobs.length) throw otherList(run, name, otherCount(count, jobs))
+  if (count > jobs.length) throw otherList(run, name, countDifferenceText(count, jobs))
   const text = JSON.stringify({ ms: [Date.now()], count: jobs.length, list, sure: isSure || undefined })
   await run.records.write({ what: titleOf(name), kind: 'childList', name, text })
 }
 
+/** Sends the changes that add the missing children, in as many transactions as they need. */
 async function add({ records }: HandlerRun, { name, jobs }: ChildrenCall, adds: ReturnType<typeof missingAdds>) {
   const parts = [...partsOf(adds)]
   // Transactions that are sent together may overtake each other, but the children of a group must keep their order.
@@ -144,6 +150,9 @@ async function add({ records }: HandlerRun, { name, jobs }: ChildrenCall, adds: 
   }
 }
 
+/**
+ * Returns the results of the ended children. Throws ChildrenError if any has failed, and records where it came from.
+ */
 function outcomeOf(
   { errors, parts }: HandlerRun,
   { name: step, scope }: ChildrenCall,
@@ -169,10 +178,11 @@ function otherList({ errors }: HandlerRun, step: string, difference: string, adv
   return errors.note(new OtherListError(message), { kind: 'unsaved', step })
 }
 
-function otherCount(count: number, jobs: readonly ChildJob[]): string {
+function countDifferenceText(count: number, jobs: readonly ChildJob[]): string {
   return `an earlier attempt has added ${count}, and this one has ${jobs.length}`
 }
 
+/** Returns how messages name this `children` call. */
 function titleOf(step: string): string {
   return `the children ${JSON.stringify(step)}`
 }

@@ -11,21 +11,28 @@ import { prefixes } from '../../../../common/workflow.ts'
 import { causesOf, maxErrorLength } from '../error-text.ts'
 import { type FailedOutcome, failureOf } from '../outcomes.ts'
 
-/** The code that makes a call: the handler, or the work of a step. It knows the errors since its last call. */
+/**
+ * The state of one piece of code that calls steps: the handler, or the work of a step. It tracks the step errors that
+ * this code has got since its last step or wait.
+ */
 export class Scope {
-  /** Steps whose saved failures no later call relies on. */
+  /** The failed steps that a retry of the job may run again, because no later step or wait relies on their failure. */
   readonly undoable = new Set<string>()
   /** The name of a step that has thrown an error which was not saved. */
   unsaved: string | undefined
   /**
-   * The error with which a wrong call inside this step's work has held the job. The step's outcome is not saved then.
+   * The error of an invalid call inside this step's work, which has put the job on hold. While it is set, the step's
+   * outcome is not saved.
    */
   holdError: Error | undefined
-  /** An error that is not saved, and has ended a branch of `together`. The scope may make no further call. */
+  /**
+   * The error that ended a parallel branch without being saved. While it is set, this part of the workflow may start no
+   * further step.
+   */
   interruption: Error | undefined
   /**
-   * Number of this scope's calls that are in progress or waiting. With more calls than branches, some overlap outside
-   * `together`.
+   * Number of steps and waits that this code has begun and that have not ended. If it exceeds `branches`, some calls
+   * run in parallel outside `together`.
    */
   openCalls = 0
   branches = 1
@@ -40,7 +47,10 @@ export class Scope {
 export type ErrorOrigin =
   /** A failure that every run gets again. `stack` is the stack of the original error. */
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
-  /** `inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step. */
+  /**
+   * `unsaved` is a step's error that was not saved, and `inner` is the same inside another step's work, where the
+   * handler does not see it. `children` is a failure of children on a worker without a version.
+   */
   | { readonly kind: 'unsaved' | 'inner' | 'children'; readonly step: string }
   /** A wrong call, which no other attempt can get right. */
   | { readonly kind: 'mistake'; readonly step: string | undefined }
@@ -50,8 +60,9 @@ export type ErrorOrigin =
  */
 const maxUndone = 1000
 
+/** Remembers which step each error of one run came from, and turns the handler's error into the attempt's outcome. */
 export class Errors {
-  /** For each error that `together` has thrown, the undoable steps of all its failed branches. */
+  /** For each error that `together` has thrown, the failed steps of all its branches that a retry may run again. */
   readonly stepsBeside = new Map<unknown, readonly string[]>()
   /** Failed steps that a retry must not run again, because another branch of `together` would still fail. */
   readonly futileSteps = new Set<string>()

@@ -1,10 +1,11 @@
-// Keeps a job with a version on its path: a run may do nothing new until it has repeated the calls of earlier runs.
+// Makes a versioned workflow repeat the steps and waits of its earlier runs before it may start a new one.
 //
 // Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
-// reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
-// Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
+// reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held: it
+// pauses and tries again later. Unchanged code waits too, when one branch has new work and another still replays. In
+// that case, the replaying branch soon makes the missing calls.
 //
-// Only sure calls count, which every later run must make. path.ts explains which calls unchanged code may skip.
+// Only the calls that every later run must make count as missing. path.ts explains which calls unchanged code may skip.
 
 import { type Deferred, deferred } from '../../calls/waiting.ts'
 import { type Cancel, inBackgroundAfter } from '../../clock.ts'
@@ -22,10 +23,11 @@ export interface StopPoint {
   readonly action: string
   /** Extra text for the message that says why the job is held. */
   readonly detail?: string
-  /** The step or wait that the handler has reached. Without one, the hold names the missing call. */
+  /** The step or wait that the handler has reached. Without it, the held job names the skipped call as its step. */
   readonly step?: string
 }
 
+/** Tracks the steps and waits that earlier runs have called, and that this run has not repeated yet. */
 export class MissingCalls {
   /** The names of the new calls that wait until the missing calls are made, in call order. */
   readonly blocked: string[] = []
@@ -42,7 +44,8 @@ export class MissingCalls {
     for (const { kind, name } of records.sureOnes(['success', 'failure', 'tries', 'childList']))
       add(kind === 'childList' ? 'children' : 'step', name)
     const waits = records.get('pin', '')?.waits
-    // Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+    // Skip a listed wait that has no record. Before cluster version 12, a job that starts over loses its waits, but
+    // keeps this list.
     if (Array.isArray(waits))
       for (const name of waits) if (typeof name === 'string' && hasSaved(owner.job, name)) add('wait', name)
   }
@@ -51,6 +54,7 @@ export class MissingCalls {
     return this.#missing.size
   }
 
+  /** Records that this run has made the call. Once no call is missing, the blocked calls continue. */
   made(kind: WorkflowCallKind, name: string): void {
     if (this.count === 0) return
     const key = keyOf(kind, name)
@@ -85,6 +89,7 @@ export class MissingCalls {
     this.#stall = { key, place, cancel }
   }
 
+  /** Records that the run has made progress, which cancels the timer that `stalled` has started. */
   moved(): void {
     this.#stall?.cancel()
     this.#stall = undefined
@@ -98,6 +103,7 @@ export class MissingCalls {
   }
 }
 
+/** Returns the map key of a call. It includes the kind, because a step and a wait may have the same name. */
 function keyOf(kind: WorkflowCallKind, name: string): string {
   return `${kind} ${name}`
 }

@@ -32,6 +32,7 @@ interface Tried {
   readonly attempts: number
 }
 
+/** One call of `step` in one run of the handler. */
 export class Step {
   readonly #run: HandlerRun
   readonly #call: StepCall
@@ -43,6 +44,7 @@ export class Step {
     this.#what = `the step ${JSON.stringify(call.name)}`
   }
 
+  /** Replays the step's saved outcome, or runs its work. Resolves with the result, or with a backoff to wait for. */
   async next(): Promise<Next<unknown>> {
     const { records, order, owner } = this.#run
     const { name } = this.#call
@@ -70,7 +72,7 @@ export class Step {
       result = await work.run(act)
       if (work.interruption !== undefined) throw work.interruption
     } catch (error) {
-      if (work.holdError === undefined) return await this.#afterError(error, work, tried())
+      if (work.holdError === undefined) return await this.#handleWorkError(error, work, tried())
     }
     if (work.holdError !== undefined) {
       this.#call.scope.holdError = work.holdError
@@ -80,7 +82,7 @@ export class Step {
     return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
   }
 
-  async #afterError(error: unknown, work: StepWork, tried: Tried): Promise<Next<never>> {
+  async #handleWorkError(error: unknown, work: StepWork, tried: Tried): Promise<Next<never>> {
     const { order, owner, errors } = this.#run
     const { name, tries, scope } = this.#call
     // The end of the attempt has stopped the work, so the error says nothing about the step.
@@ -93,7 +95,7 @@ export class Step {
       (tries !== null && tried.attempts >= tries.count)
     if (isFinal) {
       // A retry of this step must also run the nested steps again whose failures have made it fail.
-      const deleteMeta = [...this.#triesEntry, ...work.undoableEntries]
+      const deleteMeta = [...this.#triesEntriesToDelete, ...work.undoableEntries]
       throw this.#final(
         await order.addNew((n) => this.#saveError('failure', { n, ...tried, sure: this.#sure }, error, deleteMeta)),
       )
@@ -125,7 +127,7 @@ export class Step {
     }
     const lost = findLostCollection(result, json)
     if (lost !== null) warnOfLostCollection(this.#run, name, lost)
-    const deleteMeta = this.#triesEntry
+    const deleteMeta = this.#triesEntriesToDelete
     await this.#run.records.write({ what: this.#what, kind: 'success', name, text, deleteMeta, changes })
     return saved
   }
@@ -146,11 +148,14 @@ export class Step {
     }
   }
 
+  /**
+   * The record's flag that every later run must make this call too. It is undefined instead of false, so JSON omits it.
+   */
   get #sure(): true | undefined {
     return this.#call.isSure || undefined
   }
 
-  get #triesEntry(): string[] {
+  get #triesEntriesToDelete(): string[] {
     const { name } = this.#call
     return this.#run.records.get('tries', name) === undefined ? [] : [prefixes.tries + name]
   }

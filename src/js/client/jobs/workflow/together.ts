@@ -1,14 +1,15 @@
 // One call of `together`. It ends only when every branch has ended, so no branch outlives a `catch` around it.
 //
-// It saves nothing. A branch that has failed fails again in each run, while the others continue after their waits.
-// That does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So such an
-// error interrupts the scope. All its further calls are refused, and it fails even if it catches the error.
+// `together` saves nothing. A branch that has failed fails again in each run, while the others continue after their
+// waits. That does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So
+// such an error interrupts the caller, which is the handler or a step's work. The caller's further calls are refused,
+// and it fails even if it catches the error.
 //
-// A retry undoes the failures of all failed branches, or of none. Otherwise it would ship an order that another branch
-// has refunded. A branch's own error may follow a refund too, so it counts as a failure that no retry undoes.
+// A retry undoes the failures of all failed branches, or of none. Otherwise a retry could ship an order that another
+// branch has refunded. A branch's own error may follow a refund too, so it counts as a failure that no retry undoes.
 //
-// The branches share the scope of their caller. Each turn delivers one outcome (see order.ts), so the errors that the
-// scope knows when a branch ends are those of that branch.
+// The branches share their caller's `Scope`. Each turn of the event loop delivers one outcome (see order.ts). So when a
+// branch ends, the errors in the `Scope` are those of that branch.
 
 import { causesOf } from '../error-text.ts'
 import type { Scope } from './errors.ts'
@@ -36,9 +37,15 @@ export function refuseWrongBranches(branches: readonly unknown[]): void {
 }
 
 export async function together(run: HandlerRun, { branches, scope, interrupt }: TogetherCall): Promise<unknown[]> {
-  /** The saved failures that have ended a branch. The later calls of other branches do not rely on them. */
+  /**
+   * The steps whose saved failures have ended a branch. A retry may run them again, because the later calls of other
+   * branches do not rely on them.
+   */
   const undoable: string[] = []
-  /** For each branch whose error comes again in each run, the step that a retry would have to undo. */
+  /**
+   * For each branch that fails again in every run, the failed step that a retry must run again. Undefined if no retry
+   * can undo the branch's failure.
+   */
   const causes: (string | undefined)[] = []
   let running = 0
 
@@ -84,6 +91,9 @@ function mayNotRepeat({ errors }: HandlerRun, scope: Scope, error: unknown): boo
   return errors.originsOf(error).some(({ kind }) => kind !== 'final' && kind !== 'children')
 }
 
+/**
+ * Returns the steps that have caused the error, including those of the other failed branches of a nested `together`.
+ */
 function failedStepsOf({ errors }: HandlerRun, error: unknown): ReadonlySet<string> {
   const own = errors.originsOf(error).flatMap(({ step }) => step ?? [])
   return new Set([...own, ...causesOf(error).flatMap((cause) => errors.stepsBeside.get(cause) ?? [])])

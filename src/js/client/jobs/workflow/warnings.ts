@@ -30,6 +30,7 @@ export function warnOfUnsavedError(run: Reporter, scope: Scope): void {
   )
 }
 
+/** Warns that a step's result holds a Map or a Set, whose contents JSON has dropped. */
 export function warnOfLostCollection(run: Reporter, step: string, { kind, path }: LostCollection): void {
   const problem = `The step ${JSON.stringify(step)} is saved without the contents of the ${kind} in \`result${path}\``
   warn(run, 'step-result-emptied', step, `${problem}, because JSON drops them: return an array or a plain object`)
@@ -49,6 +50,7 @@ export function warnOfOverlap({ owner: { job }, parts }: Reporter, scope: Scope)
   parts.report(ownError('calls-overlap', `${problem}. ${risk}: ${advice}`), job)
 }
 
+/** Reports a warning once per worker, code and step, up to `maxWarnings` for each worker. */
 function warn(
   { owner, parts }: Reporter,
   code: 'step-error-unsaved' | 'step-result-emptied',

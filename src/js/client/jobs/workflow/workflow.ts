@@ -1,9 +1,10 @@
-// The steps, waits, children and progress of one attempt. Only an attempt that uses one of them has this object.
-// It checks each call, and decides when the attempt ends. order.ts explains why every run sees the same past.
+// The steps, waits, children and progress of one attempt. An attempt creates its `Workflow` only when it needs one. The
+// workflow checks each call, and decides when the attempt ends. order.ts explains why every run gets the saved outcomes
+// in the same order.
 //
-// A wait ends the attempt as soon as no other call is in progress. So in
-// parallel calls of `step`, `children` and `sleep`, the step is saved and the children are added first. The cluster
-// learns of the end only when the handler has returned. So the job never runs twice at once, and its slot is free.
+// A wait ends the attempt as soon as no other call is in progress. So in parallel calls of `step`, `children` and
+// `sleep`, the step is saved and the children are added first. The cluster learns of the end only when the handler has
+// returned. So the job never runs twice at once, and takes no room in the worker while it waits.
 
 import { setMaxListeners } from 'node:events'
 import { inspect } from 'node:util'
@@ -51,8 +52,8 @@ type Call = 'step' | 'sleep' | 'waitFor' | 'waitForAny' | 'children'
 const progressTimeoutMs = 5000
 const lingeringMs = 10_000
 /**
- * How long the attempt's errors stay ignored after parallel calls. An abandoned branch rejects only after its `finally`
- * blocks.
+ * How long the errors that end an attempt stay hidden from `unhandledRejection` after parallel calls. An abandoned
+ * branch rejects only after its `finally` blocks have run.
  */
 const branchCleanupMs = 1000
 const adviceForPath =
@@ -61,13 +62,14 @@ const adviceForPath =
   'If the steps are the same, move the code whose result differs between runs into a step, or cancel the job. ' +
   'Cancelling undoes no finished step, and unread messages then go to `onUnread` if that is set'
 
+/** Runs the steps, waits and children of one attempt, and decides when the attempt is suspended or the job is held. */
 export class Workflow {
   /** Set when a wait, a snooze or a hold has ended the attempt. */
   suspension: Suspension | null = null
   readonly #run: HandlerRun
   /**
-   * Detects saved steps that this run skips, on a worker without a version. With a version, `#missing` and `#pin` are
-   * set instead.
+   * Detects saved steps that this run skips. It is set only on a worker without a `version`. A worker with a `version`
+   * has `#missing` and `#pin` instead.
    */
   readonly #path: Path | undefined
   readonly #missing: MissingCalls | undefined
@@ -96,7 +98,10 @@ export class Workflow {
   /** Calls of `progress` that wait for their write, until another call begins. */
   readonly #progressCalls = new Set<Deferred<void>>()
   #cancelWarning: Cancel | undefined
-  /** The errors that end this attempt, each with the function that stops ignoring it. Null after `close`. */
+  /**
+   * The errors that end this attempt, which are hidden from `unhandledRejection`. Each maps to the function that stops
+   * hiding it. Null after `close`.
+   */
   #ignored: Map<object, () => void> | null = new Map()
 
   constructor(owner: Owner, parts: WorkerParts) {
@@ -122,7 +127,7 @@ export class Workflow {
     return this.#work?.changes
   }
 
-  /** Whether the job is held because the work of a step has made a wrong call. */
+  /** Whether the job cannot continue because the work of a step has made an invalid call, such as a wait. */
   get hasSpoiledWork(): boolean {
     return this.#handler.holdError !== undefined
   }
@@ -156,7 +161,7 @@ export class Workflow {
         throw new TypeError("Cannot sleep without a name and a time: call sleep('pause', '1d')")
       const durationMs = millisecondsOf('sleep', duration)
       const recordName = this.#run.records.nameFor('sleep', name)
-      this.#noteWait(recordName)
+      this.#noteWaitCalled(recordName)
       return sleep(this.#run, recordName, durationMs)
     })
   }
@@ -164,7 +169,7 @@ export class Workflow {
   waitFor(name: string, options: WaitOptions): Promise<unknown> {
     return this.#call('waitFor', name, () => {
       const durationMs = maxWaitMsOf('waitFor', name, options)
-      this.#noteWait(name)
+      this.#noteWaitCalled(name)
       return waitFor(this.#run, name, durationMs)
     })
   }
@@ -172,7 +177,7 @@ export class Workflow {
   waitForAny(name: string, messages: readonly string[], options: WaitOptions): Promise<unknown> {
     return this.#call('waitForAny', name, () => {
       const wait = { name, messages: awaitedOf(name, messages), durationMs: maxWaitMsOf('waitForAny', name, options) }
-      this.#noteWait(name)
+      this.#noteWaitCalled(name)
       return waitForAny(this.#run, wait)
     })
   }
@@ -245,10 +250,12 @@ export class Workflow {
     if (isComplete) await this.#path?.report()
   }
 
+  /** Warns if the handler has succeeded after catching a step's error that was not saved. */
   handlerSucceeded(): void {
     warnOfUnsavedError(this.#run, this.#handler)
   }
 
+  /** Whether this error of an invalid call has gone to `onError` already, so that it is not reported twice. */
   hasReported(error: unknown): boolean {
     return error !== undefined && error === this.#reportedMistake
   }
@@ -257,7 +264,10 @@ export class Workflow {
     return this.#run.errors.failureOf(error, this.#handler)
   }
 
-  /** From now on, a wait that has lost a race cannot suspend the job. */
+  /**
+   * Records that the handler has returned. A wait that is still open, such as the loser of a `Promise.race`, can then
+   * no longer suspend the job.
+   */
   handlerReturned(): void {
     this.#hasReturned = true
     this.#path?.end({ hasCallsInProgress: this.#inProgress > 0 })
@@ -266,11 +276,11 @@ export class Workflow {
   }
 
   /**
-   * Call it when the handler has returned. It waits for the steps that still run, such as the neighbours of a failed
-   * one in `Promise.all`, or the loser of a race. So they are saved, and do not run beside the next attempt.
+   * Waits, after the handler has returned, for the steps that still run, such as the other steps of a failed
+   * `Promise.all`. So these steps are saved, and do not run beside the next attempt.
    *
-   * `end` is given if the job would end now. A branch that the handler has left behind may then still replay the
-   * missing calls. Otherwise the job is held.
+   * `end` is given if the job would end now. If calls of earlier runs are still missing then, a branch that the handler
+   * has not awaited may repeat them. If none does, the job is held.
    */
   async close(end?: StopPoint): Promise<void> {
     this.handlerReturned()
@@ -285,12 +295,12 @@ export class Workflow {
       await this.#closing.promise
     }
     this.#cancelWarning?.()
-    for (const stop of this.#ignored?.values() ?? []) this.#afterCleanup(stop)
+    for (const stop of this.#ignored?.values() ?? []) this.#runAfterBranchCleanup(stop)
     this.#ignored = null
     await this.#progress?.close()
   }
 
-  // Calls
+  // Running and checking the handler's calls
 
   /**
    * Runs a step, a wait or a `children` call. `begin` throws at once for wrong arguments, and rejects for all other
@@ -324,6 +334,7 @@ export class Workflow {
     return next.value
   }
 
+  /** Runs `check`, and treats whatever it throws synchronously as an invalid call by the handler: see `#mistaken`. */
   #checked<Value>(name: string | undefined, check: () => Value): Value {
     try {
       return check()
@@ -350,11 +361,15 @@ export class Workflow {
     return this.#endError()
   }
 
-  #noteWait(name: string): void {
+  #noteWaitCalled(name: string): void {
     if (this.#run.errors.areAllFinal) this.#pin?.sureWaits.push(name)
     this.#missing?.made('wait', name)
   }
 
+  /**
+   * Delays a new step or `children` call until this run has repeated the calls of earlier runs, and the job's version
+   * is saved. Returns undefined if the call may begin at once.
+   */
   #admit(name: string): Promise<void> | undefined {
     if (!this.#missing?.count) return this.#pin?.save()
     this.#missing.blocked.push(name)
@@ -369,7 +384,8 @@ export class Workflow {
     if (this.#names.has(name))
       throw new TypeError(`${cannot()} twice: give each step and each wait its own name, in a loop with a number`)
     const work = this.#work
-    // The wait and the step would wait for each other.
+    // A wait inside a step is refused: the wait begins only after all steps have ended, and this step would wait for
+    // it.
     if (work !== undefined && call !== 'step')
       throw new TypeError(`${cannot()} within the step ${JSON.stringify(work.name)}: call it before or after the step`)
     this.#names.add(name)
@@ -388,11 +404,13 @@ export class Workflow {
   get #isOver(): boolean {
     if (this.#run.owner.signal.aborted || this.#scope.interruption !== undefined) return true
     if (this.#holdError === undefined && (!this.#hasReturned || this.#missing?.count)) return false
-    // The work of a step that still runs may call further steps.
+    // Even after the handler has returned or the job is held, a running step's work may call nested steps, unless it
+    // has made an invalid call.
     const work = this.#work
     return work === undefined || work.holdError !== undefined
   }
 
+  /** The work of the step from which the current call comes, or undefined outside a step. */
   get #work(): StepWork | undefined {
     return StepWork.current(this.#run.owner)
   }
@@ -410,8 +428,9 @@ export class Workflow {
     throw this.#endError()
   }
 
-  // The end of the attempt
+  // Waiting, and ending the attempt
 
+  /** Registers an open wait, in call order. The promise never resolves, and rejects when the attempt ends. */
   #wait(wait: WantedWait, position: number): Promise<never> {
     if (this.#isOver) return this.#refuse()
     const ended = deferred<never>()
@@ -424,13 +443,13 @@ export class Workflow {
   /** The error for calls that cannot continue. It does not count as an unhandled rejection. */
   #endError(): Error {
     const ofRun: Error | undefined = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError
-    const error = ofRun ?? this.#scope.interruption ?? returnedError()
-    if (this.#ignored === null) this.#afterCleanup(ignoreRejections(error))
+    const error = ofRun ?? this.#scope.interruption ?? handlerHasReturnedError()
+    if (this.#ignored === null) this.#runAfterBranchCleanup(ignoreRejections(error))
     else if (!this.#ignored.has(error)) this.#ignored.set(error, ignoreRejections(error))
     return error
   }
 
-  #afterCleanup(act: () => void): void {
+  #runAfterBranchCleanup(act: () => void): void {
     if (this.#isParallel) inBackgroundAfter(branchCleanupMs, act)
     else act()
   }
@@ -444,10 +463,10 @@ export class Workflow {
     if (this.#holdError !== undefined) {
       if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort('the hold', this.#holdError)
     } else if (this.#missing?.count) this.#holdIfStalled(this.#missing)
-    else if (this.#onlyWaits) {
-      // The handler gets a turn to begin the step that follows a finished one.
+    else if (this.#hasOnlyWaitsLeft) {
+      // Wait one turn of the event loop, so the handler can begin the step that follows a finished step.
       afterTurn(() => {
-        if (!this.#onlyWaits) return
+        if (!this.#hasOnlyWaitsLeft) return
         const waits = this.#waits.map(({ wait }) => wait)
         const suspension = suspensionOf(waits, this.#run.order.nextNumber)
         this.#suspend(this.#pin?.addTo(suspension) ?? suspension)
@@ -455,7 +474,7 @@ export class Workflow {
     }
   }
 
-  get #onlyWaits(): boolean {
+  get #hasOnlyWaitsLeft(): boolean {
     return this.#waits.length > 0 && this.#inProgress === 0 && !this.#hasReturned
   }
 
@@ -470,8 +489,8 @@ export class Workflow {
   }
 
   /**
-   * Holds the job. The signal aborts only after the running steps are saved, because each hold would otherwise repeat
-   * their work.
+   * Puts the job on hold, because its workflow cannot continue. The signal aborts only after the running steps are
+   * saved. Otherwise each new try of the held job would repeat their work.
    */
   #hold(hold: HoldRequest, advice: string): void {
     const { owner, parts } = this.#run
@@ -488,6 +507,7 @@ export class Workflow {
     this.#abort(suspension.what, suspendedError(suspension))
   }
 
+  /** Aborts the handler's signal, and warns if the handler still runs after `lingeringMs`. `what` names the cause. */
   #abort(what: string, reason: SidecarError): void {
     const { owner, parts } = this.#run
     this.#cancelWarning = inBackgroundAfter(lingeringMs, () => {
@@ -502,10 +522,11 @@ function suspendedError({ what }: Suspension): SidecarError {
   return ownError('job-suspended', `The attempt has ended for ${what}: let this error pass`)
 }
 
-function returnedError(): TypeError {
+function handlerHasReturnedError(): TypeError {
   return new TypeError('Cannot continue a job whose handler has returned: await each step and each wait')
 }
 
+/** Returns an error whose message is `what`, followed by the message of `error`. A SidecarError keeps its code. */
 function explained(what: string, error: unknown): unknown {
   if (error instanceof SidecarError)
     return new SidecarError(`${what}: ${error.message}`, { ...error, cause: error.cause })
