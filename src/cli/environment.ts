@@ -21,14 +21,17 @@ import { usageError } from './failure.ts'
 import { parseApi } from './input.ts'
 import { openOutput, type Write } from './output.ts'
 
-/** What this node says about itself when it asks others. */
+/** The identity and credentials with which `restore` and `recover` contact other nodes. */
 export interface Asking extends Pick<DirectoryConfig, 'cluster' | 'peerCredentials' | 'peerInsecure'> {
   /** The name of this node, from the setting NODE_ID. */
   readonly name: string
   readonly peerAddress: string
 }
 
-/** Asks the nodes at these addresses what they are. Resolves with their answers by address, within seconds. */
+/**
+ * Asks the nodes at these addresses whether they belong to a cluster. Resolves with their answers by address, within
+ * seconds.
+ */
 export type AskNodes = (asking: Asking, addresses: readonly string[]) => Promise<ReadonlyMap<string, Asked>>
 
 export interface CliEnvironment {
@@ -47,7 +50,10 @@ export interface CliEnvironment {
    * is null.
    */
   clientConfig(instance: string | null, api?: string): ClientConfig
-  /** Settings of `run`, for `restore` and `recover`. `instance` is a systemd service, or null. */
+  /**
+   * Loads the node's settings, as `raft-sidecar run` would, for commands that work on its data directory. `instance`
+   * names a systemd service, or is null.
+   */
   directoryConfig(instance: string | null): DirectoryConfig
   readonly askNodes: AskNodes
   /** Whether systemd has given up this service, because another start would fail, too. */

@@ -1,5 +1,5 @@
 // Exit codes for scripts, which --help prints. Commands that work on a data directory (`run`, `log`, `restore`,
-// `recover`) also use the codes of errors.ts.
+// `recover`) also use the codes in server/base/errors.ts.
 
 export const cliExitCodes = {
   ok: 0,

@@ -76,8 +76,8 @@ function localFailure(error: unknown): readonly [exitCode: number, code: string,
 }
 
 /**
- * Exit codes of the errors whose message needs no added advice. The refused command may be in the log, but has no
- * effect on any node.
+ * Exit code for each sidecar error whose message needs no added advice. A write that gets such an error may be in the
+ * log, but has no effect on any node.
  */
 const finalErrors: Readonly<Record<string, CliExitCode>> = {
   'condition-failed': cliExitCodes.conditionFailed,
@@ -118,6 +118,7 @@ export function serviceAdvice(instance: string): string {
   return `\`systemctl status raft-sidecar@${instance}\` says whether the service runs`
 }
 
+/** Returns the message of a sidecar error for the terminal, with the write's outcome or advice added. */
 function messageOf(error: SidecarError, { api, instance }: SidecarPlace): string {
   const { code, outcome, status, message, cause, committed } = error
   const text = message.replace(/\.$/, '')

@@ -9,7 +9,7 @@ import { parseCount, parseName } from './input.ts'
 import { type Builders, examples } from './job-and-lock-program.ts'
 
 export function addFindingCommands({ command, timed, call }: Builders, { confirm, stderr }: CliEnvironment): void {
-  /** A command for one job, or for all that match. */
+  /** Declares a command that changes one job, or all jobs that match its filters. */
   const repairing = (name: string, description: string) =>
     withFilters(timed(name, description, 30))
       .argument('<queue>', 'name of the queue', parseName)

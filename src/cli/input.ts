@@ -19,7 +19,7 @@ const maxTokenBytes = 65_536
 /** The JSON value that the text holds; undefined when it is not JSON. */
 export function parseInput(text: string): unknown {
   try {
-    // Refuses what only resembles a number, such as 10.0.0.1 and 007.
+    // JSON.parse is the stricter parser: it throws for text that only resembles a number, such as 10.0.0.1 and 007.
     JSON.parse(text)
     return losslessJson.parse(text)
   } catch {
@@ -150,6 +150,7 @@ export const parseCount = wholeNumber(1, 'Give a number from 1 on.')
 export const parseSlots = wholeNumber(1, 'Give a number from 1 to 10000.', 10_000)
 export const parsePriority = wholeNumber(Number.MIN_SAFE_INTEGER, 'Give a whole number.')
 
+/** Parses --max-age, the age after which the newest backup is overdue: a duration, or `none`. */
 export function parseMaxAge(text: string): string {
   const parse = duration(1000, 366 * 86_400_000, 'Give 1s to 366d, such as 3h, or none.')
   return text === 'none' ? text : `${parse(text)}ms`
@@ -179,6 +180,7 @@ export function parsePort(text: string): number {
   return Number(text)
 }
 
+/** Parses `dev --kill`, the interval at which the leader is killed. */
 export function parseKillMs(text: string): number {
   return duration(1000, 86_400_000, 'Give 1s to 1d, such as 30s, and put -- before a program.')(text)
 }
@@ -244,10 +246,12 @@ export function parseApi(text: string): string {
   return url.origin
 }
 
+/** Names an input file in an error message. The path `-` is standard input. */
 function nameOf(path: string): string {
   return path === '-' ? 'Standard input' : path
 }
 
+/** Builds the usage error for an input file that cannot be read. */
 function unreadable(path: string, error: unknown): CliFailure {
   return usageError(`Cannot read ${path}: ${messageOf(error)}`)
 }

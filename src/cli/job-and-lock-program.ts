@@ -38,6 +38,7 @@ Children that outlive the program get SIGTERM after 1 second, and SIGKILL after 
 The program cannot open /dev/tty to ask for a password, and Ctrl-Z is ignored.
 It starts through /bin/sh, which may drop variables with names such as a.b.`
 
+/** Formats command lines as the section "Examples" of a help text. */
 export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  raft-sidecar ${line}`).join('\n')}`
 }

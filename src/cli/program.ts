@@ -111,7 +111,7 @@ export function createProgram(environment: CliEnvironment, done: (exitCode: numb
       // An error repeats the refused value, which may be a URL with a password.
       outputError: (text, write) => write(text.replace(/:\/\/.*@/, '://***@')),
     })
-    // With their arguments, the names leave no room for the descriptions on a terminal of 80 columns.
+    // List commands by name only. With their arguments, no room is left for descriptions on a terminal of 80 columns.
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .addHelpText('after', exitCodeHelp)
     .exitOverride()
@@ -604,6 +604,7 @@ After --accept, the results so far are no longer compared, and stopped instances
   return program
 }
 
+/** Reads the command that `propose` sends: JSON from the argument or standard input, or bytes from --bytes-file. */
 async function commandOf(
   json: string | undefined,
   { bytesFile }: ProposalOptions,

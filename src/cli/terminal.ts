@@ -33,6 +33,7 @@ export function printableJson(json: string): string {
   return json.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (character) => (character < ' ' ? ' ' : escaped(character)))
 }
 
+/** Returns the character as a JSON escape of the form \uXXXX. */
 function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

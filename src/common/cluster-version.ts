@@ -13,7 +13,7 @@ export const since = {
   tables: 6,
   /** A job has data, an id, a due time, a group and a priority. */
   jobs: 6,
-  /** A client can number its idempotency keys. */
+  /** A client can use idempotency keys that consist of its id and a request number. */
   numberedKeys: 6,
   /** The store keeps the timestamp of the last entry. */
   storeTimestamp: 6,
@@ -31,14 +31,15 @@ export const since = {
   shortTransactions: 8,
   /** Jobs have a short form in snapshots. */
   shortJobRows: 8,
-  /** `retry-job` also ends a backoff. */
+  /** The store's command `retry-job` also ends the backoff of a job that waits for its next attempt. */
   retryInBackoff: 8,
 
   // Version 9, release 0.5.0.
   /** A job has a name, meta, settings of its own, and the time of its adding. */
   jobDetails: 9,
   /**
-   * A transaction can test, take, change, snooze and block a job, get a queue's next job number, and publish an event.
+   * A transaction can have conditions on a job, and can start, change, snooze and block it. It can also get a queue's
+   * next job number, and publish an event.
    */
   jobTransactions: 9,
   /** A job's finish can change its meta, move it to the front or back, name a failed step, and delete jobs. */
@@ -59,7 +60,10 @@ export const since = {
   timedPauses: 9,
   /** A queue can be deleted. */
   deletingQueues: 9,
-  /** A queue remembers a caller's job id after the job is gone, so retention limits can drop such jobs too. */
+  /**
+   * A queue remembers an id that a caller chose after its job is gone. So retention limits can drop such jobs without
+   * allowing a duplicate.
+   */
   keptIds: 9,
   /** The newest done jobs keep their data. */
   keptData: 9,
@@ -67,7 +71,7 @@ export const since = {
   droppedFailures: 9,
   /** Snapshots have rows for children, stopping attempts, kept ids, kept data and groups. */
   laterJobRows: 9,
-  /** A job loses no attempt for a fault of its worker, and a retry prefers another worker. */
+  /** A fault of the worker does not use up an attempt of the job, and a retry prefers another worker. */
   fairBlame: 9,
   /** The history of a job has the worker and the stack of each attempt. */
   attemptDetails: 9,
@@ -78,20 +82,24 @@ export const since = {
   /** A worker's session that has gone silent gets no new jobs. */
   silentSessions: 9,
   /**
-   * Running jobs may use extra room above the limit of a full store. Their failures are then left out of their history.
+   * Running jobs may use a reserve of extra room above the limit of a full store. While the store is full, their failed
+   * attempts are left out of their history.
    */
   reserve: 9,
   /** The log records that the leader's disk is full. */
   fullDisks: 9,
-  /** The size of the store counts two bytes per character of a wide text, and more of the overhead of a job. */
+  /** The store's size counts at least two bytes per character of non-ASCII text, and more overhead for each job. */
   wideCharacters: 9,
-  /** The short form of every transaction holds data without escapes, and can hold names and unique keys. */
+  /**
+   * Any transaction in the log can carry its JSON data unescaped. The short form can also hold job names and unique
+   * keys.
+   */
   unescapedLines: 9,
-  /** A full table of idempotency keys forgets long results before it forgets keys. */
+  /** When the table of idempotency keys is full, it drops long stored results before it drops keys. */
   forgottenResults: 9,
   /** A cron expression can have steps such as 0/15. */
   cronSteps: 9,
-  /** A schedule that is set again does not repeat a time that has run. */
+  /** A schedule that is set again does not run a second time for a due time that has already run. */
   pastScheduleTimes: 9,
   /** The members compare their stores. */
   storeComparison: 9,
@@ -99,15 +107,15 @@ export const since = {
   backupReports: 9,
   /** A restore can pause all queues and schedules until an operator resumes them. */
   pausedRestores: 9,
-  /** The store keeps the audit record. */
+  /** The store keeps the audit record, which lists the actions of operators. */
   audit: 9,
 
   // Version 10, release 0.6.0.
-  /** The application has versions, and its instances are compared and repaired. */
+  /** The application's rules have versions. The application's instances are compared, and can be repaired. */
   instances: 10,
   /**
-   * Workflows: a job's finish can name its step and waits, an update can keep saved steps, and taking a job can lock
-   * it.
+   * Workflows: the end of an attempt can name its step and its waits, and an update can keep a job's saved steps.
+   * Taking a job can lock the job.
    */
   workflows: 10,
   /** A job can receive messages. */
@@ -116,29 +124,35 @@ export const since = {
   failedSteps: 10,
   /** A parent keeps the outcome of a child that is retried or deleted. */
   fixedOutcomes: 10,
-  /** A job that begins to sleep while it still awaits signals becomes blocked. */
+  /** A job that begins to sleep becomes blocked if it still awaits signals, which are `awaits:NAME` in its meta. */
   signalsInSleep: 10,
-  /** A snooze does not copy the details of its job. */
+  /** A snoozed job keeps its `details` object instead of getting a copy, a difference that snapshots show. */
   sharedDetails: 10,
-  /** An add with `replace` gives the job its options too. */
+  /** An add with `replace` also changes the options of the existing job, not only its data and due time. */
   replacingOptions: 10,
   /** A job that does not start in time can be cancelled. */
   jobExpiry: 10,
   /** A job that fails for good can add a job to another queue. */
   onFailure: 10,
-  /** A queue can delete an ended job together with its data and its id. */
+  /** A queue can delete an ended job entirely, and keep neither its data nor its id, as BullMQ expects. */
   wholeJobs: 10,
-  /** A taken job stays locked after its session is lost, unless its process has certainly ended. */
+  /**
+   * A running job stays locked for its worker's `lockDuration` after the worker's session is lost, unless the worker's
+   * process has certainly ended.
+   */
   jobLocks: 10,
   /** A job keeps the `traceparent` of the request that added it. */
   jobTraces: 10,
-  /** In a fair queue, jobs without a group keep their order, even if one is suspected of crashing its worker. */
+  /**
+   * In a queue whose groups take turns, jobs without a group keep their order. That includes a job that is suspected of
+   * crashing its worker.
+   */
   sharedTurn: 10,
-  /** The search for a free job number leaps over long runs of chosen ids. */
+  /** The search for a free job number jumps over long runs of numbers that clients have chosen as ids. */
   leapingNumbers: 10,
   /**
-   * A nearly full store holds new jobs back, lets only one job and its descendants grow, and adds no attempts to
-   * histories.
+   * A nearly full store starts no new jobs, and lets only one job and its descendants grow. It adds no attempts to the
+   * histories of jobs.
    */
   roomRules: 10,
   /** The size of the store includes data that outlasts a job, such as the start times of its group. */
@@ -147,15 +161,19 @@ export const since = {
   // Version 11, release 0.7.0.
   /** Every node keeps the log that the listener of any member may lack. */
   listeners: 11,
-  /** A vote can say that its node is unconfirmed. Two nodes use this as soon as both support it. */
+  /**
+   * A vote can say that the voter's disk may have lost writes, for example after a boot. Two nodes use this as soon as
+   * both support it.
+   */
   unconfirmedVotes: 11,
   /**
-   * The log records each instance that is restored from another member. The instance inherits any record that this
-   * member has diverged.
+   * The log records when an instance of the application is restored from another member. If that member's instance is
+   * recorded as diverged, the restored instance is too.
    */
   inheritedFindings: 11,
   /**
-   * Entries and snapshots carry the ids of their sender's recent terms, if both ends of the connection support that.
+   * Entries and snapshots carry random ids of their sender's recent terms, which reveal a forked log. Both ends of the
+   * connection must support that.
    */
   histories: 11,
   /** One wait can list several messages. Of two messages, the one that is earlier in the log wins. */
@@ -164,46 +182,66 @@ export const since = {
   unreadMessages: 11,
   /** An update can end the backoffs of a job's steps, and leave its other waits alone. */
   endingBackoffs: 11,
-  /** While a restore keeps a queue paused, its waits accept messages after their deadlines. */
+  /** While a restore keeps a queue paused, the waits of its workflows accept messages even after their deadlines. */
   messagesAfterRestore: 11,
   /**
    * A follower can tell the leader that it needs no prompt commit notices, if both ends of the connection support that.
    */
   patientFollowers: 11,
 
-  // Version 12.
-  /** Release 0.8.0. A member that MEMBERS names does not depart after a day. */
+  // Version 12, release 0.8.0.
+  /** A member that the setting MEMBERS names stays in the configuration, even after it was unreachable for a day. */
   keptMembers: 12,
-  /** The store records each listener's progress, and a stretch of the log without commands, which no listener needs. */
+  /**
+   * The store records each listener's progress, and a lull: a stretch of the log without commands, which no listener
+   * needs.
+   */
   lulls: 12,
   /** An entry makes every member remove deleted data from its files. */
   erasures: 12,
-  /** With regular backups, compacted segments stay for a restore, and the store records which backups exist. */
+  /**
+   * With regular backups, compacted log segments stay on disk for `restore --until`. The store records which backups
+   * exist.
+   */
   pastSegments: 12,
-  /** A state machine with many outboxes frees the empty ones. */
+  /**
+   * A state machine frees its empty outboxes if it has many. An outbox holds added jobs until they reach their queue.
+   */
   freedOutboxes: 12,
   /** A failed job records whether `onFailure` has added a job for it. */
   failureMarks: 12,
   /** The leader tells how much of its log is durable, and a follower commits what is durable on both. */
   earlyCommit: 12,
   /**
-   * A follower that relays the log can also do without prompt commit notices, because the leader's next tick brings
-   * them.
+   * A follower that relays the log to non-voters can also do without immediate notice of commits. The leader sends the
+   * commit index with its next periodic tick.
    */
   patientSources: 12,
-  /** A worker can hold a job, and starting over deletes the version to which a job is pinned. */
+  /**
+   * A worker can hold (pause) a workflow that it cannot continue. A job that starts over loses its saved workflow
+   * version.
+   */
   workflowVersions: 12,
-  /** A node compares its proposal with the entry that has the same key, once that entry is committed. */
+  /**
+   * A repeated proposal is compared with the earlier entry of the same idempotency key only once that entry is
+   * committed.
+   */
   comparedRepeats: 12,
 
   // Version 13, release 0.9.0.
-  /** The limits hold for the result of a transaction, and for what the store later writes because of it. */
+  /**
+   * The store's limits apply to the state after a whole transaction, not to each change alone. They also count what the
+   * store will write later, such as the record of each open wait.
+   */
   resultLimits: 13,
-  /** The store keeps a checksum for each numbered key, and compares a repeat by its meaning. */
+  /**
+   * The store keeps a checksum of the command for each numbered idempotency key. So it notices when that key is reused
+   * for a command with another meaning.
+   */
   comparedMeanings: 13,
   /**
-   * When the newest commands are skipped, the store remembers the last command before them, which is the listeners'
-   * position.
+   * When an operator skips the newest commands, the store remembers the last command before them. That command is the
+   * position of a listener that is up to date.
    */
   skippedEnds: 13,
   /** The store records when each member has last copied its backups to another machine. */
@@ -212,12 +250,16 @@ export const since = {
   erasedFilters: 13,
   /** An operator can pause one schedule. */
   pausedSchedules: 13,
-  /** A failed job with a parent or an `onFailure` job cancels its open children, and its retry continues them. */
+  /**
+   * A job that fails cancels its open children, if it has a parent or adds an `onFailure` job. A retry of the job
+   * continues those children.
+   */
   shelvedChildren: 13,
-  /** One retry runs the failed children of several steps. */
+  /** One retry of a workflow runs the failed children of several steps again, not only those of one step. */
   otherFailedSteps: 13,
   /**
-   * A message counts as unread until a run after its wait saves a step, or its handler returns, throws or waits again.
+   * A message that has ended a wait stays unread until the handler's next run saves a step, returns, throws or waits
+   * again.
    */
   unseenMessages: 13,
 } as const

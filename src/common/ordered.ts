@@ -19,8 +19,8 @@ export class Ordered<Value extends Place, Place = Value> {
   /** The values in order, split into arrays. No chunk is empty. */
   readonly #chunks: Value[][] = []
   /**
-   * Whether a copy may still read a chunk. Such a chunk is replaced instead of changed. Chunks that were appended after
-   * the last copy have no flag, so a short queue pays nothing.
+   * For each chunk, whether a result of `copy` or `frozen` may still read it. Such a chunk is replaced instead of
+   * changed. Chunks that were appended after the last copy have no flag, so a short queue pays nothing.
    */
   #isShared: boolean[] = []
   readonly #compare: (a: Place, b: Place) => number
@@ -91,6 +91,7 @@ export class Ordered<Value extends Place, Place = Value> {
     }
   }
 
+  /** Returns the chunk at `at` for writing. A shared chunk is copied first. */
   #changeable(at: number): Value[] {
     if (at < this.#isShared.length && this.#isShared[at]) {
       this.#chunks[at] = (this.#chunks[at] as Value[]).slice()
@@ -139,7 +140,7 @@ export class Ordered<Value extends Place, Place = Value> {
     this.#gap = 0
   }
 
-  /** The value at this place, or the next one after it. */
+  /** Returns the first value whose sort key is at or after `place`. */
   firstFrom(place: Place): Value | undefined {
     const chunk = this.#chunks[this.#chunkOf(place)]
     return chunk?.[firstFrom(chunk, place, this.#compare)]
@@ -165,8 +166,8 @@ export class Ordered<Value extends Place, Place = Value> {
   }
 
   /**
-   * The first value that is not in `part`, which has the same order and only values of this set. Up to that value, both
-   * have the same value at each position. So it compares one value for each chunk, and then searches one chunk.
+   * Returns the first value of this set that the subset `part` lacks. Both sets must have the same order. Before that
+   * value, both sets are equal at each position. So the search compares one value per chunk, and then scans one chunk.
    */
   firstOutside(part: Ordered<Value, Place>): Value | undefined {
     this.#closeGap()
@@ -216,6 +217,7 @@ export class Ordered<Value extends Place, Place = Value> {
     return this.#size === 0 ? noValues : new OrderedCopy(this.#share())
   }
 
+  /** Returns the chunks for a copy, and marks them as shared, so that later changes replace them. */
   #share(): readonly Value[][] {
     this.#closeGap()
     this.#isShared = this.#chunks.map(() => true)
@@ -231,7 +233,10 @@ export class Ordered<Value extends Place, Place = Value> {
     return values
   }
 
-  /** Position of the first chunk that does not end before this place. The chunks have no gap afterwards. */
+  /**
+   * Returns the index of the first chunk whose last value is at or after the sort key `place`. It first drops the empty
+   * slots at the start of the first chunk.
+   */
   #chunkOf(place: Place): number {
     this.#closeGap()
     let low = 0

@@ -1,23 +1,28 @@
 // What a workflow keeps in the meta of its job. Clients and the store write these records, and the API draws the
 // timeline from them. Each entry is named by a prefix and the name of the step, the wait or the message.
 //
-// A handler runs again from the top after each wait, and must then see the same past. So every outcome has a number
-// `n`, and a client hands outcomes to the handler in the order of these numbers.
+// A handler runs again from the top after each wait, and must then see the same outcomes in the same order. So every
+// outcome has a number `n`, and a client hands outcomes to the handler in the order of these numbers.
 
 export const prefixes = {
-  /** A step that has succeeded, or a sleep that has ended. Release 0.5 takes every such entry for a success. */
+  /**
+   * Prefix for a step that has succeeded, or a sleep that has ended. Release 0.5 reads each such entry as a success.
+   */
   success: 'step:',
   /** A step that has failed finally. */
   failure: 'step!',
   /** The failed tries of a step that has tries left. */
   tries: 'step#',
-  /** A wait for a message that has ended. */
+  /** Prefix for the end of a wait for one message. */
   waitEnd: 'wait!',
-  /** A wait for any of several messages that has ended. Unlike `waitEnd`, it closes no message. */
+  /**
+   * Prefix for the end of a wait for any of several messages. Unlike after `waitEnd`, the job still accepts messages
+   * with these names.
+   */
   anyEnd: 'any!',
-  /** Marks a saved step that a later run of the handler has left out. */
+  /** Prefix for the note that a later run of the handler has not called a saved step. */
   passed: 'pass!',
-  /** The list of children that a step has announced. */
+  /** Prefix for the count and hash of a step's child jobs, which the worker saves before it adds them. */
   childList: 'kids#',
   /** The children of a step have ended, and their outcomes are fixed. */
   childrenEnd: 'kids!',
@@ -49,11 +54,14 @@ interface Numbered {
 
 interface OfStep extends Numbered {
   /**
-   * Every later run of the same code calls this step. So a run that does not has changed its path. Go and Python have
-   * weaker marks of their own for goroutines and threads: see go/sure_calls.go, and _jobs/branches.py.
+   * Set if every later run of the same code calls this step too. A run that leaves the step out has therefore changed
+   * its path. Go and Python have weaker marks for goroutines and threads: see go/sure_calls.go and _jobs/branches.py.
    */
   readonly sure?: true
-  /** Go's client of release 0.9 or later has written the record. See go/earlier_together.go. */
+  /**
+   * Only the Go client of release 0.9 or later sets this field. That client's `Together` waits for all branches
+   * before it returns a failure. See go/earlier_together.go.
+   */
   readonly joins?: true
 }
 
@@ -83,11 +91,11 @@ export interface Records {
   readonly childList: Omit<OfStep, 'n'> & { readonly count: number; readonly list: string }
   readonly childrenEnd: Numbered
   /**
-   * The job's workflow version. `waits` names the newest waits that every later run must call, because wait records
-   * have no mark `sure`.
+   * The workflow version to which the job is bound. `waits` names the newest waits that every later run must call. They
+   * are listed here because, unlike a step's record, a wait's record has no field `sure` to say so.
    */
   readonly pin: { readonly version: number; readonly waits?: readonly string[] }
-  /** A message that was sent to the job. store/jobs/inbox.ts describes two marks that the store may add. */
+  /** A message that was sent to the job. The store may add `wasRead` or `movedToOnUnread`: see store/jobs/inbox.ts. */
   readonly message: { readonly sentMs: number; readonly value: unknown }
 }
 
@@ -109,18 +117,22 @@ export function sleepRecord(n: number, ms: readonly [startMs: number, endMs: num
   return { n, ms, until: isoTextOf(ms[1]) }
 }
 
-/** `duplicate`: an earlier message has the name. `late`: the wait has timed out, or the job has ended. */
+/**
+ * Results of sending a message to a job. `duplicate`: the job already has a message with this name. `late`: the wait
+ * has timed out, or the job has ended.
+ */
 export const messageStatuses = ['accepted', 'duplicate', 'late'] as const
 export type MessageStatus = (typeof messageStatuses)[number]
 
 /**
  * The data of a job that `onUnread` has added. `queue`, `id` and `name` are those of the job that got the message.
  *
- * That job is added in the write that ends the workflow. The message moves to it, so a retry of the workflow does not
- * receive the message. A failed job keeps its messages for a retry. Deleting a failed or open job makes them unread,
- * but deleting its whole queue does not. A message that has ended a wait stays unread until the job saves a step, or
- * its handler returns, throws or waits again. So it may be reported although a cancelled handler had just got it.
- * Without a `version`, it counts as received if the job is cancelled during its first run after the wait.
+ * The `onUnread` job is added in the write that ends the workflow. The message moves to that job, so a retry of the
+ * workflow does not receive the message. A failed workflow keeps its messages for a retry. Deleting a failed or open
+ * workflow makes them unread, but deleting its whole queue does not. A message that has ended a wait stays unread until
+ * the workflow saves a step, or its handler returns, throws or waits again. So the message may be reported although a
+ * cancelled handler had just got it. Without a `version`, the message counts as received if the workflow is cancelled
+ * during its first run after the wait.
  *
  * An `onUnread` that leads back to its own queue is refused, also if it does so through `onFailure`.
  */

@@ -12,7 +12,7 @@ const maxNamed = 2
 export function namedWaitsOf(job: ShownJob): readonly NamedWait[] {
   if (job.waits?.length) return job.waits
   if (job.state !== 'delayed' || job.error !== null) return []
-  // A worker of release 0.5 saves a sleep when it begins, and the store knows no wait.
+  // A worker of release 0.5 saves a sleep as a step when the sleep begins. `job.waits` lacks it, so search the meta.
   return Object.entries(job.meta ?? {}).flatMap(([entry, record]) => {
     const { n, until } = Object(record)
     const isSleep = entry.startsWith(prefixes.success) && n === undefined && typeof until === 'string'
@@ -21,7 +21,7 @@ export function namedWaitsOf(job: ShownJob): readonly NamedWait[] {
   })
 }
 
-/** The name of the message that the wait has got. */
+/** Returns the name of the message that this wait has received, or undefined if none has come. */
 export function receivedBy(
   job: ShownJob,
   { name, messages, message }: Omit<NamedWait, 'kind' | 'until'>,
@@ -56,7 +56,10 @@ export function waitTexts(job: ShownJob): readonly string[] {
   return waits.length > maxNamed ? [...named, `has ${quantity(waits.length - maxNamed, 'more wait')}`] : named
 }
 
-/** The error that the job has now. The node gives none for a step that pauses between its own attempts. */
+/**
+ * Returns the job's current error and its step, or null. While a step waits for its own retry, `job.error` is null, so
+ * the error comes from the step's record in the meta.
+ */
 export function lastErrorOf(job: ShownJob): { readonly error: string; readonly step: string | undefined } | null {
   if (job.error !== null) return { error: job.error, step: job.failedStep }
   const step = job.waits?.find(({ kind }) => kind === 'backoff')?.name
@@ -86,7 +89,10 @@ export interface WaitEnd {
   readonly timesOut: boolean
 }
 
-/** What "Run now" does to a delayed job. Null if its handler has not asked for the delay. */
+/**
+ * Describes what the button "Run now" does to a delayed job. Null if the handler has not asked for the delay, as in the
+ * backoff after a failed attempt.
+ */
 export function waitEndOf(job: ShownJob): WaitEnd | null {
   if (job.held) return { sentence: 'The held job tries again at once.', timesOut: false }
   const [wait] = namedWaitsOf(job)

@@ -1,5 +1,5 @@
-// One attempt of a job, and how its outcome reaches the cluster. A handler that has succeeded never gets another
-// attempt from here: its outcome is kept until it is accepted, or it fails the job for good.
+// One attempt of a job, and how its outcome reaches the cluster. Once a handler has succeeded, this code never asks for
+// a retry. It resends the outcome until the cluster accepts it, or fails the job for good if the outcome is unusable.
 
 package raftsidecar
 
@@ -12,6 +12,7 @@ import (
 // The deadline of a handler's context and the timeout in the cluster normally come within this time of each other.
 const timeoutLag = time.Second
 
+// attemptKey identifies one attempt of a job. Token distinguishes it from the job's other attempts.
 type attemptKey struct {
 	Queue, ID string
 	Token     int64
@@ -25,7 +26,8 @@ const (
 	attemptAborted
 	// attemptFinishing means that the outcome is being sent to the cluster.
 	attemptFinishing
-	// attemptCancelled means that the cluster wants no outcome, but keeps the job's slot until `freePlace`.
+	// attemptCancelled means that the job was cancelled, so the cluster wants no outcome. The job keeps its concurrency
+	// slot until freePlace reports that the handler has stopped.
 	attemptCancelled
 	// attemptOver means that nothing is left to send to the cluster.
 	attemptOver
@@ -47,7 +49,7 @@ type attempt struct {
 	version int
 	// runEnd is when the attempt exceeds the queue's maxRun. It is zero if the sidecar has not sent that time.
 	runEnd time.Time
-	// worker and ctx are nil while the job has no slot.
+	// worker and ctx are nil until a worker has a free slot for the job and starts it.
 	worker *Worker
 	ctx    *abortable
 	// state is guarded by the mutex of the session.
@@ -55,6 +57,7 @@ type attempt struct {
 	steps steps
 }
 
+// is says whether the attempt is in this state. It locks the session's mutex.
 func (a *attempt) is(state attemptState) bool {
 	a.all.session.mutex.Lock()
 	defer a.all.session.mutex.Unlock()
@@ -75,6 +78,7 @@ func (a *attempt) drop(state attemptState, reason *Error) {
 	a.state = state
 }
 
+// endsWithin says whether the attempt exceeds the queue's maxRun within limit from now.
 func (a *attempt) endsWithin(limit time.Duration) bool {
 	return !a.runEnd.IsZero() && time.Until(a.runEnd) <= limit
 }
@@ -88,6 +92,7 @@ func (a *attempt) awaitTimeout() {
 	session.waitUntil(context.Background(), time.Now().Add(timeoutLag), func() bool { return a.state != attemptOpen })
 }
 
+// report passes an error of this job to the OnError of its worker, or to that of the client if it has no worker yet.
 func (a *attempt) report(err error) {
 	if a.worker != nil {
 		a.worker.report(err, a.job)
@@ -101,8 +106,8 @@ func (a *attempt) report(err error) {
 func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	isOverdue := a.endsWithin(0)
 	suspension := own.closeAttempt(err)
-	// An unsaved error in a branch of Together fails the attempt even if the handler ignored it, because other branches
-	// were stopped.
+	// If a branch of Together ended with an error that was not saved, the other branches were stopped unfinished. So
+	// that error fails the attempt, even if the handler ignored it.
 	if interruption := a.steps.interruption; interruption != nil && allowsWait(err) {
 		err = interruption
 	}
@@ -136,7 +141,8 @@ func (a *attempt) outcomeOf(own *scope, result any, err error) *outcome {
 	return &outcome{kind: outcomeDone, result: text, changes: own.changes}
 }
 
-// finish sends the outcome until the cluster has it, or no longer wants it. It needs the mutex, and releases it meanwhile.
+// finish sends the outcome until the cluster has it, or no longer wants it. The caller holds the session's mutex, which
+// is released meanwhile.
 func (a *attempt) finish(result *outcome) {
 	mutex := &a.all.session.mutex
 	a.state = attemptFinishing
@@ -149,9 +155,10 @@ func (a *attempt) finish(result *outcome) {
 	}
 }
 
+// send sends the outcome to the cluster, with retries. It returns false if the attempt was dropped meanwhile.
 func (a *attempt) send(result *outcome) (isOver bool) {
-	// While the store is full, the cluster may take the job away from this attempt. That is not reported as a second
-	// error.
+	// lacksRoom is set once a full store has refused the outcome. If the cluster then takes the job away from this
+	// attempt, that is not reported as a second error.
 	lacksRoom := false
 	for wait, isReported := firstPause, false; ; {
 		_, err := a.all.transactions.send(context.Background(), result.transactionOf(a.key), sending{isOfAttempt: true})
@@ -161,8 +168,8 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 		}
 		switch {
 		case err.has(ErrJobFinished, ErrJobPassedOn) && result.kind == outcomeDone && result.changes.finishesOtherJob:
-			// The refusal may be about the other job, so send a failure instead. If it was about this job, the failure
-			// is refused too.
+			// The outcome also finishes another job, and the refusal may be about that job. So send a failure instead.
+			// If the refusal was about this job, the failure is refused too.
 			result = result.replacement(err)
 		case err == nil || err.has(ErrJobFinished): // An earlier copy has arrived.
 			if result.kind == outcomeDone && result.changes.addsOwnID {

@@ -13,6 +13,7 @@ import (
 
 const ndjson = "application/x-ndjson"
 
+// batch is one HTTP request with a write on each line. It tracks each line's result across the request's repeats.
 type batch struct {
 	request *request
 	count   int
@@ -21,11 +22,11 @@ type batch struct {
 	// givesUpWhenBusy stops the repeats after a 429 that had no effect, because the lines may fit if sent one by one.
 	givesUpWhenBusy bool
 
-	// errors has the error of each line without an answer, with the outcome of all attempts.
+	// errors maps each line that has no final answer to its error. The error's Outcome covers all attempts.
 	errors     map[int]*Error
 	isDone     []bool
 	hasResults bool
-	// wasAccepted says that an error for the whole request has reported that its lines may have taken effect.
+	// wasAccepted says that the lines may have taken effect, according to an HTTP error answer to the whole request.
 	wasAccepted bool
 }
 
@@ -72,7 +73,8 @@ func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Er
 			continue
 		}
 		err := problemOfLine(result)
-		// A refused line is not final, because it may take effect when the request is repeated for another line.
+		// Only a success, a skip or a lasting error after the commit is final. A refused line may still take effect
+		// when the request is repeated for another line.
 		if err == nil || err.Code == ErrCommandSkipped || err.Outcome == Committed && !err.isTransient() {
 			b.isDone[at] = true
 			delete(b.errors, at)
@@ -90,8 +92,11 @@ func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Er
 	return transient
 }
 
+// refused records an error of the whole request for every unfinished line. It returns that error, or nil to stop the
+// repeats because of givesUpWhenBusy.
 func (b *batch) refused(err *Error) *Error {
-	// An invalid request was invalid in earlier attempts, too. So those whose answer was lost had no effect.
+	// An invalid request was invalid in earlier attempts, too. So attempts whose answer was lost had no effect, and
+	// their Unknown outcomes are forgotten.
 	if !b.hasResults && !b.wasAccepted && err.isInvalid() {
 		b.errors = map[int]*Error{}
 	}
@@ -107,6 +112,7 @@ func (b *batch) refused(err *Error) *Error {
 	return err
 }
 
+// problemOfLine returns the error in the result of one line, or nil if the line has succeeded.
 func problemOfLine(result []byte) *Error {
 	if !bytes.Contains(result, []byte(`"code"`)) {
 		return nil
@@ -136,7 +142,8 @@ func statusOf(code Code) int {
 	return 503
 }
 
-// writeTogether sends gathered writes to a route that takes lines.
+// writeTogether returns a function that sends several calls to route as one batch, with one line for each call. That
+// function returns the calls that were refused without effect, and settles the others.
 func writeTogether(c *caller, route request) together {
 	return func(ctx context.Context, deadline time.Time, calls []*call) (refused []*call) {
 		r := route
@@ -166,8 +173,8 @@ func writeTogether(c *caller, route request) together {
 	}
 }
 
-// refusedRepeat returns ErrNoAnswer for a call whose shared request was refused. Another call may be the invalid one,
-// so the refusal is not passed on.
+// refusedRepeat returns ErrNoAnswer for a call whose batch may have taken effect, but was refused when repeated.
+// Another call in the batch may be the invalid one, so the refusal is not passed on.
 func refusedRepeat(refusal *Error) *Error {
 	const message = "The call got no result, and the sidecar refused the repeat of the request that it shared with others"
 	return &Error{Code: ErrNoAnswer, Message: message, Outcome: refusal.Outcome}

@@ -21,6 +21,7 @@ import (
 // first.
 const answerGrace = 2 * time.Second
 
+// caller sends all HTTP requests of one client. It picks the nodes, and repeats requests after transient errors.
 type caller struct {
 	nodes            *nodes
 	keys             numberedKeys
@@ -93,6 +94,7 @@ func (c *caller) call(ctx context.Context, r *request, answer any) *Error {
 	return parse(text, answer, r.proposes())
 }
 
+// callUntil sends a request, repeats it after transient errors until the deadline, and returns the answer's body.
 func (c *caller) callUntil(ctx context.Context, deadline time.Time, r *request) (text []byte, err *Error) {
 	err = c.repeat(ctx, deadline, func(limit time.Duration) (err *Error) {
 		if r.isLong {
@@ -109,7 +111,8 @@ func (c *caller) longLimit(deadline time.Time) time.Duration {
 	return clamp(time.Until(deadline)/time.Duration(len(c.nodes.all)), shortestTimeout, longestTimeout)
 }
 
-// write is like call, with the same idempotency key in all attempts: that of the request, or a numbered one.
+// write sends a write with retries, and parses the answer. All attempts carry the same idempotency key: the request's
+// own, or one that the client generates.
 func (c *caller) write(ctx context.Context, r *request, answer any) *Error {
 	text, err := c.writeUntil(ctx, c.deadlineOf(ctx), r)
 	if err != nil {
@@ -118,6 +121,7 @@ func (c *caller) write(ctx context.Context, r *request, answer any) *Error {
 	return parse(text, answer, true)
 }
 
+// writeUntil is like callUntil, but first gives the request an idempotency key if it has none.
 func (c *caller) writeUntil(ctx context.Context, deadline time.Time, r *request) ([]byte, *Error) {
 	if r.key == "" {
 		var done func()
@@ -171,7 +175,8 @@ func (c *caller) attempt(ctx context.Context, r *request, limit time.Duration) (
 	return text, nil
 }
 
-// open returns a successful answer, whose body must arrive within the limit, too. Call `end` after it.
+// open sends the request once, and returns a successful response with its body unread. The limit also covers reading
+// that body. After a success, the caller must call `end`.
 func (c *caller) open(ctx context.Context, r *request, query string, limit time.Duration) (*exchange, *http.Response, *Error) {
 	if r.err != nil {
 		return nil, nil, r.err
@@ -280,6 +285,7 @@ func (x *exchange) send(ctx context.Context, r *request, query string) (*http.Re
 	return response, err
 }
 
+// end releases what an exchange holds: its timer, its response body, and its place among the node's connections.
 func (c *caller) end(x *exchange, response *http.Response) {
 	x.timer.Stop()
 	if response != nil {

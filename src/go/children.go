@@ -18,8 +18,9 @@ const (
 	// entry.
 	partsAtOnce = 7
 	listTag     = "go2:"
-	// unsortedListTag marks a hash of children from release 0.8 or earlier, which depends on the order of JSON keys.
-	// Those releases take listTag for the tag of another language.
+	// unsortedListTag is the prefix of a hash of children from release 0.8 or earlier, which depends on the order of
+	// JSON keys. Those releases do not compare a hash with the prefix listTag, because they take it for another
+	// language's.
 	unsortedListTag = "go:"
 )
 
@@ -34,9 +35,9 @@ type ChildInfo struct {
 	Error    string          `json:"error,omitempty"`
 }
 
-// ChildrenError says that all children have ended, and some are not done. If the handler returns it, also wrapped, the
-// job fails at once. A retry of the job then runs only these children again. With a Version, it does not if later
-// steps rely on the failure.
+// ChildrenError says that all children have ended, and some are not done. If the handler returns this error, even
+// wrapped, the job fails at once. A retry of the job then runs only the failed children again. With a Version, the
+// retry does not run them again if later steps rely on their failure.
 type ChildrenError struct {
 	Step   string
 	Failed []ChildInfo
@@ -53,10 +54,10 @@ func (e *ChildrenError) Error() string {
 	return fmt.Sprintf("%d of the %d children of %q failed (%s)", len(e.Failed), e.Count, e.Step, strings.Join(named, "; "))
 }
 
-// Children adds the jobs, each once, and waits for them like Sleep: return its error. When all have ended, it returns
-// their results in order. With a *ChildrenError, the results of the other children are still there.
-// Every run must give the same list, but a job of an older Version keeps the children that it has.
-// A child cannot have an ID or a unique key.
+// Children adds the jobs as children, each once, and waits for them. While they run, it returns an error that the
+// handler must return, as with Sleep. When all have ended, it returns their results in order. With a *ChildrenError,
+// the results of the successful children are still there. Every run must give the same list, but a job of an older
+// Version keeps the children that it has. A child cannot have an ID or a unique key.
 func Children[Result any](ctx context.Context, name string, jobs []AddJob) (results []Result, err error) {
 	own, err := enterScope(ctx, "Children")
 	if err != nil {
@@ -83,7 +84,8 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 		}
 	}
 	if len(failure.Failed) > 0 {
-		// With a version, no retry undoes a failure that a later call relies on. So the later calls are sure.
+		// Note that a retry may undo this failure. With a Version, no retry does so once a later call relies on the
+		// failure. So later calls still count as sure: every run makes them.
 		own.noteUndoable(name)
 		return results, failure
 	}
@@ -98,7 +100,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if problem != nil {
 		return nil, problem.after("Cannot add " + what + ": ").asMistake()
 	}
-	// A worker of another deployment may still make the right list, so only the attempt fails.
+	// A changed list only fails the attempt or, with a Version, holds the job. A worker of another deployment may still
+	// make the right list.
 	advice := "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `Version`"
 	otherList := func(earlier string) error {
 		return c.mistaken(c.noteUnsaved(step, invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice)))
@@ -124,7 +127,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if count == 0 {
 		return nil, nil
 	}
-	// An outage must not cost the job an attempt. So the deadline of maxRun counts as that of this call.
+	// An outage must not cost the job an attempt. So listing the children is retried until the queue's maxRun ends,
+	// instead of only for the client's usual timeout.
 	patient, cancel := context.WithDeadline(context.WithValue(withoutCallOptions{a.ctx}, runEndKey{}, time.Time{}), never())
 	defer cancel()
 	found, err := listChildren(patient, a.all.session.caller, a.key.Queue, a.key.ID, step).All()
@@ -141,7 +145,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	}
 	isKnown, isOpen := map[int]bool{}, len(found) < count
 	for _, child := range found {
-		// Release 0.5 has saved no list, so only its children show that this list is too short.
+		// A worker of release 0.5 saved no record of the list. Only a child's position then shows that this run's list
+		// is too short.
 		if child.Position >= count {
 			return nil, otherList(fmt.Sprint("more than these ", count))
 		}

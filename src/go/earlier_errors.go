@@ -1,5 +1,5 @@
-// The errors of a node of release 0.8 or earlier have no reason and no field. This file finds them in the text.
-// No other code may decide by the text of a node's error.
+// The errors of a node of release 0.8 or earlier lack Reason and Field. This file derives both from the error's
+// message. No other code may decide by the text of a node's error.
 
 package raftsidecar
 

@@ -1,9 +1,10 @@
-// Up to release 0.8, Together returned a failure while other branches still waited. A job that has continued from there
-// keeps that path. Otherwise a refunded order would now wait for its shipping.
+// Up to release 0.8, Together returned a failure while other branches still waited. This file recognises a job that has
+// already continued after such a failure, so that it keeps that path. Otherwise a refunded order would now wait for its
+// shipping.
 //
-// Such a job has a record that is later than the failure, and whose call this run has not reached. Nested steps and
-// fallbacks leave such records too, so later releases give theirs the mark `joins`. The store writes the records of
-// waits, which have no marks. So a wait counts only if the steps of the branches show the earlier release.
+// Such a job has a saved record that is later than the failure, and whose call this run has not reached. Nested steps
+// and fallbacks leave such records too, so later releases mark theirs with the field `joins`. The records
+// of waits lack that field, because the store writes them. So a wait counts only if the branches' steps lack `joins`.
 
 package raftsidecar
 
@@ -12,8 +13,9 @@ import (
 	"strings"
 )
 
-// pastOf returns the number of the latest outcome of these calls, and whether steps with and without the mark `joins`
-// are among them. The outcome of a step that this run has saved is later than all records.
+// pastOf returns the highest sequence number among the saved outcomes of these calls. A step that this run has saved
+// counts as the latest. hasNew says that one of the steps has the field `joins`, which releases from 0.9 on write.
+// hasOld says that one of the steps lacks that field.
 func (a *attempt) pastOf(calls []callKey) (latest int64, hasNew, hasOld bool) {
 	for _, call := range calls {
 		hasRecord := false
@@ -36,6 +38,7 @@ func (a *attempt) pastOf(calls []callKey) (latest int64, hasNew, hasOld bool) {
 	return latest, hasNew, hasOld
 }
 
+// hasFailedUnsaved says whether the step has ended in this run with an error that was not saved.
 func (a *attempt) hasFailedUnsaved(step string) bool {
 	for _, one := range a.steps.unsaved {
 		if one.step == step {
@@ -45,8 +48,8 @@ func (a *attempt) hasFailedUnsaved(step string) bool {
 	return false
 }
 
-// hasPassed says whether a worker of release 0.8 or earlier has already continued the job after this branch's failure.
-// The caller holds the steps' mutex.
+// hasPassed says whether a worker of release 0.8 or earlier has already continued the job after the branch `failed`
+// returned its error. The caller holds the steps' mutex.
 func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
 	ahead := a.entriesAhead()
 	if len(ahead) == 0 {
@@ -64,7 +67,8 @@ func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
 		countsWaits = countsWaits || hasOld && !hasNew
 	}
 	for _, one := range ahead {
-		// Open waits, tries and lists of children have no number, and are never nested.
+		// Sequence number 0 means an open wait, a step's failed tries or a list of children. These never come from
+		// within another step, so they count whatever their order.
 		if (one.number == 0 || one.number > latest) && (countsWaits || !one.isWait) {
 			return true
 		}
@@ -72,13 +76,14 @@ func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
 	return false
 }
 
+// entryAhead is a saved record or an open wait whose call this run has not made yet. number is its sequence number.
 type entryAhead struct {
 	number int64
 	isWait bool
 }
 
 // entriesAhead returns the saved records and open waits whose calls this run has not made yet. It leaves out records
-// marked Sure, Forked or Joins.
+// with Sure, Forked or Joins set, which do not show that an earlier release continued past a failure.
 func (a *attempt) entriesAhead() (ahead []entryAhead) {
 	isAhead := func(name string) bool {
 		name = strings.TrimSuffix(strings.TrimSuffix(name, "~step"), "~sleep")

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Code is the stable name of an error. Test it with errors.Is, also one without a constant: Code("too-many-keys").
+// Code is the stable name of an error. Test for it with errors.Is. That also works for a code without a constant, such
+// as Code("too-many-keys").
 type Code string
 
 func (c Code) Error() string { return string(c) }
@@ -101,6 +102,7 @@ func newError(code Code, format string, values ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, values...)}
 }
 
+// invalid returns an ErrInvalidArgument with a formatted message.
 func invalid(format string, values ...any) *Error {
 	return newError(ErrInvalidArgument, format, values...)
 }
@@ -128,6 +130,7 @@ func (e Error) with(change func(*Error)) *Error {
 	return &e
 }
 
+// after returns a copy of the error with prefix in front of its message.
 func (e *Error) after(prefix string) *Error {
 	return e.with(func(e *Error) { e.Message = prefix + e.Message })
 }
@@ -140,6 +143,7 @@ func (e *Error) orNil() error {
 	return e
 }
 
+// has says whether the error has one of these codes. It is false for a nil error.
 func (e *Error) has(codes ...Code) bool {
 	for _, code := range codes {
 		if e != nil && e.Code == code {
@@ -154,6 +158,7 @@ func (e *Error) isFromProxy() bool {
 	return e.Code == ErrMalformedAnswer && (e.Status >= 500 || e.Status == 408 || e.Status == 429)
 }
 
+// isAway says whether the sidecar cannot be reached, either directly or through a proxy.
 func (e *Error) isAway() bool { return e.Code == ErrUnreachable || e.isFromProxy() }
 
 func (e *Error) isInvalid() bool { return e.has("invalid-command", "invalid-parameter") }
@@ -166,7 +171,7 @@ func (e *Error) isOfNode() bool {
 // isTransient says whether the same request may succeed later.
 func (e *Error) isTransient() bool {
 	return e.isOfNode() || e.has("too-many-proposals", "leadership-lost", "apply-pending", "index-not-reached") ||
-		// As errors of single lines in a batch, these two have no Retry-After.
+		// These two codes are named because they lack Retry-After when they are errors of single lines in a batch.
 		e.has("too-many-keys", "not-a-member") ||
 		(e.Status == 429 || e.Status == 503) && e.hasRetryAfter
 }
@@ -194,6 +199,7 @@ func problemIn(text []byte) *Error {
 	return &problem
 }
 
+// problemOf turns an HTTP error response into an Error. proposes says whether the request was a write.
 func problemOf(status int, retryAfter string, text []byte, proposes bool) *Error {
 	problem := problemIn(text)
 	if problem == nil {
@@ -213,12 +219,14 @@ func problemOf(status int, retryAfter string, text []byte, proposes bool) *Error
 	return problem
 }
 
+// malformed returns the error for a successful answer that cannot be parsed. A write's outcome is then Unknown.
 func malformed(proposes bool, cause error) *Error {
 	err := newError(ErrMalformedAnswer, "Cannot read the answer of the sidecar: %v", cause)
 	err.Status, err.Outcome, err.cause = 200, outcomeIf(proposes, Unknown), cause
 	return err
 }
 
+// outcomeIf returns outcome if the request proposes a write, and otherwise the empty Outcome.
 func outcomeIf(proposes bool, outcome Outcome) Outcome {
 	if proposes {
 		return outcome

@@ -17,12 +17,14 @@ const (
 // Hold says why a worker could not continue a workflow. The job runs again every 30 s, and spends no attempt.
 type Hold struct {
 	Reason string `json:"reason"`
-	// Step is the call that the handler has reached. If the handler has ended, it is the saved call that is missing.
+	// Step names the step or wait at which the job is held. If the handler has returned, it names the saved step or
+	// wait that the handler did not call.
 	Step string `json:"step,omitempty"`
-	// ForNewerWorker says that the job has a higher version than that worker.
+	// ForNewerWorker says that the job has a higher workflow version than the worker that held it.
 	ForNewerWorker bool `json:"forNewerWorker,omitempty"`
 }
 
+// suspension returns the outcome that snoozes the job for holdTime, and saves why the job is held.
 func (h Hold) suspension() *outcome {
 	h.Reason = strings.Join(strings.FieldsFunc(cut(h.Reason, maxHoldReasonBytes), unicode.IsControl), " ")
 	plain := &outcome{kind: outcomeSuspended, what: "the hold", write: func(o *object) { o.string("snooze", durationText(holdTime)) }}
@@ -32,6 +34,7 @@ func (h Hold) suspension() *outcome {
 	}}
 }
 
+// forNewerWorker returns the outcome that holds a job whose workflow version is higher than the worker's.
 func (a *attempt) forNewerWorker() *outcome {
 	reason := fmt.Sprintf("it has version %d, and the worker only version %d", a.version, a.worker.highestVersion())
 	return Hold{Reason: reason, ForNewerWorker: true}.suspension()
@@ -70,8 +73,8 @@ func (a *attempt) endError() error {
 	return a.steps.holdError.orNil()
 }
 
-// mistaken handles a misuse of a step or wait, and returns the error for the handler. A worker with a Version holds the
-// job. Otherwise the handler could take the error for a failed step, and undo other steps.
+// mistaken handles a misuse of a step or wait, and returns the error for the handler. A worker with a Version holds
+// (pauses) the job, so that the handler cannot take the error for a failed step and undo other steps.
 func (c *stepCall) mistaken(err error) error {
 	a := c.attempt
 	if a.worker.version == 0 {
@@ -94,8 +97,8 @@ func (c *stepCall) mistaken(err error) error {
 	return a.endError()
 }
 
-// spoilWork marks the step that encloses this call, so that its result is not saved even if it ignores the error. The
-// caller holds the steps' mutex.
+// spoilWork marks the step whose function made this call. That step's result is then not saved, even if the function
+// ignores the call's error. The caller holds the steps' mutex.
 func (c *stepCall) spoilWork() {
 	if c.work != nil {
 		c.work.isSpoiled = true

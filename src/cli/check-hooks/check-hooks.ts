@@ -1,5 +1,5 @@
-// `raft-sidecar check-hooks`. Before the checks, it reads the position of the application, and refuses to overwrite
-// existing data.
+// `raft-sidecar check-hooks`: tests an application's hooks. The checks overwrite the application's state, so the
+// command first reads its position, and stops if it may hold data.
 
 import { undescribed } from '../../server/delivery/release/machine.ts'
 import type { CliEnvironment } from '../environment.ts'
@@ -43,6 +43,7 @@ interface Progress {
   found(finding: Checked): void
 }
 
+/** Runs the checks for an application with hooks, and reports each finding through `found`. */
 async function examineHooks(options: Options, { begin, found }: Progress): Promise<void> {
   const { peerUrl, secret, samples } = options
   const hooks = new HookCaller(options)
@@ -59,9 +60,10 @@ async function examineHooks(options: Options, { begin, found }: Progress): Promi
   }
 }
 
+/** Runs the checks for a listener, an application with one route for all commands. Reports each finding to `found`. */
 async function examineListener(options: Options, { begin, found }: Progress): Promise<void> {
   const { shownUrl, secret, samples } = options
-  // No request is harmless: a listener may apply any command, and need not survive an empty batch.
+  // No request can safely probe a listener for data: it may apply any command, and need not survive an empty batch.
   if (!options.allowReset)
     throw usageError(
       `Cannot see whether the listener at ${shownUrl} holds data, and the checks send it thousands of commands. Start a new instance with an empty database, and add --allow-reset`,
@@ -80,12 +82,16 @@ async function examineListener(options: Options, { begin, found }: Progress): Pr
   }
 }
 
-/** Sends the first commands, and then one after a gap. Only a listener that saves its position refuses that one. */
+/**
+ * Sends a listener its first commands, and returns it as the subject of the checks. A further command after a gap shows
+ * whether the listener saves its position: only such a listener refuses that command.
+ */
 async function startListener(route: ListenerRoute, log: SampleLog): Promise<Subject> {
   const plain = new Subject(route, log, { position: null, ...undescribed })
   const batch = log.append(3)
   const outcome = await plain.deliver(batch)
-  // Every listener check needs --allow-reset, so that option does not prove that the user knows of the listener's data.
+  // Stop despite --allow-reset. Every listener check needs that option, so it does not prove that the user knows of the
+  // listener's data.
   if (outcome.type === 'elsewhere' && outcome.position > 0)
     throw usageError(
       `${route.url} is at position ${outcome.position}, so it holds data, and the checks have stopped. Start a new instance with an empty database`,
@@ -117,7 +123,7 @@ async function start(hooks: HookCaller, options: Options, found: (finding: Check
     return null
   }
   const { position, machine } = introduction
-  mayBeWritten(hooks.url, position, options)
+  refuseExistingData(hooks.url, position, options)
   return new Subject(hooks, new SampleLog(position ?? 0, options.commands, machine?.version ?? null), introduction)
 }
 
@@ -125,7 +131,7 @@ async function startPeer(hooks: HookCaller, subject: Subject, options: Options):
   try {
     const introduction = await hooks.describe()
     const { position } = introduction
-    mayBeWritten(hooks.url, position, options)
+    refuseExistingData(hooks.url, position, options)
     return { subject: new Subject(hooks, subject.log, introduction), position }
   } catch (error) {
     if (error instanceof Failure) throw usageError(`Cannot use the second instance: ${error.message}`)
@@ -133,7 +139,7 @@ async function startPeer(hooks: HookCaller, subject: Subject, options: Options):
   }
 }
 
-function mayBeWritten(url: string, position: number | null, { allowReset }: Options): void {
+function refuseExistingData(url: string, position: number | null, { allowReset }: Options): void {
   if (position === 0 || allowReset) return
   const why = position === null ? 'does not report its position, so it may hold data' : `is at position ${position}`
   throw usageError(
@@ -141,6 +147,7 @@ function mayBeWritten(url: string, position: number | null, { allowReset }: Opti
   )
 }
 
+/** Returns the first line of the output: the URL, the first index, and the kind of commands that the checks send. */
 function heading({ shownUrl, commands, samples }: Options, start: number): string {
   const kind =
     samples.length > 0
@@ -151,10 +158,12 @@ function heading({ shownUrl, commands, samples }: Options, start: number): strin
 
 const words = { ok: 'ok      ', failed: 'FAILED  ', skipped: 'skipped ' } as const
 
+/** Formats one finding as a line of the output. */
 function line({ check, status, sentence }: Checked): string {
   return `${words[status]} ${check}: ${sentence}`
 }
 
+/** Prints the totals, or all findings as JSON. Returns the exit code: 1 if a check has failed. */
 function report({ shownUrl: url, isJson }: Options, findings: readonly Checked[], say: (line: string) => void): number {
   const count = (status: Checked['status']) => findings.filter((finding) => finding.status === status).length
   const failed = count('failed')

@@ -25,7 +25,7 @@ export const allChecks: readonly Check[] = [
   overlap,
   ...signatures,
   ...leadership,
-  // Last, because an application may not survive the padded snapshot.
+  // This check comes last, because its snapshot, padded with spaces to 4 MiB, may crash the application.
   largeSnapshot,
 ]
 

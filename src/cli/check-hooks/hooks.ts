@@ -64,6 +64,7 @@ type Call = Pick<ExchangeOptions, 'method' | 'headers' | 'sizeBytes' | 'agent'> 
 const nothing = Buffer.alloc(0)
 const json = { 'content-type': 'application/json' }
 
+/** An HTTP client that calls the hooks of one application, as a sidecar would. */
 export class HookCaller {
   readonly kind: 'hooks' | 'listener' = 'hooks'
   readonly #options: HookCallerOptions
@@ -93,6 +94,10 @@ export class HookCaller {
     return (await this.describe({ apart })).position
   }
 
+  /**
+   * Calls GET /position, and returns the position and the application's self-description. `apart` uses a new
+   * connection.
+   */
   async describe({ apart = false } = {}): Promise<PositionReply> {
     const headers = this.signed(this.#freshId('position'), nothing)
     const call = { method: 'GET', hook: '/position', headers, sizeBytes: null } as const
@@ -128,11 +133,13 @@ export class HookCaller {
   /** Begins a request on a new connection. The caller writes the body. */
   beginApply(body: Buffer, commands: readonly Entry[]): HookExchange {
     const headers = { ...json, ...this.signed(this.applyId(commands), body) }
-    // The caller may wait for a second request before it ends this one. The second request must time out first.
+    // A check may keep this request open while it waits for a second request. The doubled timeout lets the second
+    // request time out first.
     const timeoutMs = 2 * this.#options.timeoutMs
     return this.#begin({ method: 'POST', hook: '/apply', headers, sizeBytes: body.length, timeoutMs })
   }
 
+  /** Ends a request that `beginApply` has begun, and returns the outcome of its batch. */
   async endApply(exchange: HookExchange, commands: readonly Entry[]): Promise<ApplyOutcome> {
     return this.judgeApply(await answerOf(exchange), commands)
   }
@@ -149,7 +156,7 @@ export class HookCaller {
     const raftPosition = response.headers['raft-position']
     const position = judged(() => judgeSnapshotAnswer(answer, raftPosition, isBounded))
     if (position === null) return null
-    const readState = async () => withoutEnd(await exchange.read(response), end, response.headers['raft-end'])
+    const readState = async () => stripEndMarker(await exchange.read(response), end, response.headers['raft-end'])
     return { position, headers: response.headers, read: readState }
   }
 
@@ -182,6 +189,7 @@ export class HookCaller {
     return this.#begin({ method: 'PUT', hook: '/snapshot', headers, sizeBytes: null })
   }
 
+  /** Posts a signed change of leadership to the hook /leadership, and returns the answer. */
   leadership(change: unknown): Promise<HookAnswer> {
     const body = Buffer.from(JSON.stringify(change))
     const headers = { ...json, ...this.signed(this.#freshId('leadership'), body) }
@@ -227,6 +235,7 @@ export class HookCaller {
     return { url: new URL(url), shownUrl: shownUrl(url) }
   }
 
+  /** Builds the id of a signed request from the names of the cluster and the node, and `what`. */
   #id(what: string): string {
     return `${sender.cluster}-${sender.node}-${what}`
   }
@@ -236,10 +245,12 @@ export class HookCaller {
     return this.#id(`${what}-${Date.now()}-${++this.#asked}`)
   }
 
+  /** Starts an HTTP request to a hook. The caller writes the body. */
   #begin({ hook, ...call }: Call): HookExchange {
     return new HookExchange({ timeoutMs: this.#options.timeoutMs, ...call, ...this.target(hook) })
   }
 
+  /** Sends a whole request to a hook and returns the answer. Remembers the answer's status for `lacksSecret`. */
   async #ask(call: Call, body: Uint8Array): Promise<HookAnswer> {
     this.#lastStatus = null
     const exchange = this.#begin(call)
@@ -250,7 +261,7 @@ export class HookCaller {
   }
 }
 
-function withoutEnd(body: Buffer, end: string, repeated: unknown): Buffer {
+function stripEndMarker(body: Buffer, end: string, repeated: unknown): Buffer {
   const hasEnd = body.subarray(-end.length).toString() === end
   if (repeated === undefined && !hasEnd) return body
   if (repeated !== end)
@@ -267,10 +278,12 @@ function restoreHeaders(position: number): Headers {
   return { 'content-type': 'application/octet-stream', 'raft-position': String(position) }
 }
 
+/** Ends the request, and reads the whole answer. */
 async function answerOf(exchange: HookExchange): Promise<HookAnswer> {
   return await read(exchange, await exchange.head())
 }
 
+/** Reads the body of a response, and returns it with the status and the header Retry-After. */
 async function read(exchange: HookExchange, response: IncomingMessage): Promise<HookAnswer> {
   const body = await exchange.read(response)
   return {
@@ -280,6 +293,7 @@ async function read(exchange: HookExchange, response: IncomingMessage): Promise<
   }
 }
 
+/** Returns the result of `judge`, and rethrows any error as a Failure of the check. */
 function judged<T>(judge: () => T): T {
   try {
     return judge()

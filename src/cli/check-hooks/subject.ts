@@ -23,6 +23,7 @@ export interface State {
 /** Largest number of commands in a batch. */
 const batchCommands = 1000
 
+/** The application under test, with the commands that it gets and its first result for each command. */
 export class Subject {
   readonly hooks: HookCaller
   readonly log: SampleLog
@@ -65,6 +66,7 @@ export class Subject {
     })
   }
 
+  /** Sends the commands as one batch, and returns the outcome. A refusal is returned, not thrown. */
   async deliver(commands: readonly Entry[]): Promise<ApplyOutcome> {
     return this.hooks.judgeApply(await this.hooks.applyBody(this.bodyOf(commands), commands), commands)
   }
@@ -74,7 +76,8 @@ export class Subject {
    * has applied the batch.
    */
   resultsOf(outcome: ApplyOutcome, commands: readonly Entry[]): readonly unknown[] {
-    if (outcome.type !== 'applied') throw new Failure(notTaken(outcome, this.log.before(first(commands)), commands))
+    if (outcome.type !== 'applied')
+      throw new Failure(whyNotApplied(outcome, this.log.before(first(commands)), commands))
     const results: readonly unknown[] = outcome.results.map((text) => JSON.parse(text))
     for (const [at, { index }] of commands.entries()) {
       if (!this.results.has(index)) this.results.set(index, outcome.results[at] ?? 'null')
@@ -98,6 +101,7 @@ export class Subject {
     return this.tellsPosition ? await this.hooks.position() : null
   }
 
+  /** Throws Failure if the application reports another position than `expected`. `when` begins the error message. */
   async expectPosition(expected: number, when: string): Promise<void> {
     const position = await this.position()
     if (position === null || position === expected) return
@@ -160,8 +164,8 @@ export class Subject {
   }
 
   /**
-   * The first of these results that differs from what this instance returned for the command the first time. Null:
-   * there is none.
+   * Finds the first command whose result differs from the application's first result for that command. Returns its
+   * index and both results, or null if all results match.
    */
   differentResult(commands: readonly Entry[], results: readonly unknown[]) {
     const firstResult = (index: number): unknown => JSON.parse(this.results.get(index) ?? 'null')
@@ -181,14 +185,15 @@ export class Subject {
   }
 
   /**
-   * Whether equal states have equal snapshots, however they came about. The file of a database also holds counters of
-   * its writes, and free pages. The first call may restore the current state.
+   * Whether equal states always have equal snapshot bytes. That is false for a database file, which also holds write
+   * counters and free pages. To find out, the first call may make the application restore its current state.
    */
   async bytesShowState(): Promise<boolean> {
     this.#bytesShowState ??= (await this.snapshotsAreRepeatable()) && !(await this.#snapshotsHoldHistory())
     return this.#bytesShowState
   }
 
+  /** Whether the snapshot's bytes depend on earlier writes as well as on the state, as those of a database file do. */
   async #snapshotsHoldHistory(): Promise<boolean> {
     const current = await this.snapshot()
     if (current.body.toString('latin1', 0, 16) === 'SQLite format 3\0') return true
@@ -226,7 +231,7 @@ export function range(commands: readonly Entry[]): string {
   return from === to ? String(from) : `${from} to ${to}`
 }
 
-function notTaken(
+function whyNotApplied(
   outcome: Exclude<ApplyOutcome, { readonly type: 'applied' }>,
   after: number,
   commands: readonly Entry[],

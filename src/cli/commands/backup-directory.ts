@@ -1,6 +1,6 @@
-// Manages the directory of `snapshot --keep`, and decides which backups to delete. On the file system of the node's
-// data, backups leave free space for the node. Elsewhere, a backup is deleted only after a newer one is saved. Age is
-// judged by file name, not by index: after an undo, the abandoned history has the highest indexes.
+// Manages the directory of `snapshot --keep`, and decides which backups to delete. Backups that share a file system
+// with the node's data leave it free space. Elsewhere, a backup is deleted only after a newer one is saved. File names
+// give the age, because after `reset --undo` the backups of the abandoned cluster have the highest indexes.
 
 import type { Stats } from 'node:fs'
 import { lstat, readdir, rm } from 'node:fs/promises'
@@ -18,14 +18,14 @@ const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z(\.unconfirmed)?\.snapshot
 /** A `.part` file that is unchanged for this long is abandoned: a live download fails after a minute without data. */
 const abandonedMs = 5 * 60_000
 /**
- * Share of the disk that backups leave free: `wanted` if possible, and always `least`. Below `wanted`, the node deletes
- * old log segments that it keeps only for restores.
+ * Share of the disk that backups leave free: `wanted` if possible, and always `least`. With less than `wanted` free,
+ * the node deletes old log segments that it keeps only for restores.
  */
 const freeShare = { wanted: 0.2, least: 0.1 }
 const alwaysKept = 2
 /**
- * How a download polls for free disk space. The total stays below a minute, after which the node closes an idle
- * download.
+ * Interval and number of the polls while a download waits for free disk space. The total stays below a minute, after
+ * which the node closes an idle download.
  */
 const pastWait = { everyMs: 200, times: 200 }
 
@@ -53,8 +53,8 @@ export class BackupDirectory {
   }
 
   /**
-   * Chooses the file name. An unconfirmed backup is named after its last write, so it sorts by the age of its data, and
-   * a repeat replaces it.
+   * Chooses the file for a backup. A backup that no majority has confirmed is named after the time of its last write.
+   * So it sorts by the age of its data, and another download of the same data replaces it.
    */
   targetOf({ unconfirmedAfter }: Backup): BackupTarget {
     if (unconfirmedAfter === null) return { path: this.file, force: false }
@@ -68,8 +68,9 @@ export class BackupDirectory {
   }
 
   /**
-   * On the data's file system, deletes the oldest backups until this backup and the node's next snapshot fit. If that
-   * cannot make room, deletes none and throws. Without `sizeBytes`, the newest backup gives the size.
+   * Deletes the oldest backups until the new backup and the node's next snapshot fit. Acts only if the directory shares
+   * a file system with the node's data. If deleting cannot make room, deletes nothing and throws. `sizeBytes` is the
+   * new backup's size, by default that of the newest file.
    */
   async makeRoom(sizeBytes?: number, { mayDelete = true } = {}): Promise<void> {
     const data = await this.#client.dataDisk({ timeoutMs: 30_000 }).catch((error: unknown) => {
@@ -77,12 +78,12 @@ export class BackupDirectory {
       if (error instanceof SidecarError && error.status === 404) return null
       throw error
     })
-    // Other commands start faster without the modules of storage.
+    // Import the storage code only here, so that other commands start faster.
     const { fileSystemId } = await import('../../server/sidecar/data-disk.ts')
     if (!data?.fileSystem || data.fileSystem !== (await fileSystemId(this.#path))) return
     this.#pastBytes = data.pastBytes
     const files = (await this.#others()).filter(({ kind }) => kind !== 'part')
-    // These past segments count as free, because the node deletes them when space runs short.
+    // Old log segments (`pastBytes`) count as free space, because the node deletes them when space runs short.
     const neededBytes = 2 * (sizeBytes ?? files.at(-1)?.stats.size ?? 0) - data.pastBytes
     const dispensable = mayDelete ? deletableFiles(files) : []
     const plan = async (share: number) => filesFor(neededBytes - (await this.#spareBytes(share)), dispensable)
@@ -127,8 +128,8 @@ export class BackupDirectory {
   }
 
   /**
-   * Returns the lowest index of the remaining backups, and whether any were deleted. The cluster gets this report, so
-   * that its status offers no restore from a deleted backup.
+   * Returns the lowest log index of the remaining backups, and whether any were deleted. The caller reports both to the
+   * cluster, so that `status` offers no restore from a deleted backup.
    */
   async describe(): Promise<Pick<BackupReport, 'kept'>> {
     const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
@@ -136,8 +137,8 @@ export class BackupDirectory {
     const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
     const others = (await this.#others().catch(() => [])).filter(({ kind }) => kind === 'confirmed')
     let oldestIndex = Number.POSITIVE_INFINITY
-    // Use the lowest index of all files. The oldest file may be from a history that an undo has abandoned, and its high
-    // index would make all later backups look deleted.
+    // Use the lowest index of all files, not that of the oldest file. That file may be from a cluster that
+    // `reset --undo` has abandoned, and its high index would make all later backups look deleted.
     for (const path of [...others.map((other) => other.path), this.file]) {
       const head = await readSnapshotHead(nodeDisk, path).catch(() => null)
       if (head !== null) oldestIndex = Math.min(oldestIndex, head.metadata.lastIncluded.index)
@@ -171,6 +172,7 @@ export class BackupDirectory {
     return freeBytes - totalBytes * share
   }
 
+  /** Builds the error for a disk that lacks `lackingBytes` for the backup. */
   #noRoom(lackingBytes: number): FatalError {
     const problem = "the node's data is on the same disk, and a tenth of it must stay free"
     const advice = `Free at least ${size(lackingBytes)}, or use another disk`
@@ -178,10 +180,12 @@ export class BackupDirectory {
   }
 }
 
+/** Formats a time for a file name, without colons. */
 function nameOf(time: Date): string {
   return time.toISOString().replaceAll(':', '-')
 }
 
+/** Tells from a file name whether the backup is confirmed, unconfirmed, invalid or an unfinished download. */
 function kindOf(name: string): DatedFile['kind'] {
   if (name.endsWith('.part')) return 'part'
   if (name.endsWith('.invalid')) return 'invalid'

@@ -61,7 +61,7 @@ async function* withChecksums({ body, index, term }: Backup, path: string): Asyn
 
 /** Checks the store's rows in a backup file. Returns the first problem as a sentence, or null if all rows are valid. */
 async function rowProblem(path: string): Promise<string | null> {
-  // Other commands start faster without the modules of storage and of the store.
+  // Import the code of the storage and of the store only here, so that other commands start faster.
   const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
   const { OpenSnapshot, verifySnapshot } = await import('../../server/storage/snapshots/stored-snapshot.ts')
   const { checkStoreLines } = await import('../../server/store/snapshot.ts')
@@ -78,7 +78,7 @@ async function rowProblem(path: string): Promise<string | null> {
 }
 
 export async function refuseExisting(path: string, force: boolean): Promise<void> {
-  // The checksums are verified at the end of the download, so it cannot go to standard output.
+  // A backup cannot go to standard output, because its checksums are verified only at the end of the download.
   if (path === '' || path === '-') throw usageError('A backup needs a file: give its name')
   const found = await stat(path).catch(() => null)
   if (found === null || (force && found.isFile())) return

@@ -1,5 +1,5 @@
-// The command `snapshot`: takes a snapshot on the node, or saves a backup. The cluster hears of a good backup only
-// after its file is verified, and only if a majority has confirmed it.
+// The command `snapshot`: takes a snapshot on the node, or saves a backup. A backup is reported to the cluster as saved
+// only after its file is verified. A majority must also have confirmed that it holds all acknowledged writes.
 
 import { existsSync } from 'node:fs'
 import { type Backup, type BackupReport, type Client, SidecarError, type Snapshot } from '../../js/client/client.ts'
@@ -46,13 +46,14 @@ export async function snapshot(client: Client, file: string | undefined, options
   try {
     saved = await (keep === undefined ? downloadBackup(client, file, force) : addBackup(client, directory, keep))
   } catch (error) {
-    // A mistake in a command that a person has typed is not a failed backup.
+    // Report the failure to the cluster, unless it is a usage error of a one-off backup, which has no `maxAge`.
     if (!(error instanceof CliFailure) || maxAge !== undefined)
       await report(client, { failure: messageOf(error), ...(await details()) })
     throw error
   }
   const { index, sizeBytes, warning, unconfirmedAfter } = saved.json
-  // With `--keep`, an unconfirmed backup exits with 0. Otherwise systemd would skip the copy to another machine.
+  // With `--keep`, a backup that no majority has confirmed still exits with 0. After a failure, systemd would skip the
+  // next step, which copies the backups to another machine.
   if (unconfirmedAfter !== null) return keep === undefined ? { ...saved, exitCode: cliExitCodes.unknownOutcome } : saved
   const problem = await report(client, {
     saved: { index, sizeBytes, isComplete: warning === null },
@@ -72,7 +73,8 @@ async function report(client: Client, outcome: BackupReport): Promise<string | n
     const { kept, ...known } = outcome
     // A node before release 0.8 refuses the field `kept`, so report again without it.
     if (kept && error instanceof SidecarError && error.status === 400) return await report(client, known)
-    // Earlier releases and cluster versions keep no reports, so their status claims nothing about backups.
+    // Earlier releases and cluster versions refuse backup reports. That needs no warning, because their status says
+    // nothing about backups.
     const isEarlier = error instanceof SidecarError && (error.status === 404 || error.code === 'upgrade-pending')
     return isEarlier ? null : messageOf(error)
   }
@@ -125,6 +127,7 @@ async function addBackup(client: Client, directory: BackupDirectory, keep: numbe
   }
 }
 
+/** Describes a snapshot for the output: its last entry and its size. */
 function describe({ index, term, sizeBytes }: Snapshot): string {
   return `snapshot through entry ${index} of term ${term}, ${sizeBytes} bytes`
 }

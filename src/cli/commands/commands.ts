@@ -59,7 +59,8 @@ export interface StatusOptions {
 const statusEveryMs = 500
 const defaultWaitMs = 60_000
 /**
- * Longest wait for the application to catch up in one readiness check. A ready node's application lags less than this.
+ * Timeout of the barrier with which a readiness check waits for the application, or the listener, to catch up. A ready
+ * node's application lags less than this.
  */
 const barrierMs = 10_000
 /** `status --wait` says why it waits only after this time, because most waits are shorter. */
@@ -94,15 +95,15 @@ export async function* showStatus(
   const reason = timeoutMs === undefined ? null : await waitUntilReady(check, timeoutMs, waiting)
   for (;;) {
     const status = await client.status()
-    // `--wait` ignores critical problems: a rolling restart uses it, and a full store needs that restart for a higher
-    // limit.
+    // `--wait` ignores critical problems, because rolling restarts use it. A full store is critical, and raising its
+    // limit needs such a restart.
     const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && reason === null
     const exitCode = isWell ? cliExitCodes.ok : cliExitCodes.refused
     const problems = status.problems.map((each) => (each.next === waitAdvice ? { ...each, next: null } : each))
     const text = statusScreen(wait === undefined ? status : { ...status, problems }, Date.now())
     const isUntried = delivered && isWell && !hasAnswered(status, performance.now() - startMs)
     yield { json: status, text: isUntried ? `${text}\n${untried}\n` : text, exitCode, replaces: watch }
-    // The screen may lack the cause, because a listener becomes a problem only after it has failed for a while.
+    // Print the reason as an error too. The status screen lists a listener's failure only after it has lasted a while.
     if (delivered && reason !== null) throw new CliFailure(exitCode, 'not-delivered', `Gave up waiting: ${reason}`)
     if (!watch) return
     await delay(statusEveryMs)
@@ -170,7 +171,8 @@ async function whyNotDelivered(client: Client, leftMs: number, startMs: number):
   const timeoutMs = Math.min(Math.max(leftMs, statusEveryMs), barrierMs)
   try {
     await client.barrier({ wait: 'delivered', timeoutMs })
-    // An earlier answer may have come from the release that was just replaced.
+    // Require a health check that is newer than this command. An older result may be from the listener's previous
+    // release, which a deployment has just replaced.
     return (listener.healthAgeMs ?? 0) > waitedMs ? 'APP_HEALTH has not answered since this command began' : null
   } catch (error) {
     if (!failedWith(error, 'invalid-parameter')) return messageOf(error).replace('Cannot read: ', '')
@@ -206,6 +208,7 @@ export async function showMembers(client: Client, { all = false }: { readonly al
   return { json: members, text: memberTable(members, all).join('\n') }
 }
 
+/** Runs `raft-sidecar skip`: makes every node leave the command at `index` out of delivery. */
 export async function skip(client: Client, index: number, options: SkipFlags): Promise<Printed> {
   const { timeout: timeoutMs, force = false, strict = false } = options
   const skipped = await client.skip(index, { timeoutMs, force, strict })
@@ -218,10 +221,10 @@ export async function skip(client: Client, index: number, options: SkipFlags): P
 
 /** Yields changes until the user interrupts it. */
 export async function* watchKeys(client: Client, prefix: string): AsyncGenerator<Printed> {
-  for await (const event of client.kv.watch(prefix)) yield { json: event, text: keyEvent(event) }
+  for await (const event of client.kv.watch(prefix)) yield { json: event, text: keyEventLine(event) }
 }
 
-function keyEvent({ type, data }: KeyEvent): string {
+function keyEventLine({ type, data }: KeyEvent): string {
   switch (type) {
     case 'set':
       return `set      ${data.key}  ${toJson(data.value)}`
@@ -262,6 +265,7 @@ export async function propose(client: Client, command: unknown, options: Propose
   return { json: applied, text: `Applied ${place(applied)}${repeated(applied)}: ${toJson(applied.result)}` }
 }
 
+/** Returns the note that a proposal repeats an earlier one with the same idempotency key, or an empty text. */
 function repeated({ duplicate = false }: { readonly duplicate?: boolean }): string {
   return duplicate ? ' earlier, under the same key' : ''
 }
@@ -316,6 +320,7 @@ function noKey(key: string): CliFailure {
   return new CliFailure(cliExitCodes.notFound, 'key-not-found', `The key ${JSON.stringify(key)} does not exist`)
 }
 
+/** Formats the index and the term of a log entry for the output. */
 function place({ index, term }: { readonly index: number; readonly term: number }): string {
   return `at index ${index}, term ${term}`
 }
@@ -325,6 +330,7 @@ function leaderLine({ id, term, self, appUrl }: Leader): string {
   return `${id}${self ? ' (this node)' : ''} leads in term ${term}${application}`
 }
 
+/** Turns --timeout and --local into the client's options for a read. */
 function readOptions({ timeout, local = false }: ReadFlags) {
   return { timeoutMs: timeout, consistency: local ? 'local' : 'linearizable' } as const
 }

@@ -26,6 +26,7 @@ export function withFilters(command: Command): Command {
     )
 }
 
+/** Picks from a command's options the job filters that the user has set. */
 export function givenFilter(options: JobFilter): JobFilter {
   const { state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held } = options
   return given({ state, name, group, unique, search, from, to, waitsForMessage, hasFailureJob, held })

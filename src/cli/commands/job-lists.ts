@@ -49,7 +49,7 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
     return yield { json: { count }, text: String(count) }
   }
   const hint = isEmpty(await queue.info({ timeoutMs })) ? `. ${emptyHint}` : ''
-  const jobs = `${state === undefined ? '' : `${state} `}jobs${hasMoreThanState(options) ? ' that match' : ''}`
+  const jobs = `${state === undefined ? '' : `${state} `}jobs${hasFilterBesidesState(options) ? ' that match' : ''}`
   const found = queue.list({ ...filter, ...(order && { order }), pageSize: Math.min(limit, 100) })
   const cells: Record<string, (job: JobInfo) => string | number | null> = {
     ID: (job) => job.id,
@@ -89,7 +89,7 @@ export async function retry(client: Client, name: string, id: string | undefined
     json: answer,
     text:
       text +
-      (skippedOf(
+      (skippedJobsText(
         answer,
         'changed meanwhile, unique key in use, or a child whose parent has ended or has used its failure',
       ) || hint),
@@ -127,7 +127,10 @@ function insteadOfRetry(job: JobInfo): string | null {
   return `it has not failed, but ${doing}. To run it now, use ${command}${effect}`
 }
 
-/** Asks a person before a job runs again whose failure may have been compensated, for example by a refund. */
+/**
+ * Returns the filter for a retry of many jobs. A person at the terminal must confirm first if `onFailure` has added a
+ * job, such as a refund, for any of them. Throws if the person declines.
+ */
 async function agreedRetries(
   queue: Queue,
   filter: JobFilter & { readonly timeoutMs: number },
@@ -139,8 +142,8 @@ async function agreedRetries(
   })
   if (count === undefined) return filter
   if (count === 0) {
-    // A job may fail after the count, so filter out jobs with an `onFailure` job. Queues without `onFailure` keep the
-    // faster, unfiltered retry.
+    // No job needs confirmation now, but a job may fail before the retry. So filter out jobs with an `onFailure` job.
+    // Queues without `onFailure` keep the faster, unfiltered retry.
     const { settings } = await queue.info({ timeoutMs: filter.timeoutMs })
     return settings.onFailure ? { ...filter, hasFailureJob: false } : filter
   }
@@ -158,7 +161,8 @@ export async function runNow(
   requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
   const call = { timeoutMs: options.timeout }
-  const textOf = (answer: JobCount) => `Made ${counted(answer.count, 'job')} of ${name} due now${skippedOf(answer)}`
+  const textOf = (answer: JobCount) =>
+    `Made ${counted(answer.count, 'job')} of ${name} due now${skippedJobsText(answer)}`
   if (id === undefined) {
     const filter = { ...givenFilter(options), state: 'delayed', ...call } as const
     const answer = await queue.runAllNow(await agreedFilter(queue, filter, options.confirm))
@@ -174,8 +178,8 @@ export async function runNow(
 }
 
 /**
- * Returns the filter for `run-now`. Asks the person at the terminal first if the command would time out waits for
- * messages.
+ * Returns the filter for `run-now`. Running a job early makes its wait for a message time out. So a person at the
+ * terminal must confirm first if any job has such a wait.
  */
 async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnvironment['confirm']): Promise<JobFilter> {
   if (confirm === null || filter.waitsForMessage !== undefined) return filter
@@ -205,11 +209,11 @@ export async function cancel(client: Client, name: string, id: string | undefine
   const filter = { ...givenFilter(options), ...call }
   if (state === undefined) {
     const answer = await queue.cancelAll(filter)
-    return { json: answer, text: `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedOf(answer)}` }
+    return { json: answer, text: `Cancelled ${counted(answer.count, 'job')} of ${name}${skippedJobsText(answer)}` }
   }
-  const keptIds = state === 'done' && !hasMoreThanState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
+  const keptIds = state === 'done' && !hasFilterBesidesState(options) ? ((await queue.info(call)).keptIds ?? 0) : 0
   const answer = await queue.removeAll(filter)
-  const left = skippedOf(answer, state === 'cancelled' ? keptForRetry : undefined)
+  const left = skippedJobsText(answer, state === 'cancelled' ? keptForRetry : undefined)
   const jobs = counted(answer.count, `${state} job`)
   // The count includes kept ids: ids that the queue still remembers after it has dropped their jobs.
   const what = keptIds > 0 ? `${jobs} or kept id${answer.count === 1 ? '' : 's'}` : jobs
@@ -253,16 +257,17 @@ function requireOneChoice(id: string | undefined, options: AllOptions, flag: str
     throw usageError(`Give either the id of a job or ${flag}, or filters such as --group and --search`)
 }
 
-function hasMoreThanState(filter: JobFilter): boolean {
+function hasFilterBesidesState(filter: JobFilter): boolean {
   return Object.keys(givenFilter(filter)).some((name) => name !== 'state')
 }
 
 const keptForRetry = 'changed meanwhile, or a child that the retry of its failed parent would continue'
 
-function skippedOf({ skipped }: JobCount, cause = 'changed meanwhile'): string {
+function skippedJobsText({ skipped }: JobCount, cause = 'changed meanwhile'): string {
   return skipped === undefined ? '' : `. Left alone: ${counted(skipped, 'job')} (${cause})`
 }
 
+/** Yields the first `count` items. */
 async function* firstOf<Item>(items: AsyncIterable<Item>, count: number): AsyncGenerator<Item, void, undefined> {
   let left = count
   for await (const item of items) {

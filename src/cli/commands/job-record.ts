@@ -101,7 +101,7 @@ function recordOf(job: JobResponse): string {
     Result: job.result === undefined ? null : toJson(job.result),
   })
   const attempts = job.history.flatMap((attempt, at) => attemptLines(attempt, at === heldRunOf(job)))
-  const parts = [summary, shortLines(timelineRows(job)), shortLines(metaRows(job)), attempts]
+  const parts = [summary, clippedTableLines(timelineRows(job)), clippedTableLines(metaRows(job)), attempts]
   return parts.flatMap((lines) => (lines.length === 0 ? [] : [lines.join('\n')])).join('\n\n')
 }
 
@@ -116,6 +116,7 @@ function metaRows({ meta = {}, timeline, messages }: JobResponse): readonly (rea
     .map(([name, value]) => ['Meta', name, toJson(value)])
 }
 
+/** Formats a job's own settings as command-line options with their values. */
 function settingFlags({ onFailure, ...others }: NonNullable<JobResponse['settings']>): string {
   const shown = { ...others, ...(onFailure && { onFailure: targetText(onFailure) }) }
   return Object.entries(shown)
@@ -123,7 +124,7 @@ function settingFlags({ onFailure, ...others }: NonNullable<JobResponse['setting
     .join(' ')
 }
 
-function shortLines(rows: readonly (readonly string[])[]): readonly string[] {
+function clippedTableLines(rows: readonly (readonly string[])[]): readonly string[] {
   return columns(rows.map((row) => row.map((cell) => oneLine(cell, maxValueLength)))).map((line) => line.trimEnd())
 }
 

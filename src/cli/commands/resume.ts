@@ -1,4 +1,5 @@
-// `resume`: lists what `restore --paused` has paused and which waits are overdue, and lets it run again.
+// `resume`: lists the queues and schedules that `restore --paused` has paused, or resumes them. It also shows the
+// workflows whose wait for a message is past its deadline.
 
 import { pushAll } from '../../common/lists.ts'
 import type { Client, JobInfo } from '../../js/client/client.ts'
@@ -25,7 +26,7 @@ export function resume(client: Client, { all, queue, schedule, timeout }: Resume
 }
 
 async function* listPaused(client: Client, call: Call): AsyncGenerator<Printed> {
-  yield* table(pausedOnes(client, call), 'Nothing is paused since a restore', {
+  yield* table(pausedByRestore(client, call), 'Nothing is paused since a restore', {
     PAUSED: ({ kind }) => kind,
     NAME: ({ name }) => name,
     JOBS: (paused) => ('jobs' in paused ? paused.jobs : null),
@@ -55,6 +56,7 @@ async function overdueWaits(client: Client, call: Call, only?: string): Promise<
 
 type OverdueWait = ReturnType<typeof overdueWaitsOf>[number]
 
+/** Returns the job's waits that have passed their deadline without a message. */
 function overdueWaitsOf({ queue, id, waits = [], messages: sent = [] }: JobInfo, now: Date) {
   return waits.flatMap(({ kind, name, until, messages, message }) => {
     const hasMessage = messages === undefined ? sent.some((one) => one.name === name) : message !== undefined
@@ -89,7 +91,7 @@ async function* withTimeouts(
 
 type Call = { readonly timeoutMs: TimeoutOption['timeout'] }
 
-async function* pausedOnes(client: Client, call: Call) {
+async function* pausedByRestore(client: Client, call: Call) {
   for (const { name, isPausedByRestore, waiting, delayed, running, blocked = 0 } of await client.queues(call))
     if (isPausedByRestore) yield { kind: 'queue', name, jobs: waiting + delayed + running + blocked }
   for await (const { name, isPausedByRestore, next } of client.schedules(call))

@@ -1,5 +1,5 @@
-// `status --safe-to-stop`: whether writes continue without this node. It says no when it cannot know. It judges by the
-// status alone, so that it also works with the node of an earlier release, before an upgrade.
+// `status --safe-to-stop`: whether writes continue without this node. The answer is no in case of doubt. The verdict
+// needs only the node's status, so that it also works before an upgrade, with a node of an earlier release.
 
 import type { Client, Member, Status } from '../../js/client/client.ts'
 import { failsHandshakes, impairmentOf } from '../../server/status/member-state.ts'
@@ -9,7 +9,8 @@ import type { Printed } from '../sidecar-call.ts'
 interface Verdict {
   readonly safeToStop: boolean
   /**
-   * `too-few-voters`: all voters are well, but one or two never have a majority without one of them.
+   * Why stopping the node is safe or unsafe. The less obvious values:
+   * `too-few-voters`: all voters are well, but a cluster of one or two voters needs every one for a majority.
    * `last-instance`: a majority remains, but no other instance of the application would answer commands.
    * `certificate-expired`: the remaining majority would depend on connections that cannot be opened again.
    * `credentials-unusable`: a majority remains, but this node may not connect again with its present files.
@@ -47,6 +48,7 @@ export async function showSafeToStop(client: Client): Promise<Printed> {
   return { json: { ...verdict, detail }, text: `${safeToStop ? 'Yes' : 'No'}. ${detail}`, exitCode }
 }
 
+/** Decides from the node's status whether the node can stop safely, and says why. */
 export function judgeStop(status: Status): Verdict {
   const broken = status.problems.find(({ parts }) => parts?.some((part) => neededParts.includes(part)))
   if (broken !== undefined)
@@ -55,6 +57,7 @@ export function judgeStop(status: Status): Verdict {
   return (verdict.safeToStop && (judgeCredentials(status) ?? judgeInstances(status))) || verdict
 }
 
+/** Returns a "no" if this node cannot use its certificate or secret files, and otherwise null. */
 function judgeCredentials({ problems }: Status): Verdict | null {
   const found = problems.find(({ name }) => name === 'credentials-unusable')
   return found ? { safeToStop: false, reason: 'credentials-unusable', detail: `${found.what} ${found.next}` } : null
@@ -77,6 +80,7 @@ function judgeInstances(status: Status): Verdict | null {
   return { safeToStop: false, reason: 'last-instance', detail }
 }
 
+/** Decides whether a majority of healthy voters remains without this node. */
 function judgeVotes(status: Status): Verdict {
   const { id, role, leader, holdsQuorum, members } = status
   const no = (reason: Verdict['reason'], detail: string) => ({ safeToStop: false, reason, detail })
@@ -103,8 +107,8 @@ function judgeVotes(status: Status): Verdict {
 }
 
 /**
- * Whether the member's certificates may have expired. An earlier release reports none, so it is judged by the other
- * members' certificates, which were probably issued with its own.
+ * Whether the member's certificates may have expired. A member of an earlier release reports no certificates. The other
+ * members' certificates then decide, because all were probably issued together.
  */
 function mayHaveExpired({ report }: Member, { members }: Status): boolean {
   return (report?.dueCertificates ?? members.flatMap((each) => each.report?.dueCertificates ?? [])).some(

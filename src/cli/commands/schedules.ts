@@ -89,6 +89,7 @@ function timingOf({ cron, timezone, every, at }: ScheduleOptions) {
   throw usageError('Say when the schedule is due: give --cron, --every or --at')
 }
 
+/** Returns what the schedule does when it is due: propose a command, or add a job. */
 function targetOf(options: ScheduleOptions) {
   const { propose, queue, data = 'null' } = options
   if (propose !== undefined) return { command: parseDocument(propose, 'The command') }

@@ -47,7 +47,8 @@ export function statusScreen(status: Status, nowMs: number): string {
   const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...nodeFacts(status), ...indexes, ...rest])]
   // Four lines are reserved: two above the problems, one that points to `why`, and the prompt of the shell.
   const roomAbove = (lines: readonly string[]) => screen.lines - lines.length - 4
-  // Leave out the log indexes if queues, many members or a long problem need their lines. `why` still shows them.
+  // The `whole` variant includes the log indexes. The `short` one is used if queues, many members or a long problem
+  // need those lines. `why` always shows the indexes.
   const whole = belowWith(logFacts(status))
   const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
   const short = belowWith(isCrowded ? [] : [['Application', applicationOf(status)]])
@@ -112,6 +113,7 @@ export function whyScreen(status: Status, nowMs: number, evidence: readonly stri
   ])
 }
 
+/** Joins lines into one text that is safe to print on a terminal. */
 function text(lines: readonly string[]): string {
   return printable(`${lines.join('\n')}\n`)
 }
@@ -145,8 +147,8 @@ function problemLines({ severity, since, what, next }: Status['problems'][number
 }
 
 /**
- * Breaks lines between words, but not within a command, which has backticks around it. What is longer than a line gets
- * its own line.
+ * Wraps a sentence to `width` columns, without splitting a command in backticks. A word or command that is too long
+ * gets a line of its own.
  */
 function wrapped(sentence: string, width: number): readonly string[] {
   const lines: string[] = []
@@ -234,6 +236,7 @@ function memberReports(status: Status, maxRows: number, nowMs: number): readonly
   ]
 }
 
+/** Returns the cells of a member's row in the member table, after its name. */
 function reportOf(member: Member, status: Status, nowMs: number): readonly string[] {
   const { leader, role, since, refusal, reachable, lag, lagMs, snapshotPercent, report } = member
   const unknown = ['-', '-', '-', '-', '-']
@@ -259,10 +262,11 @@ function reportOf(member: Member, status: Status, nowMs: number): readonly strin
 }
 
 function listenerCell(state: ReturnType<typeof listenerState>, lagMs: number | null): string {
-  // With the word "listener", that row would be wider than the screen.
+  // Leave out the word "listener" before "not called yet", because the row would be wider than the screen.
   return state === 'not called yet' ? state : `listener ${stateText(state, lagMs)}`
 }
 
+/** Returns the cell FREE DISK of the member table: the free space, or the disk's fault. */
 function freeDisk({ isFull, isStalled, room }: Status['disk']): string {
   if (isFull) return 'FULL'
   if (isStalled) return 'NO ANSWER'
@@ -276,6 +280,7 @@ function stateText(state: ReturnType<typeof applicationState | typeof listenerSt
     : state.toUpperCase()
 }
 
+/** Formats a number of bytes, such as `1.5 MiB`. */
 export function size(bytes: number): string {
   const units = ['KiB', 'MiB', 'GiB', 'TiB']
   let left = bytes / 1024
@@ -288,9 +293,10 @@ export function size(bytes: number): string {
 
 type Facts = readonly (readonly string[])[]
 
+/** Returns the status rows about the cluster, this node and the leader. */
 function nodeFacts(status: Status): Facts {
   const { leader, cluster, clusterVersion, id, role, uptimeMs, version } = status
-  // The role of a node is `learner` whenever it has no vote.
+  // `status.role` is `learner` for every node without a vote. The member list has the exact role, such as `standby`.
   const own = role === 'learner' ? status.members.find(({ self }) => self)?.role : undefined
   const led = leader === null ? 'none' : `${leader.id}${leader.appUrl === null ? '' : `, ${leader.appUrl}`}`
   const equalIndex = status.store?.comparison?.equalIndex ?? null
@@ -302,6 +308,7 @@ function nodeFacts(status: Status): Facts {
   ]
 }
 
+/** Returns the status rows about the log, the application's progress and the snapshot. */
 function logFacts(status: Status): Facts {
   return [
     ['Log', `${status.firstIndex} to ${status.lastIndex}, committed through ${status.commitIndex}`],
@@ -398,10 +405,12 @@ function roomFacts({ store }: Status): Facts {
     .map(([what, taken], at) => [at === 0 ? 'Room' : '', `${size(taken)} for ${what}`])
 }
 
+/** Formats a count with its noun, such as `1 key` or `2 keys`. */
 function counted(count: number, thing: string): string {
   return `${count} ${thing}${count === 1 ? '' : 's'}`
 }
 
+/** Describes how far this node's application or listener has applied the log. */
 function applicationOf(status: Status): string {
   const { id, application, listener, commitIndex } = status
   if (listener !== undefined) {
@@ -414,6 +423,7 @@ function applicationOf(status: Status): string {
   return `has applied everything through ${appliedIndex}${appliedIndex >= commitIndex ? '' : lagNote(lagMs)}`
 }
 
+/** Describes the node's latest snapshot for a status row. */
 function snapshotOf({ snapshot }: Status): string {
   return snapshot === null ? 'none' : `through entry ${snapshot.index}, ${snapshot.sizeBytes} bytes`
 }
@@ -422,6 +432,7 @@ function durationSince(time: string, nowMs: number): string {
   return duration(Math.max(0, Math.round((nowMs - Date.parse(time)) / 1000)))
 }
 
+/** Formats seconds in at most two units, such as `2h 5m`. */
 function duration(seconds: number): string {
   const days = Math.floor(seconds / 86_400)
   const hours = Math.floor(seconds / 3600) % 24

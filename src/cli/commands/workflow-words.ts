@@ -29,7 +29,10 @@ function timeLeft(ms: number): string {
   return ms <= 0 ? 'due now' : `${timeLeftText(ms)} left`
 }
 
-/** The error of the job, or of a step that it tries again, with the name of the step. Or why it is held. */
+/**
+ * Returns why the job is held, or its error, or the error of a step that waits for a retry. Names the step if it is
+ * known. Null if there is no error.
+ */
 export function jobErrorText({
   error,
   failedStep,
@@ -82,6 +85,7 @@ export function timelineRows(job: JobResponse): readonly (readonly string[])[] {
   return [...items, ...(isNew ? [['Next', step, 'held', '-', '-', 'the job is held here']] : []), ...messages]
 }
 
+/** Returns the name of the step at which the job is held. Undefined while the job runs. */
 function heldStepOf({ held, state }: JobResponse): string | undefined {
   return state === 'running' ? undefined : held?.step
 }

@@ -1,5 +1,6 @@
 // `raft-sidecar dev`: nodes on this machine, each with a copy of the application. The copies stop before the nodes, so
-// that workers can finish their jobs. If this process dies, the guard kills them all and deletes the temporary data.
+// that workers can finish their jobs. If this process dies, a watchdog process (`Guard`) kills all nodes and copies,
+// and deletes the temporary data.
 
 import { randomBytes } from 'node:crypto'
 import { once, setMaxListeners } from 'node:events'
@@ -24,8 +25,8 @@ import { type DevOptions, type PlannedNode, planPlaces } from './plan.ts'
 /** Time that the application gets to stop before it is killed. Workers give their jobs 25 s by default. */
 const graceMs = 30_000
 /**
- * Time that the application gets to stop after its state machine was edited. It is short, because all jobs are about to
- * be deleted.
+ * Time that the application gets to stop after the user has edited its state machine. The time is short, because `dev`
+ * then restarts with empty data, which deletes all jobs anyway.
  */
 const graceAfterEditMs = 1000
 
@@ -36,7 +37,7 @@ interface Run {
   readonly temporary: string
   readonly guard: Guard
   readonly log: CombinedLog
-  /** Aborts when `dev` is asked to end, or when a node has failed. */
+  /** Aborts when the user ends `dev`, or when a node has failed. The application and the nodes then stop. */
   readonly stop: AbortController
   /** Aborts at the second Ctrl-C. */
   readonly hurrying: AbortSignal
@@ -99,8 +100,8 @@ async function runCluster(run: Run, onReady: () => Promise<void>): Promise<numbe
       tasks,
       nodes.map((node) => node.run(guard, temporary, stopNodes.signal).catch(fail)),
     )
-    // Stop the nodes right after an edit. Otherwise they would warn about the application processes that are being
-    // stopped.
+    // Stop the nodes as soon as the user has edited a state machine. Otherwise they would warn about the application
+    // processes that are being stopped.
     edits.found.addEventListener('abort', () => stopNodes.abort())
     await Promise.all(nodes.map((node) => node.ready(ending)))
     if (!ending.aborted) await onReady()
@@ -144,6 +145,7 @@ function createDirectory(path: string): void {
   }
 }
 
+/** Prints that the cluster is ready, with its URLs and hints on how to use it. */
 async function announce({ places, command, options, log }: Run, { stdout }: CliEnvironment): Promise<void> {
   const { json, data, webhook } = options
   const urls = places.map(({ url }) => url)

@@ -43,7 +43,7 @@ export class LocalNode {
   /** Runs until the signal aborts, and rejects when the node fails. `cwd` must not hold a file `.env`. */
   async run(guard: Guard, cwd: string, signal: AbortSignal): Promise<void> {
     const env = childEnvironment(this.#place.settings)
-    // SIGKILL is safe: a node loses no data by it, and all nodes stop, so none could take over as leader.
+    // Stop the node with SIGKILL, which loses no data. A handover of leadership is useless, because all nodes stop.
     const kill = () => this.kill()
     signal.addEventListener('abort', kill)
     try {
@@ -88,6 +88,7 @@ export class LocalNode {
     return status !== null && status.leader !== null && status.clusterVersion > 0
   }
 
+  /** Handles one line of the node's log: notes a start, and prints the line if it matters or --verbose is set. */
   #show(line: string): void | Promise<void> {
     const { level, event, role, peer, outcome, stack, msg } = Object(parseInput(line))
     if (typeof msg !== 'string') return this.#log.write(this.id, printable(line))

@@ -1,5 +1,5 @@
-// Asks nodes what they are, for `restore` and `recover`. Uses the credentials of `run`, and takes a few seconds at
-// most, whatever the nodes do.
+// Asks other nodes whether they belong to a cluster, before `restore` or `recover` begins a new one. Uses the node's
+// peer credentials, and takes a few seconds at most, whatever the other nodes do.
 
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'

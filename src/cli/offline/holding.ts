@@ -19,6 +19,7 @@ export interface Replacement extends HeldDirectory {
   readonly named: Pick<ReplacingOptions, 'command' | 'choice'> | null
 }
 
+/** Locks the data directory while `use` runs, so that no node can start in it. */
 export async function holding<T>(directory: string, use: (held: HeldDirectory) => Promise<T>): Promise<T> {
   let lost: FatalError | null = null
   const unlock = await lockDirectory(directory, (error) => {
@@ -87,6 +88,7 @@ export async function answerIfRepeated(
   return { json: { dataDir: directory, oldDirectory: `${directory}/${keepAs}`, repeated: true }, text }
 }
 
+/** Returns the sentences that tell the operator where the replaced files are kept, and how to put them back. */
 export function whatIsKept({ directory, oldName, oldDirectory }: Replacement): string {
   if (oldDirectory === null) return `${directory} holds no files of a node.`
   return `The current files will be kept in ${oldDirectory}. \`raft-sidecar reset --undo ${oldName}\` puts them back.`

@@ -1,4 +1,4 @@
-// What `restore` and `recover` share: their surroundings on this machine, and the sentences that both print.
+// What `restore` and `recover` share: writing the new cluster's data directory, and the sentences that both print.
 
 import { randomBytes } from 'node:crypto'
 import type { EntryId } from '../../server/raft/entry.ts'
@@ -24,6 +24,7 @@ export interface Target extends Pick<NewCluster, 'isPaused' | 'others' | 'segmen
 
 const progressEveryMs = 2000
 
+/** Returns the options for an offline replay of the log, which watch the heap and print progress through `warn`. */
 export function replayOptions(warn: (sentence: string) => void): ReplayOptions {
   let shownMs = performance.now()
   return {
@@ -66,6 +67,7 @@ With --force, the new cluster begins in any case.`
   return { json: { ...json, objections }, text, exitCode: cliExitCodes.refused }
 }
 
+/** Returns the sentences that say from which saved positions a listener can continue in the new cluster. */
 export function whereListenersContinue(positions: Kept['positions']): string {
   const { first, last } = positions ?? { first: 0, last: 0 }
   const which = first === last ? `${last}` : `between ${first} and ${last}`

@@ -21,7 +21,7 @@ import { carryOut, nextSteps, refusedFor, replayOptions, whereListenersContinue 
 
 export interface RecoverOptions {
   readonly acceptLoss?: boolean
-  /** Whether a new cluster begins even if other members have one. */
+  /** Whether to begin the new cluster even if other members report that they belong to a cluster. */
   readonly force?: boolean
   readonly replace?: boolean
   /** Name of the subdirectory into which `replace` moves the current files. */
@@ -32,8 +32,8 @@ export interface RecoverOptions {
   /** Prints a sentence before anything is changed. */
   readonly warn: (sentence: string) => void
   /**
-   * Settings of `run`, with the credentials for questions to the other members. May throw, because this command needs
-   * no settings.
+   * Loads the node's settings, which hold the credentials for contacting the other members. Throws if the settings are
+   * missing, and `recover` then continues without them.
    */
   readonly settings: () => DirectoryConfig
 }
@@ -128,7 +128,7 @@ function warningsOf({ missing }: Survivor, plan: RecoveryPlan, without: readonly
   ].filter((each) => typeof each === 'string')
 }
 
-/** Asks every address that the old data or the settings name. */
+/** Asks the other members whether they belong to a cluster. Their addresses come from the old data and the settings. */
 function askMembers({ identity, recovered }: Survivor, { askNodes, settings }: RecoverOptions) {
   const { cluster, nodeId } = identity
   const members = recovered.configurations.at(-1)?.configuration.members ?? []
@@ -143,8 +143,8 @@ function askMembers({ identity, recovered }: Survivor, { askNodes, settings }: R
 }
 
 /**
- * Returns the node's settings, or null if they are missing or for another cluster. Even without their credentials,
- * `recover` learns which nodes run.
+ * Returns the node's settings, or null if they are missing or for another cluster. Without settings, `recover` has no
+ * credentials, but still learns which nodes run.
  */
 function settingsOf(settings: () => DirectoryConfig, cluster: string): DirectoryConfig | null {
   try {

@@ -1,5 +1,5 @@
-// `reset`: empties this node, so that it joins its cluster again. `reset --undo` puts old files back. Both keep the
-// files that they replace. `reset --list` says what the old directories hold.
+// `reset`: empties this node, so that it joins its cluster again. `reset --undo` puts earlier files back. Both move the
+// files that they replace into an `old-…` subdirectory. `reset --list` says what those subdirectories hold.
 
 import { basename } from 'node:path'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
@@ -93,6 +93,7 @@ export async function listOld({ nodeId: name, dataDir }: DirectoryConfig): Promi
   return { json: { dataDir, node: name, directories }, text: [`${name} has in ${dataDir}:`, ...lines].join('\n') }
 }
 
+/** Describes a node's current or old files for one line of `reset --list`. */
 function describe(contents: NodeFiles): string {
   switch (contents.type) {
     case 'empty':

@@ -17,7 +17,9 @@ import { carryOut, nextSteps, refusedFor } from './new-cluster.ts'
 import { describePlan, type ReadPlan, readPlan, type UntilSettings } from './until.ts'
 
 export interface RestoreSettings extends UntilSettings {
-  /** Whether a new cluster begins even if other nodes have one. */
+  /**
+   * Whether to begin the new cluster even if other nodes belong to a cluster, or the backup has another cluster name.
+   */
   readonly force?: boolean
   /** Whether the queues and schedules of the backup wait for `resume`. */
   readonly paused?: boolean
@@ -47,6 +49,7 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
   return isHeld ? await replacing(dataDir, named, run) : ((await answerIfRepeated(dataDir, named)) ?? (await run(null)))
 }
 
+/** Carries out a planned restore: checks the directory and the other nodes, writes the data, and returns the output. */
 async function restoreWith(
   config: DirectoryConfig & { readonly peerAddress: string },
   { plan, replacement }: { readonly plan: ReadPlan; readonly replacement: Replacement | null },

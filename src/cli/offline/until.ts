@@ -17,7 +17,7 @@ import { parsePoint } from './point.ts'
 export interface UntilSettings {
   /** A time or an index, as the operator gave it. */
   readonly until?: string | undefined
-  /** The data directory whose log continues the backup. */
+  /** The data directory whose log holds the entries after the backup. */
   readonly log?: string | undefined
   /** Only says what would be kept and lost. The nodes may still run. */
   readonly dryRun?: boolean
@@ -26,7 +26,10 @@ export interface UntilSettings {
 }
 
 export type ReadPlan = (RestorePlan | UntilPlan) & {
-  /** Whether the log is from an old directory, so that the current cluster's own writes are lost too. */
+  /**
+   * Whether the restore reads another log than the node's current one, such as a log in an `old-…` directory. Writes
+   * that only the current files have are then lost too.
+   */
   readonly losesCurrent?: boolean
 }
 
@@ -77,6 +80,7 @@ export async function readPlan(
   }
 }
 
+/** Returns the paths of possible backups: the file itself, or a directory's files without unfinished downloads. */
 async function filesOf(path: string): Promise<readonly string[]> {
   if (!(await stat(path)).isDirectory()) return [path]
   const files = (await readdir(path, { withFileTypes: true })).filter((each) => each.isFile() || each.isSymbolicLink())

@@ -11,8 +11,8 @@ import { last, type Subject } from '../subject.ts'
 
 const largestBatch = 1000
 /**
- * Most sample commands that are also sent with odd strings. Each string of a sample costs several requests, and a file
- * may have thousands of samples.
+ * Limit on the sample commands that are sent again with unusual strings in them. Each string of a sample costs several
+ * requests, and a file may have thousands of samples.
  */
 const maxVariedSamples = 50
 
@@ -155,7 +155,7 @@ function* oddCommands({ log }: Subject, samples: readonly string[]): Iterable<Fo
 
 /**
  * Sends unexpected commands one by one, and throws Failure if the application fails on a command. A rejection with 422
- * passes, but returns a remark, because delivery would stop there.
+ * passes the check, but the function returns a remark, because real delivery would stop at that command.
  */
 async function takeForeign(subject: Subject, commands: Iterable<Foreign>): Promise<string | undefined> {
   const refused: string[] = []

@@ -5,7 +5,10 @@ import type { ShownJob, TimelineItem } from '../../node/answers.ts'
 import { isOver, receivedBy } from '../../waits.ts'
 import { count, quantity, timeLeft } from '../../words.ts'
 
-/** `unread`: the job has a message, and no wait has received it. `held`: the new call at which the job is held. */
+/**
+ * An item of the timeline, with two more states. `unread`: a message that no wait has received. `held`: the step, not
+ * yet saved, at which the job is held.
+ */
 type Item = Omit<TimelineItem, 'state'> & {
   readonly state: TimelineItem['state'] | 'unread' | 'held'
   /** For an unread message: no wait can receive it any more. */
@@ -58,6 +61,7 @@ export function rowsOf(job: ShownJob, nowMs: number): readonly Row[] {
   })
 }
 
+/** Returns the name of the message that this item's wait has received, if any. */
 function messageOf(job: ShownJob, item: Item): string | undefined {
   return item.kind === 'message' && item.state !== 'abandoned' ? receivedBy(job, item) : undefined
 }
@@ -88,6 +92,7 @@ function itemsOf(job: ShownJob): readonly Item[] {
   return [...items, { kind: 'step', name, state: 'held', startedAt: null, endedAt: null }]
 }
 
+/** Returns the name of the step at which the job is held. Undefined while the job runs. */
 function heldStepOf({ held, state }: ShownJob): string | undefined {
   return state === 'running' ? undefined : held?.step
 }
@@ -106,6 +111,9 @@ function savedValueOf({ meta }: ShownJob, { kind, name }: Item, message: string 
   return kind === 'step' ? Object(entries[prefixes.success + name]).result : undefined
 }
 
+/**
+ * Returns a row's color tone and its state in words. `isAhead` means that the deadline of its wait is still to come.
+ */
 function stateOf(
   { kind, state, until = '', attempts = 1, children, message = 'message', messages = ['the message'], isFinal }: Item,
   { isAhead, isSent }: { readonly isAhead: boolean; readonly isSent: boolean },
