@@ -1,5 +1,6 @@
-// Remembers what commands and timers have thrown, for their callers and for the node's status. A result cannot carry
-// the message, because that differs between releases of Node. So snapshots carry the codes of recent errors.
+// Remembers what commands and timers have thrown, for their callers and for the node's status. A command's result
+// cannot carry the error's message, which differs between releases of Node. So snapshots carry the codes of recent
+// errors.
 
 import { type FailedCommand, type Failures, type MachineReport, reportLimits } from '../../common/machine-report.ts'
 import type { CommandMeta } from '../client/hooks.ts'
@@ -36,6 +37,7 @@ export class FailureLog {
     this.#report = report
   }
 
+  /** Records an error that a command or a timer has thrown, and reports it if no caller will get its message. */
   note({ command, timer, error, isAtomic }: Throw, { index, timestampMs: atMs, key }: CommandMeta): void {
     const message = thrownText(error).slice(0, reportLimits.messageLength)
     const failed = { value: { index, command: command.slice(0, reportLimits.nameLength), message }, atMs }
@@ -46,7 +48,7 @@ export class FailureLog {
       return
     }
     this.#calls = [...this.#calls.slice(1 - reportLimits.failedCommands), failed]
-    this.#keep({ index, atMs, error: labelsOf(error) }, error)
+    this.#keep({ index, atMs, error: nameAndCodeOf(error) }, error)
     // Report the error here if the command has no idempotency key. Its caller does not use this library, and gets only
     // the error's code.
     if (key === null && atMs >= this.#startedMs)
@@ -71,15 +73,18 @@ export class FailureLog {
     }
   }
 
+  /** Stores the error under its command's index, and drops the oldest error beyond `maxKeptErrors`. */
   #keep(saved: SavedError, error: unknown): void {
     this.#byIndex.set(saved.index, { error, saved })
     if (this.#byIndex.size > maxKeptErrors) this.#byIndex.delete(this.#oldest.next().value as number)
   }
 
+  /** Returns what the command at this log index has thrown, if that error is still kept. */
   thrownAt(index: number): { readonly error: unknown } | undefined {
     return this.#byIndex.get(index)
   }
 
+  /** Returns the failures of the last 24 hours, for the node's status. */
   describe(): MachineReport {
     const failedCommands = this.#calls.filter(isRecent).map(({ value }) => value)
     return {
@@ -94,7 +99,7 @@ function isRecent({ atMs }: { readonly atMs: number }): boolean {
   return Date.now() - atMs < reportForMs
 }
 
-function labelsOf(error: unknown): SavedError['error'] {
+function nameAndCodeOf(error: unknown): SavedError['error'] {
   const isShort = (text: unknown) => typeof text === 'string' && text.length <= reportLimits.nameLength
   try {
     const { name, code } = Object(error)
@@ -108,6 +113,7 @@ function labelsOf(error: unknown): SavedError['error'] {
   }
 }
 
+/** Returns the summary with one more failure. The count starts again after 24 hours without a failure. */
 function addFailure(before: Dated<Failures> | null, { value: last, atMs }: Dated<FailedCommand>): Dated<Failures> {
   const count = before !== null && atMs - before.atMs < reportForMs ? before.value.count : 0
   return { value: { count: count + 1, last }, atMs }

@@ -30,7 +30,7 @@ export interface Observer extends AddedJobObserver, LateUseObserver {
   ran(command: string, timer: string | null, thrown: { readonly error: unknown } | null): void
 }
 
-/** Some fields of a LogResult as JSON, each after a comma. */
+/** A fragment of a LogResult's JSON in which a comma precedes each field, such as `,"value":1`. */
 type Fields = string
 
 interface Call {
@@ -39,6 +39,7 @@ interface Call {
   readonly timer: Timer | null
 }
 
+/** Returns the field `error` of a result, as a fragment of JSON. */
 function failure(code: NonNullable<LogResult['error']>): Fields {
   return `,"error":"${code}"`
 }
@@ -47,13 +48,13 @@ export class Replica {
   readonly #rules: Rules
   readonly #observer: Observer
   readonly #makeAtomic: (state: object) => AtomicState
-  /** Null before the command `begin`. */
+  /** The machine's state, timers and pending jobs. Null until the log's command `begin` is applied. */
   #contents: Contents | null = null
   /** Null unless the log has declared that commands are atomic. */
   #atomic: AtomicState | null = null
   /** Set when a command was applied in part. Such a state must not be read, and must not reach a snapshot. */
   #damage: unknown = null
-  /** The hash of the effects of the present command of the log. */
+  /** Hash of the side effects, such as timers and added jobs, of the log command that is being applied. */
   #effects = 0
   #size: StateSize = { stateBytes: 0, entries: 0 }
 
@@ -72,6 +73,7 @@ export class Replica {
     return this.#contents
   }
 
+  /** The size of the state, and of the largest buffer of jobs that have yet to reach their queue (outbox). */
   get usage(): MachineUsage {
     const outboxes = [...(this.#contents?.outboxes.values() ?? [])]
     return {
@@ -94,7 +96,7 @@ export class Replica {
     return `{${(this.#atomic === null ? fields : `${fields},"hash":${this.#atomic.hash}`).slice(1)}}`
   }
 
-  /** The snapshot of this moment, in portions. Commands may be applied between them. */
+  /** Yields a snapshot of the current state in pieces. Commands may be applied between the pieces. */
   write(errors: readonly SavedError[] = []): Generator<string> {
     return writeContents(this.contents, errors, (size) => {
       this.#size = size
@@ -110,6 +112,7 @@ export class Replica {
     this.#size = { stateBytes: contents === null ? 0 : stateBytesIn(snapshot), entries: 0 }
   }
 
+  /** Makes these the current contents, and wraps their state for rollback if commands are atomic. */
   #adopt(contents: Contents | null): void {
     if (!contents?.isAtomic) this.#atomic = null
     else if (this.#atomic?.state !== contents.state) this.#atomic = this.#makeAtomic(contents.state)
@@ -133,6 +136,7 @@ export class Replica {
     }
   }
 
+  /** Applies the command `begin`, which sets the machine's first state, version and command names. */
   #begin(command: Declaration & { readonly state: string }): Fields {
     const isAtomic = command.names.includes(atomicMark)
     let state: object
@@ -147,6 +151,7 @@ export class Replica {
     return ''
   }
 
+  /** Applies one log command: a call of the user's command, or an internal one such as `upgrade`. */
   #run(contents: Contents, command: LogCommand, nowMs: number, versionInForce: number): Fields {
     switch (command.machine) {
       case undefined: {
@@ -207,6 +212,7 @@ export class Replica {
     return `,"timer":${JSON.stringify(first)}`
   }
 
+  /** Runs the user's command with this name, and commits its timers and jobs if the command returns. */
   #call(contents: Contents, { name, args, timer }: Call, effects: Effects): Fields {
     const run = this.#find(contents, name)
     if (run === null) {
@@ -232,6 +238,7 @@ export class Replica {
     return attempt.result === undefined ? '' : `,"value":${attempt.result}`
   }
 
+  /** Runs `command` on the state, and returns its result or error. An error rolls back an atomic state. */
   #attempt<Result>(contents: Contents, owner: DraftOwner, command: (state: object) => Result): TryResult<Result> {
     if (this.#atomic === null) {
       try {

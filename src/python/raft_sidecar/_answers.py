@@ -25,6 +25,7 @@ class Answer(dict[str, Any]):
 
 
 def _wrapped(value: Any) -> Any:
+    """Turns a dict, or each dict in a list, into an Answer, so that its fields are attributes too."""
     if isinstance(value, list):
         return [_wrapped(one) for one in value]
     return Answer(value) if isinstance(value, dict) else value
@@ -70,7 +71,10 @@ class JobInfo(Answer):
 
 
 class QueueInfo(Answer):
-    """The counts and settings of a queue. `oldest_version` is the lowest one among its open and failed workflows."""
+    """The counts and settings of a queue.
+
+    `oldest_version` is the lowest workflow version among the queue's unfinished and failed jobs.
+    """
 
     held: int | None
     oldest_version: int | None
@@ -92,9 +96,10 @@ class SentMessage(Answer):
 
 
 class JobCount(Answer):
-    """`message_waits` counts the jobs that waited for a message when `run_all_now` made them due.
+    """The answer to a change of many jobs.
 
-    `with_failure_job` counts those that `retry_all` has retried although `on_failure` had added a job for them.
+    `message_waits` counts the jobs that waited for a message when `run_all_now` made them due. `with_failure_job`
+    counts the jobs that `retry_all` has retried although `on_failure` had added a job for them.
     """
 
     count: int
@@ -104,7 +109,7 @@ class JobCount(Answer):
 
 
 class Item(Answer):
-    """A key. `modified_index` is its version."""
+    """An entry of the key-value store. `modified_index` is its version."""
 
     key: str
     value: Any

@@ -13,6 +13,7 @@ _UNKNOWN_FIELD = (
 
 
 def reason_in_text(code: str, detail: str) -> dict[str, str]:
+    """Derives `reason` and `field` from the error text of an old node, which does not send these fields."""
     if code == "not-found" and detail == "There is nothing at this path.":
         return {"reason": "unknown-path"}
     if code not in ("invalid-command", "invalid-parameter"):

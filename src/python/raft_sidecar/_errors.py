@@ -44,16 +44,16 @@ class CompactedError(SidecarError):
 class JobError(Exception):
     """A handler raises it to choose the pause before the next attempt: a duration, or "never".
 
-    A step that has failed finally raises it in every run, with the message of the error that its work has raised.
+    A step that has failed permanently raises a JobError in every run, with the message of its original error.
 
     In an exception group, the longest pause counts. The pause is ignored if it is negative, or if the JobError is only
     the cause of another error.
     """
 
     name: str = "JobError"
-    """For a failed step: the name of that error's class."""
+    """For a failed step: the class name of the error that the step's work has raised."""
     code: str | int | None = None
-    """For a failed step: the `code` of that error."""
+    """For a failed step: the `code` of the error that the step's work has raised."""
 
     def __init__(self, message: str, retry_in: Duration | None = None) -> None:
         super().__init__(message)
@@ -108,6 +108,7 @@ def error_of(problem: dict[str, Any], status: int) -> SidecarError:
 
 
 def closed_error() -> SidecarError:
+    """Returns the error for a call on a client that is closed."""
     return SidecarError("The client is closed", "client-closed")
 
 

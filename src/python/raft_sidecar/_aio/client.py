@@ -85,7 +85,7 @@ class AsyncSidecar:
         await self.close()
 
     async def close(self) -> None:
-        """Releases running jobs without a grace, stops the work under locks, and then ends the session."""
+        """Releases running jobs with no grace period, stops the work that runs under locks, and ends the session."""
         await self._cores.close()
 
     @overload
@@ -125,7 +125,7 @@ class AsyncSidecar:
         timeout: Duration = TIMEOUT,
     ) -> TransactionResult:
         """Makes all changes, such as {"add_job": "mails", "data": 1}, together if all conditions hold."""
-        # A repeat with the application's own key must have the same bytes, also in another trace.
+        # Omit the trace if the application gives the key. A repeat must have the same bytes, also in another trace.
         trace = current_trace() if idempotency_key is None else None
         conditions, converted = list(map(api_fields, only_if)), [traced(api_fields(one), trace) for one in changes]
         line = self._cores.json.dumps({"if": conditions, "then": converted} if conditions else {"then": converted})
@@ -159,7 +159,7 @@ class AsyncSidecar:
             yield Answer(lock)
 
     async def revoke_lock(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
-        """Takes the lock from its holder. Returns whether it had one."""
+        """Takes the lock from its holder. Returns whether the lock had a holder."""
         return await self._cores().caller.delete(f"/v1/locks/{segment(name)}", timeout)
 
     async def session(self, *, timeout: Duration = TIMEOUT) -> str:
@@ -167,7 +167,7 @@ class AsyncSidecar:
         return (await self._cores().session.open(seconds(timeout))).id
 
     async def session_ended(self, id: str) -> None:
-        """Returns when the session with this id has ended, and its keys with it."""
+        """Returns when the session with this id has ended, and the keys that it owned are deleted."""
         await self._cores().session.ended(id)
 
     async def sessions(self, *, timeout: Duration = TIMEOUT) -> list[Answer]:
@@ -189,9 +189,10 @@ class AsyncSidecar:
         command: Any = _NO_COMMAND,
         timeout: Duration = TIMEOUT,
     ) -> Answer:
-        """Give `cron`, `every` or `at`, and `command` or `job={"queue": "chores", "data": 1}`.
+        """Creates or replaces a schedule.
 
-        `timezone` is a name or a ZoneInfo. With the same timing as before, the due times stay.
+        Give `cron`, `every` or `at`, and `command` or `job={"queue": "chores", "data": 1}`. `timezone` is a name or a
+        ZoneInfo. A schedule that is set again with the same timing keeps its due times.
         """
         own = job and api_fields(job)
         zone = None if timezone is None else str(timezone)
@@ -202,6 +203,7 @@ class AsyncSidecar:
         return Answer(await self._cores().caller.write(request, timeout))
 
     def _check_schedules(self, prefix: str, schedules: Mapping[str, Fields], **_: object) -> None:
+        """Raises if the data of a scheduled job would not arrive unchanged as JSON."""
         self._cores.json.round_trips.check_adds((schedule.get("job") for schedule in schedules.values()), "queue")
 
     @checked(_check_schedules)
@@ -229,7 +231,7 @@ class AsyncSidecar:
         return await self._cores().caller.delete(f"/v1/schedules/{segment(name)}", timeout)
 
     async def pause_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
-        """No due time runs until `resume_schedule`, even if the schedule is set again.
+        """Pauses a schedule until `resume_schedule`, even if the schedule is set again.
 
         Returns False if an operator had paused it already. Raises `schedule-not-found` if it does not exist.
         """
@@ -237,7 +239,7 @@ class AsyncSidecar:
         return bool((await self._cores().caller.write(request, timeout))["count"])
 
     async def resume_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
-        """Ends a schedule's pause, and returns whether it was paused. It then follows its rule for missed runs."""
+        """Resumes a schedule, and returns whether it was paused. Its option `missed` decides about the missed runs."""
         request = Request("POST", f"/v1/schedules/{segment(name)}/resume")
         return bool((await self._cores().caller.write(request, timeout))["count"])
 
@@ -263,7 +265,7 @@ class AsyncSidecar:
     ) -> Answer:
         """Sends bytes or JSON to the applications of all nodes, exactly once. The answer has `index` and `result`.
 
-        Only `wait="delivered"` waits for a listener. It always asks the first address.
+        Only `wait="delivered"` waits for a listener. Such a call always goes to the first address in `url`.
         With `version`, the call waits until that application version is in force, or raises `upgrade-pending`.
         """
         core, version = self._cores(), _version_to_send(version)
@@ -277,11 +279,12 @@ class AsyncSidecar:
         body: str | bytes = bytes(command) if "content-type" in headers else self._cores.json.dumps(command)
 
         def alone(_line: str, left: float) -> Awaitable[Any]:
+            """Sends this command in its own request, outside any batch. `left` is the timeout in seconds."""
             request = proposal_request("/v1/commands", wait, version)
             request.body, request.headers = body, headers
             return core.caller.write(request, left, key)
 
-        # A request has only one key and one trace context.
+        # A command with its own key or headers cannot join a batch, which has only one key and one trace context.
         if not isinstance(body, str) or headers or key is not None or wait not in ("applied", "committed", "delivered"):
             return Answer(await alone("", seconds(timeout)))
         return Answer(await core.proposals(wait, version).add(body, seconds(timeout), alone))
@@ -295,7 +298,10 @@ class AsyncSidecar:
         version: int | None = None,
         timeout: Duration = TIMEOUT,
     ) -> list[Answer | SidecarError]:
-        """Proposes up to 10,000 commands in order. Each gets an answer or an error. Raises when none got one."""
+        """Proposes up to 10,000 commands in order.
+
+        Returns an answer or an error for each command. Raises if the whole request fails.
+        """
         lines = list(map(self._cores.json.dumps, commands))
         answers: dict[int, Any] = {}
         request = proposal_request("/v1/commands/batch", wait, _version_to_send(version))
@@ -327,7 +333,7 @@ class AsyncSidecar:
         wait: Literal["delivered"] | None = None,
         timeout: Duration = TIMEOUT,
     ) -> Answer:
-        """After this, reads from the application of the first node are linearizable, if it has hooks.
+        """Makes later reads linearizable in the application of the first node in `url`, if that application has hooks.
 
         `wait="delivered"` also waits for a listener. The answer's `position` is then the listener's last command.
         A read is linearizable if it finds at least that position in the listener's database.
@@ -338,7 +344,10 @@ class AsyncSidecar:
     async def skip(
         self, index: int, *, force: bool = False, strict: bool = False, timeout: Duration = TIMEOUT
     ) -> Answer:
-        """Skips a command that applications reject, on every node. `strict` refuses if a listener may have taken it."""
+        """Skips a command that applications reject, on every node.
+
+        With `strict`, the skip is refused if a listener may already have received the command.
+        """
         query = {"force": "true" if force else None, "strict": "true" if strict else None}
         request = Request("POST", f"/v1/commands/{index:d}/skip", query)
         return Answer(await self._cores().caller.call(request, timeout))
@@ -350,7 +359,7 @@ class AsyncSidecar:
         return await self._leader(False, timeout)
 
     async def is_leader(self, *, timeout: Duration = 5) -> bool:
-        """Whether the first node leads, and a quorum has recently confirmed it."""
+        """Whether the first node in `url` is the leader, and a quorum has recently confirmed that."""
         return (await self._leader(True, timeout) or Answer()).get("self") is True
 
     async def status(self, *, timeout: Duration = 5) -> Answer:
@@ -361,6 +370,7 @@ class AsyncSidecar:
         return subscribe(self._cores().caller, Request("GET", "/v1/events"))
 
     async def _leader(self, is_for_first: bool, timeout: Duration) -> Answer | None:
+        """Returns the leader, or None. With `is_for_first`, only the node at the first address is asked."""
         try:
             return Answer(
                 await self._cores().caller.once(Request("GET", "/v1/leader", is_for_first=is_for_first), timeout)

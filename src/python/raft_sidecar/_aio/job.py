@@ -53,6 +53,7 @@ class AsyncJob(BaseJob[Data]):
             return await self._run_step(steps, name, work, lambda: work(*args, **kwargs))
 
     async def _run_step(self, steps: Steps, name: str | Step, work: object, call: Callable[[], Any]) -> Any:
+        """Returns the step's saved result, or runs `call` and saves its result. `work` declares the result's type."""
         own = Work(name, work)
         try:
             if (saved := await steps.begin(own)) is None:
@@ -73,7 +74,7 @@ class AsyncJob(BaseJob[Data]):
             steps.end(own)
 
     async def sleep(self, name: str, duration: Duration) -> None:
-        """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns."""
+        """Ends the attempt with JobSuspended. After `duration`, the handler runs again, and this call then returns."""
         with self._calling() as steps:
             await steps.sleep(name, duration)
 
@@ -83,7 +84,7 @@ class AsyncJob(BaseJob[Data]):
             return await steps.wait_for(name, timeout)
 
     async def wait_for_any(self, name: str, messages: Iterable[str], *, timeout: Duration) -> Message | None:
-        """Like `wait_for`, for the earliest of these messages. It consumes none, so a later wait gets it too."""
+        """Like `wait_for`, for the earliest of these messages. The message stays, so a later wait gets it too."""
         with self._calling() as steps:
             return await steps.wait_for_any(name, messages, timeout)
 
@@ -127,7 +128,10 @@ class AsyncJob(BaseJob[Data]):
             return await steps.join(begun)
 
     async def snooze(self, duration: Duration) -> NoReturn:
-        """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
+        """Ends the attempt with JobSuspended, and runs the job again after `duration`.
+
+        The attempt does not count against `attempts`. The job keeps its place in its group.
+        """
         await self._attempt.steps.snooze(duration)
 
     async def progress(self, value: Any) -> None:
@@ -136,6 +140,7 @@ class AsyncJob(BaseJob[Data]):
 
     @contextlib.contextmanager
     def _calling(self) -> Iterator[Steps]:
+        """Yields the attempt's steps, and counts the block as an open call, to detect calls that overlap."""
         with (steps := self._attempt.steps).together.calling():
             yield steps
 
@@ -148,7 +153,7 @@ class AsyncJob(BaseJob[Data]):
 
 
 async def _until_ended(tasks: dict[asyncio.Task[None], Branch]) -> None:
-    """Passes each cancellation on to the branches, and raises it only when they have ended."""
+    """Waits until all branches have ended. A cancellation is passed on to them, and raised only afterwards."""
     cancellation = None
     while running := [task for task in tasks if not task.done()]:
         try:

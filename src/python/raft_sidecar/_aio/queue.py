@@ -50,8 +50,10 @@ _UNCHANGED: Any = object()
 
 
 class AsyncQueue(Generic[Data, Result]):
-    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `held`,
-    `since` and `before`.
+    """The calls for one queue of jobs.
+
+    Calls on many jobs take the filters `state`, `name`, `group`, `unique`, `search`, `waits_for_message`,
+    `has_failure_job`, `held`, `since` and `before`.
     """
 
     def __init__(self, cores: Cores, name: str, data_type: object, result_type: object) -> None:
@@ -137,9 +139,9 @@ class AsyncQueue(Generic[Data, Result]):
     ) -> AsyncWorker:
         """Starts a worker on the running event loop. A dict has a handler for each name of a job.
 
-        What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        What a handler returns is the result, and what it raises fails the attempt. `around(job)` wraps each run.
         Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
-        with which it began, and is held if the handler leaves its path.
+        with which it began, and is held (paused) if the handler's calls no longer fit the job's saved steps.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         For that, start the worker in the main thread. `stop_on_signals=False` leaves the signal alone.
 
@@ -229,7 +231,10 @@ class AsyncQueue(Generic[Data, Result]):
             yield Answer(child)
 
     def events(self, *, job: Name = _UNCHANGED) -> AsyncGenerator[Event, None]:
-        """Follows the queue, or one job. After `reset`, events may be missing, and the stream begins again."""
+        """Yields the events of the queue, or of one job.
+
+        The event `reset` means that events may be missing, and that the stream begins again.
+        """
         # `job=None` is refused. Otherwise a page for one job would get other users' jobs when its id is missing.
         query = {} if job is _UNCHANGED else {"job": _id_of(job)}
         return subscribe(self._cores().caller, Request("GET", f"{self._settings}/events", query))
@@ -284,7 +289,7 @@ class AsyncQueue(Generic[Data, Result]):
     async def retry_all(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> JobCount:
         """Like `retry`, for all jobs that match. The answer has their `count`, and how many were `skipped`.
 
-        That does not undo a job that `on_failure` has added. `has_failure_job=False` leaves such jobs out.
+        A retry does not undo a job that `on_failure` has added. `has_failure_job=False` skips failures with such a job.
         """
         return await self._change_all("retry_all", Request("POST", f"{self._jobs}/retry"), filters, timeout)
 
@@ -295,7 +300,7 @@ class AsyncQueue(Generic[Data, Result]):
     async def run_all_now(self, /, *, timeout: Duration = TIMEOUT, **filters: Any) -> JobCount:
         """Makes the delayed jobs that match due now. It needs a filter.
 
-        That times out their waits for messages. `waits_for_message=False` leaves such jobs out.
+        A job's wait for a message then times out. `waits_for_message=False` leaves out the jobs with such a wait.
 
         The answer counts the jobs that waited for a message in `message_waits`.
         """
@@ -333,6 +338,7 @@ class AsyncQueue(Generic[Data, Result]):
             self._json.round_trips.check_data(self.name, self._data_type, data)
 
     def _checked_result(self, result: Any) -> Any:
+        """Returns a handler's result. Raises a final JobError if storing the result as JSON would change it."""
         try:
             self._json.round_trips.check_values(self._result_type, result, "result")
         except WrongTypeError as error:  # Another attempt would repeat work that has succeeded.
@@ -340,10 +346,12 @@ class AsyncQueue(Generic[Data, Result]):
         return result
 
     def _data_of(self, value: Any) -> Data:
+        """Converts a job's data from plain JSON to the queue's declared data type."""
         data: Data = self._json.rebuilder.rebuild(self._data_type, value, "job.data")
         return data
 
     def _result_of(self, value: Any) -> Result:
+        """Converts a job's result from plain JSON to the queue's declared result type."""
         result: Result = self._json.rebuilder.rebuild(self._result_type, value, "result")
         return result
 
@@ -353,6 +361,7 @@ class AsyncQueue(Generic[Data, Result]):
     def _adds_of(
         self, items: Iterable[Any], each: Callable[[Any, int], Fields | None] | None, options: Fields
     ) -> builtins.list[dict[str, Any]]:
+        """Checks the arguments of `add_many`, and returns one `addJob` change for each item."""
         if isinstance(items, (str, bytes, Mapping)):
             raise TypeError("Cannot call add_many with a text or a dict: give a list with the data of each job")
         refuse_unknown("add_many", options, SHARED_OPTIONS)
@@ -372,7 +381,10 @@ class AsyncQueue(Generic[Data, Result]):
         return added
 
     async def _change_all(self, call: str, request: Request, filters: Fields, timeout: Duration) -> JobCount:
-        """Sends a change of many jobs once. It takes no idempotency key, so a repeat could hit newer jobs."""
+        """Changes all jobs that match the filters. The request is not repeated once it may have taken effect.
+
+        The route takes no idempotency key, so a repeat could change newer jobs.
+        """
         for name, value in filters.items():
             if value is None:  # `group=user.tenant` without a tenant would reach the jobs of all tenants.
                 raise TypeError(f"Cannot call {call} with {name}=None: give a value, or leave the option out")
@@ -392,12 +404,14 @@ class AsyncQueue(Generic[Data, Result]):
 
 
 def _id_of(id: Name) -> str:
+    """Returns a job's id as a string. Raises TypeError if the id is empty or has a wrong type."""
     if not isinstance(id, (str, int, UUID)) or id == "":
         raise TypeError(f"Cannot use {id!r} as the id of a job: give a string that is not empty, such as added.id")
     return str(id)
 
 
 def _query_of(call: str, filters: Fields) -> dict[str, Any]:
+    """Converts filters to query parameters. `call` names the method in the error for an unknown filter."""
     refuse_unknown(call, filters, _FILTERS)
     for name in ("waits_for_message", "has_failure_job", "held"):
         if isinstance(flag := filters.get(name), bool):

@@ -30,13 +30,16 @@ _STATUSES = {
 
 
 class Batch:
-    """A request with many writes. `answered` gets each line's answer, or an error that no repeat can change."""
+    """A request with one write on each line.
+
+    The callback `answered` gets a line's position with its answer, or with an error that no repeat can change.
+    """
 
     def __init__(
         self, caller: Caller, request: Request, lines: list[str], answered: Callable[[int, Any], None]
     ) -> None:
         self.errors: dict[int, SidecarError] = {}
-        """For each line without an answer: its error, with the outcome of all attempts."""
+        """The error of each unanswered line, by position. The error's `outcome` covers all attempts."""
         self._caller, self._request, self._answered = caller, request, answered
         self._count = len(lines)
         self._open = list(range(len(lines)))
@@ -68,7 +71,7 @@ class Batch:
             self._was_accepted |= error.status != 0 and error.outcome != "not_applied"
             for at in self._open:
                 self._note(at, error)
-            # The sidecar may take fewer commands at a time than the request has.
+            # The batch may exceed the sidecar's limit on pending commands. Stop, so that each line can be sent alone.
             if may_split and error.status == 429 and not self._has_results and self.errors[0].outcome == "not_applied":
                 return
             raise
@@ -90,11 +93,13 @@ class Batch:
             raise changed(failure)
 
     def _note(self, at: int, error: SidecarError) -> None:
+        """Records the error of the line at position `at`, combined with the errors of its earlier attempts."""
         self.errors[at] = after_earlier(self.errors.get(at), error)
         self._caller.keys.note_error(self._request.headers["idempotency-key"], error)
 
 
 async def write_together(caller: Caller, request: Request, calls: list[Call], timeout: float) -> list[Call]:
+    """Sends the calls as one batch, and settles them. Returns the calls that had no effect and must be sent alone."""
     batch = Batch(caller, request, [call.line for call in calls], lambda at, answer: calls[at].settle(answer))
     await batch.send(timeout, may_split=True)
     rest = []

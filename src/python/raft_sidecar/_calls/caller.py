@@ -32,6 +32,8 @@ _GUARDED_FROM = 12
 
 
 class Caller:
+    """Sends requests to the sidecar over pooled connections, with retries and failover to other nodes."""
+
     def __init__(self, addresses: Addresses, json: Json, *, on_error: OnError | None, retry_unreachable: bool) -> None:
         self.addresses, self.json, self.on_error = addresses, json, on_error
         self.keys = NumberedKeys()
@@ -41,7 +43,8 @@ class Caller:
         self._idle: dict[str, list[Connection]] = {}
         self._busy: set[Connection] = set()
         self._places = asyncio.Semaphore(_MAX_CONNECTIONS)
-        # With several nodes, attempts are short. A finish must reach another node before a silent node's session ends.
+        # With several nodes, attempts are short. A job's outcome must reach another node before the session on an
+        # unresponsive node ends.
         self._longest_attempt, self._grace = (2, 1) if addresses.are_several else (10, 2)
 
     def close(self) -> None:
@@ -62,18 +65,21 @@ class Caller:
             self.report(error)
 
     def may_repeat(self, error: SidecarError, failures: int) -> bool:
+        """Whether to retry after this error. `failures` is the number of attempts that have failed before it."""
         has_tried_all_once = failures == len(self.addresses.all) - 1
         return is_transient(error) and (self._retry_unreachable or not is_away(error) or not has_tried_all_once)
 
     def pause_after(self, error: SidecarError, failures: int) -> float:
-        """Each node gets an attempt before the first pause."""
+        """Returns the seconds to wait before the next attempt. There is no pause while another node may succeed."""
         rounds, rest = divmod(failures + 1, len(self.addresses.all))
         return 0 if rest and is_of_node(error) else backoff(max(rounds - 1, 0), error.retry_after)
 
     async def call(self, request: Request, timeout: Duration, is_slow: bool = False) -> Any:
+        """Sends the request, retries transient errors until the timeout, and returns the parsed answer."""
         return await self.repeat(timeout, lambda limit: self.attempt(request, limit), is_slow)
 
     async def write(self, request: Request, timeout: Duration, key: str | None = None) -> Any:
+        """Like `call`, but with an idempotency key, so that a retry cannot apply the write twice."""
         with self.keys.use(1, key) as request.headers["idempotency-key"]:
             return await self.call(request, timeout)
 
@@ -100,7 +106,7 @@ class Caller:
         failure: SidecarError | None = None
         failures = set_aside = 0
         while True:
-            # A cluster that is only slow gets more time with each round.
+            # Each round over all nodes allows longer attempts, in case the cluster is only slow.
             longest = min(self._longest_attempt * (1 + failures // len(self.addresses.all)), 10)
             try:
                 return await attempt(min(max(deadline - monotonic(), 0.1), 60 if is_slow else longest))
@@ -108,7 +114,7 @@ class Caller:
                 error = raised
             failure = after_earlier(failure, error)
             pause = self.pause_after(error, failures)
-            # Another node may help when an instance is set aside, but waiting does not.
+            # `set-aside` means that a node's application has diverged. Another node may help, but waiting does not.
             set_aside = set_aside + 1 if error.code == "set-aside" else 0
             if set_aside == len(self.addresses.all):
                 raise failure
@@ -120,7 +126,7 @@ class Caller:
                 self.report_outage(error)
 
     async def attempt(self, request: Request, limit: float, address: Address | None = None) -> Any:
-        """Asks the sidecar to answer within the limit. Every method but GET may propose something."""
+        """Sends the request once, with a timeout of `limit` seconds, and returns the parsed answer."""
         query = {"timeout": f"{round(limit * 1000)}ms"}
         if address is not None:  # The pings of a session must not wait behind other calls.
             return await self._ask(address, request, query, limit)
@@ -131,7 +137,7 @@ class Caller:
         return self.addresses.all[0] if request.is_for_first else self.addresses.current
 
     async def once(self, request: Request, timeout: Duration) -> Any:
-        """Sends a request about the current state, with at most one attempt on each node."""
+        """Returns the answer to a request such as GET /v1/status. Each node gets at most one attempt, with no pause."""
         if request.is_for_first:
             return await self._ask(self.addresses.all[0], request, {}, seconds(timeout))
         for _ in self.addresses.all[1:]:
@@ -166,7 +172,8 @@ class Caller:
             if self.is_closed:
                 raise ConnectionAbortedError
             connection.limit(max(started + limit - monotonic(), 0.1))
-            # Only long requests need the guard. A session is exempt, because it cannot move to another node.
+            # During a long request, watch whether the node is cut off from the leader. A session is exempt, because it
+            # cannot move to another node.
             if self.addresses.are_several and limit > _GUARDED_FROM and request.path != "/v1/sessions":
                 guard = spawn(self._interrupt_if_lost(address, connection))
             await connection.ask(message)
@@ -207,6 +214,7 @@ class Caller:
                     return connection.interrupt()
 
     async def _serves(self, address: Address) -> bool:
+        """Whether the node at this address can serve requests: it answers, and knows a leader."""
         try:
             await self._ask(address, Request("GET", "/v1/leader"), {}, 0)
         except SidecarError as error:
@@ -232,6 +240,7 @@ class Caller:
             raise
 
     def _failure_of(self, address: Address, connection: Connection | None, outcome: str | None) -> SidecarError:
+        """Returns the error for a connection that could not be opened, has timed out, or has ended early."""
         if connection is None:
             outcome = outcome and "not_applied"
         if self.is_closed:
@@ -243,6 +252,7 @@ class Caller:
         return SidecarError(f"The connection to {address.name} ended before an answer arrived", "no-answer", outcome)
 
     def _problem_of(self, connection: Connection, body: bytes, outcome: str | None) -> SidecarError:
+        """Returns the error for an answer with a status of 300 or more, from the sidecar or from a proxy."""
         status = connection.status
         advice = "check the address, and that a proxy in between reaches the sidecar"
         error = SidecarError(

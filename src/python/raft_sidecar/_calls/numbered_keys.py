@@ -12,17 +12,20 @@ from collections.abc import Iterator
 
 from .._errors import SidecarError
 
-# A hanging request keeps the cluster from forgetting later keys. After this many, the client takes a new name.
+# A hanging request keeps the cluster from forgetting later keys. After this many later requests, the client takes a new
+# client id.
 _MAX_REQUESTS = 1000
 _MAX_COMMANDS = 20_000
 
 
 class _Series:
+    """The numbered idempotency keys that share one random client id."""
+
     def __init__(self) -> None:
         self.client = os.urandom(12).hex()
         self.number = self.commands = 0
         self.open: dict[int, int] = {}
-        """The requests in progress, oldest first, each with the number of commands before it."""
+        """Maps the number of each request in progress to the count of commands sent before it, oldest first."""
 
 
 class NumberedKeys:
@@ -31,7 +34,10 @@ class NumberedKeys:
 
     @contextlib.contextmanager
     def use(self, commands: int, chosen: str | None = None) -> Iterator[str]:
-        """The header for a request of so many commands. After the block, a numbered key must not be sent again."""
+        """Yields the Idempotency-Key header for a request with this many commands: `chosen`, or a new numbered key.
+
+        After the block, a numbered key must not be sent again.
+        """
         if chosen is not None:
             yield _header_of(chosen)
             return
@@ -52,12 +58,16 @@ class NumberedKeys:
             del series.open[number]
 
     def note_error(self, key: str, error: SidecarError) -> None:
-        """Two processes that were resumed from one memory image share a name. The refused one takes a new name."""
+        """Takes a new client id if the cluster has refused the key as reused.
+
+        That happens when two processes were resumed from one memory image, and so share an id.
+        """
         if error.code == "idempotency-key-reused" and key.startswith(f"~{self._series.client}."):
             self._series = _Series()
 
 
 def _header_of(key: str) -> str:
+    """Validates an idempotency key that the application has chosen, and returns it as a header value."""
     if not re.fullmatch(r"[!-~]{1,255}", key):
         raise ValueError(f"Cannot use {key!r} as an idempotency key: give 1 to 255 visible ASCII characters")
     # A key that begins like a quoted string would be parsed as one, so it is quoted.

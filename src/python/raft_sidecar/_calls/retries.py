@@ -31,6 +31,7 @@ def is_from_proxy(error: SidecarError) -> bool:
 
 
 def is_away(error: SidecarError) -> bool:
+    """Whether the sidecar cannot be reached: the connection has failed, or a proxy has answered in its place."""
     return error.code == "unreachable" or is_from_proxy(error)
 
 

@@ -42,36 +42,41 @@ from .versions import has_saved_any, hold_for, version_of
 
 Handler: TypeAlias = Callable[["Attempt"], Awaitable[Any]]
 State: TypeAlias = Literal["open", "aborted", "finishing", "cancelled", "over"]
-"""`aborted`: the worker stops, and releases the job when the handler has returned. `finishing`: the outcome is on its
-way. `cancelled`: the cluster wants no outcome, but keeps the place of the job until `free_place`."""
+"""The state of an attempt.
+
+`aborted`: the worker stops, and releases the job when the handler has returned. `finishing`: the outcome is being sent.
+`cancelled`: the cluster wants no outcome, but keeps the job's place in its group until `free_place`.
+"""
 
 
 class Attempt:
+    """One run of a job's handler, from its start until the cluster has accepted or refused the outcome."""
+
     patience: Patience
     spoiled_jobs: SpoiledJobs
-    """`patience` and `spoiled_jobs` belong to the worker, and are shared by its attempts."""
+    """Held jobs whose handler the worker must not run again. All its attempts share this and `patience`."""
 
     def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
         self.job, self.caller, self.transactions = job, caller, transactions
         self.key = key_of(job)
         self.state: State = "open"
         self.reason: SidecarError | None = None
-        """Why the outcome of the handler no longer counts."""
+        """Why the attempt was aborted, or None. After an abort, the handler's result or error is ignored."""
         self.on_abort: Callable[[], object] | None = None
         self.on_error: OnError | None = caller.on_error
         self.warned: set[str] = set()
-        """The warnings that its worker has given."""
+        """Keys of the warnings that the worker has already reported, so that each is reported once."""
         self.version = 1
         self.worker_version: int | None = None
-        """Only a worker that declares a version pins and holds its jobs."""
+        """The worker's workflow version, or None. Only with a version are jobs bound to it, and held on a mismatch."""
         self.has_returned = False
         self.mark: object | None = None
         """The object that marks asyncio tasks as belonging to this handler."""
         self.trace: Trace | None = None
-        """The trace context of the attempt's span. Calls from threads without a context use it."""
+        """The trace context of the attempt's span. Calls from threads that have no trace context use this one."""
         self._pid = os.getpid()
         self._error: BaseException | None = None
-        """What has failed the attempt."""
+        """The exception that has failed the attempt, for its tracing span."""
         self._changes: list[Fields] = []
         self._steps: Steps | None = None
         self._errors: StepErrors | None = None
@@ -90,6 +95,7 @@ class Attempt:
         report(self.on_error, error, Answer(self.job))
 
     def abort(self, reason: SidecarError) -> None:
+        """Ends the attempt early: refuses further steps, and tells a running handler. The first reason stays."""
         if self.reason is None:
             self.reason = reason
             if self._steps is not None:
@@ -185,7 +191,10 @@ class Attempt:
             return failure
 
     def _end_of(self, raised: BaseException | None) -> Stop | None:
-        """Describes how the handler has ended, if that would end the job. None if the job continues in any case."""
+        """Returns how the handler has ended, if that would end the job, so that skipped steps can be checked first.
+
+        Returns None if the worker has no version, or if the job continues in any case.
+        """
         if self.worker_version is None or self.reason is not None or _is_shutdown(raised):
             return None
         if raised is None:
@@ -200,7 +209,7 @@ class Attempt:
         if self._steps is not None:
             await self._steps.report_changed_path(outcome)
         pause = FIRST_PAUSE
-        # On a full store, the attempt may have to give up its slot. That is not reported as a further error.
+        # A full store may take the job away from this attempt. After `store-full`, that is not reported as well.
         lacks_room = False
         while self.state == "finishing":
             try:
@@ -210,7 +219,8 @@ class Attempt:
                 error = raised
             is_about_job = error.code in ("job-finished", "job-passed-on")
             if is_about_job and outcome.kind == "done" and any("finishJob" in change for change in self._changes):
-                # The refusal may be about another job that the changes finish. If not, the failure is refused too.
+                # The refusal may concern another job that `on_finish` finishes, so send a failure instead. If it
+                # concerns this job, that failure is refused too.
                 outcome = replacement_of(outcome, error) or outcome
             elif error.code == "job-finished":  # An earlier copy has arrived.
                 self._accepted(outcome)
@@ -233,19 +243,23 @@ class Attempt:
     async def free_place(self) -> None:
         """Tells the cluster that a cancelled attempt has stopped, so that the next job of its group may start.
 
-        The answer is always a refusal. Without this call, the cluster frees the place after 10 s.
+        The cluster always answers with a refusal. Without this call, the group's next job waits for 10 s.
         """
         with contextlib.suppress(SidecarError):
             await self.transactions.send(self._line_of(released().fields))
 
     def _line_of(self, fields: Fields, changes: Sequence[Fields] = ()) -> str:
-        """Returns the transaction that finishes the job. The finish is first, so a repeat gets `job-finished`."""
+        """Returns the JSON of the transaction that finishes the job and makes the changes.
+
+        `finishJob` comes first, so that a repeat is refused with `job-finished`.
+        """
         queue, token, job_id = self.key
         return self.caller.json.dumps(
             {"then": [{"finishJob": job_id, "queue": queue, "token": token, **fields}, *changes]}
         )
 
     def _accepted(self, outcome: Outcome) -> None:
+        """Ends the attempt after the cluster has accepted its outcome. Warns if a follow-up job had this job's id."""
         self.state = "over"
         for change in self._changes if outcome.kind == "done" else ():
             if (change.get("addJob"), change.get("id")) == (self.job["queue"], self.job["id"]):
@@ -256,6 +270,7 @@ class Attempt:
 
 
 def key_of(job: dict[str, Any]) -> tuple[str, int, str]:
+    """Returns the queue, token and id, which together identify one attempt of a job."""
     return job["queue"], job["token"], job["id"]
 
 

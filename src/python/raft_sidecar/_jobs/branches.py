@@ -1,11 +1,13 @@
-"""Tells which calls every later run of the same code makes too, although threads and timers do not repeat their order.
+"""Decides which steps and waits every later run of a handler must call too, although threads and timers vary.
+
+The record of such a call gets a mark, `sure` or `threaded`. A later run that skips a marked call has changed its path.
 
 A call of the handler's own thread is `sure`, if the other threads that have made calls have ended. That is so after
-`with ThreadPoolExecutor()`. Within that block, `as_completed` may choose the call, so it and later ones get no mark.
+`with ThreadPoolExecutor()`. Within that block, `as_completed` may choose the call, so it and later calls get no mark.
 
 A call of another thread is never sure, because a small or shared pool may start it only after new work has ended. Its
-mark `threaded` binds a later run only while all branches of that run are free to make their calls.
-The threads of `together` have that mark too, because they may share a lock. But they never wait for a pool.
+mark `threaded` binds a later run only while all branches of that run are free to make their calls. The threads of
+`together` have that mark too, because they may share a lock. But they never wait for a pool.
 
 Tasks get their outcomes in the saved order, so their calls are sure. But a timeout that cancels a call is not saved.
 """
@@ -31,6 +33,8 @@ _mark: ContextVar[Mark | None] = ContextVar("raft_sidecar_mark")
 
 
 class Branches:
+    """Tracks the threads and tasks that call steps or waits, to decide which calls later runs must repeat."""
+
     def __init__(self, callers: Callers, only_warns: bool) -> None:
         self.has_threads = False
         """A thread other than the handler's has made a call."""
@@ -86,15 +90,17 @@ class Branches:
 
     @property
     def are_by_chance(self) -> bool:
-        """Whether chance decides which calls the threads of this run reach."""
+        """Whether thread scheduling decides which steps and waits this run reaches, so that runs may differ."""
         return self._is_unordered or self._pools.are_crowded
 
     @property
     def has_busy_thread(self) -> bool:
+        """Whether a pool thread of the handler has yet to begin, or runs other code, and so may still call a step."""
         with self._lock:
             return not self.are_by_chance and self._pools.are_busy(self._in_call)
 
     def mark_of_call(self, is_async: bool) -> Mark | None:
+        """Returns how certainly later runs repeat the current call: `sure`, `threaded`, or None if they need not."""
         if not self._callers.is_of_handler:
             return None
         if is_async and (task := asyncio.current_task()) is not None:
@@ -102,15 +108,18 @@ class Branches:
         return self.confirmed("sure" if is_async else _mark.get(None))
 
     def wait_was_cancelled(self, is_repeatable: bool) -> None:
-        """Notes that the current task's wait was cancelled.
+        """Notes that the current task's wait was cancelled. `is_repeatable` says that every run cancels this wait.
 
-        No run has got past that open wait, so the task has made all its calls.
+        No run has got past the wait, so the task has no saved call left to repeat.
         """
         self._tasks -= {asyncio.current_task()}
         self.has_cancelled_call |= not is_repeatable
 
     async def notice_cancellations(self, delivery: Delivery) -> None:
-        """Lets cancellations take effect. After `task.cancel()`, the next call begins before that task learns of it."""
+        """Waits until cancelled tasks have noticed their cancellation.
+
+        After `task.cancel()`, the handler's next step would otherwise begin before that task learns of it.
+        """
 
         async def notice() -> None:
             await delivery.until_resting()
@@ -124,13 +133,19 @@ class Branches:
             await within(math.inf, self._noticing)
 
     def confirmed(self, mark: Mark | None) -> Mark | None:
-        """Returns the mark to save with a call. A cancellation noticed since the call may have invalidated `mark`."""
+        """Returns the final mark to save with a call, which tells whether later runs must repeat the call.
+
+        A cancellation or an unordered thread that was noticed since the call began invalidates `mark`.
+        """
         if self._is_unordered and self._only_warns:
             return mark and "threaded"
         return None if self._is_unordered or self.has_cancelled_call else mark
 
     @property
     def has_stopped_task(self) -> bool:
-        """A task was cancelled, or has failed. A task group then cancels the others, also before their first call."""
+        """Whether a task that has called a step or wait was cancelled or has failed.
+
+        A task group then cancels its other tasks, even before their first call.
+        """
         # Reading the exception in the public way would keep asyncio from logging it.
         return any(task.cancelled() or getattr(task, "_exception", None) is not None for task in self._tasks)

@@ -16,14 +16,17 @@ from .._values import Fields
 from .work import Work
 
 _caller: ContextVar[tuple[object, Work | None] | None] = ContextVar("raft_sidecar_caller", default=None)
-"""The attempt, and the step within it."""
+"""The attempt that the current code belongs to, and the step whose work it is (None in the handler itself)."""
 
 
 def enter_handler(attempt: object) -> None:
+    """Marks the current context as that of this attempt's handler, outside any step."""
     _caller.set((attempt, None))
 
 
 class Callers:
+    """Tracks the running steps of an attempt, to tell whether a call comes from the handler or from a step's work."""
+
     def __init__(self, attempt: object) -> None:
         self.has_refused_work = False
         self._attempt = attempt
@@ -53,10 +56,12 @@ class Callers:
 
     @property
     def is_in_pool(self) -> bool:
+        """Whether the caller lacks this attempt's context variable, as the thread of a pool does."""
         return (_caller.get() or (None, None))[0] is not self._attempt
 
     @contextlib.contextmanager
     def running(self, work: Work) -> Iterator[None]:
+        """Registers the step as running during the block. Calls within the block count as calls of its work."""
         attempt, outer = _caller.get() or (None, None)
         with self._lock:
             self._running[work] = outer
@@ -74,7 +79,7 @@ class Callers:
                 self._of_handler.discard(work)
 
     def note_refusal(self) -> None:
-        """Notes that a call was refused because the job is held. That marks every step that encloses the caller."""
+        """Sets `is_refused` on every step that encloses the caller, when a call is refused in a held job."""
         with self._lock:
             for work in self._of_handler if self.is_in_pool else [self.work]:
                 outer = work
@@ -97,8 +102,9 @@ class Callers:
             return True
 
     def _work_of_pool(self) -> Work | None:
+        """Returns the step that a thread without context works for, or None for the handler. Raises if unclear."""
         innermost = self._running.keys() - self._running.values()
-        # A thread that begins steps is a parallel branch of the handler, and now between two of them.
+        # A thread that has begun steps itself is a parallel branch of the handler, and is now between two steps.
         is_branch = hasattr(self._thread, "has_begun_step")
         if not innermost or (is_branch and not self._of_handler):
             return None

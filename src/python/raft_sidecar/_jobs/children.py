@@ -27,7 +27,7 @@ _PARTS_AT_ONCE = 7
 
 
 def adds_of(attempt: Owner, step: str, jobs: Iterable[Fields]) -> list[dict[str, Any]]:
-    """Returns the changes that add these children. The changes hold only plain JSON."""
+    """Returns one `addJob` change for each child job of this step. The changes hold only plain JSON."""
     parent, trace = attempt.job, current_trace() or attempt.trace
     named = {"job": parent["id"], "queue": parent["queue"], "token": parent["token"], "step": step}
     adds = []
@@ -65,10 +65,11 @@ def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any], a
 
 
 async def read(attempt: Owner, step: str, count: int) -> list[dict[str, Any]]:
+    """Fetches the step's existing children. Raises if an earlier attempt has added more than `count`."""
     path = f"/v1/jobs/{segment(attempt.job['queue'])}/{segment(attempt.job['id'])}/children"
     request = Request("GET", path, {"step": step, "limit": 1000})
     found = [child async for child in attempt.caller.pages(request, "children", math.inf)]
-    # Release 0.5 has saved no list, so only its children show that this list is too short.
+    # Release 0.5 saved no summary of the children. Only their positions show that an earlier attempt had more.
     if found and (earlier := found[-1]["position"] + 1) > count:
         refuse_other_list(step, {"count": earlier}, {"count": count})
     return found
@@ -97,11 +98,13 @@ async def complete(
 
 
 def _missing(adds: list[dict[str, Any]], found: list[dict[str, Any]]) -> list[tuple[str, None]]:
+    """Returns the JSON of each change whose child does not exist yet, paired with None for `parts_of`."""
     known = {child["position"] for child in found}
     return [(dumps(add), None) for position, add in enumerate(adds) if position not in known]
 
 
 def _is_open(child: dict[str, Any]) -> bool:
+    """Whether the child has not ended yet."""
     return child["state"] not in ("done", "failed", "cancelled", "deleted")
 
 

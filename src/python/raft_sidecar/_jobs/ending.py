@@ -1,4 +1,7 @@
-"""Ends an attempt for a wait, a snooze or a hold, and refuses the calls that come later."""
+"""Ends an attempt early, and refuses later steps and waits.
+
+The cause is a wait, a snooze, or a hold: the pause of a workflow whose handler cannot continue it.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,10 @@ _LINGERING = 10
 
 
 class Stop(NamedTuple):
-    """Where a run has stopped: what the handler has done, such as `returned`, and more words for the hold."""
+    """Where a handler has stopped, for the message that explains why its job is held.
+
+    `action` is what the handler has done, such as `returned`. `detail` is appended to the message.
+    """
 
     action: str
     detail: str = ""
@@ -29,6 +35,8 @@ class Stop(NamedTuple):
 
 
 class Ending:
+    """Ends an attempt before its handler has finished: for a wait, a snooze, or because the job is held."""
+
     def __init__(self, attempt: Owner, writes: Writes, callers: Callers, on_hold: Callable[[], None]) -> None:
         self.suspension: Outcome | None = None
         self.is_held = False
@@ -37,10 +45,12 @@ class Ending:
         self._timer: asyncio.TimerHandle | None = None
 
     def suspend(self, what: str, suspension: Outcome) -> None:
+        """Aborts the attempt, with `suspension` as its outcome. `what` names the cause, such as "the wait"."""
         self.suspension = self.suspension or suspension
         self.abort(what)
 
     def abort(self, what: str) -> None:
+        """Aborts the attempt for `what`, such as "the wait". Warns if the handler still runs 10 s later."""
         if self._attempt.reason is None:
             message = f"The handler still runs, so {what} cannot begin: let JobSuspended pass"
             warning = SidecarError(message, "handler-lingers")
@@ -48,14 +58,20 @@ class Ending:
             self._attempt.abort(_reason_for(what))
 
     def hold(self, reason: str, step: str | None, advice: str) -> None:
-        """Holds the job. The abort comes after running steps are saved, or each hold would repeat their work."""
+        """Holds the job: it pauses, and tries again later without using an attempt.
+
+        The attempt is aborted only after its running steps are saved. Otherwise each try would repeat their work.
+        """
         if self.suspension is None and self._attempt.reason is None:
             self.suspension, self.is_held = hold_for(reason, step=step), True
             self._attempt.report(SidecarError(f"The job is held, because {reason}. {advice}", "job-held"))
             self._on_hold()
 
     async def mistaken(self, name: str | None, error: Exception) -> NoReturn:
-        """Raises for a wrong call. A job with a version is held, so that an `except` cannot undo other steps."""
+        """Raises for a misuse of the job's API, such as a step name that is used twice.
+
+        If the worker has a version, the job is held instead, so that an `except` cannot undo other steps.
+        """
         if self._attempt.worker_version is not None:
             step = name if is_name(name) else getattr(self._callers.work, "name", None)
             reason = f"the handler has made a wrong call. {text_of(error)}"
@@ -74,17 +90,23 @@ class Ending:
             self.raise_hold()
 
     def raise_hold(self) -> NoReturn:
+        """Raises JobSuspended, to stop the handler of a job that is held."""
         raise_suspended(_reason_for("the hold"))
 
     async def spare_other_steps(self) -> None:
-        """Delays a held job's error until the abort. Otherwise a task group would cancel the steps that still run."""
+        """If the job is held, delays the caller's JobSuspended until the attempt is aborted.
+
+        Otherwise a task group would cancel the steps that still run.
+        """
         if self.is_held and self._attempt.mark is not None and self._callers.is_of_handler:
             await within(math.inf, self._writes.aborted)
 
     def close(self) -> None:
+        """Cancels the timer that warns of a handler that still runs after the abort."""
         if self._timer is not None:
             self._timer.cancel()
 
 
 def _reason_for(what: str) -> SidecarError:
+    """Returns the `job-suspended` error for an attempt that ends for `what`, such as "the wait"."""
     return SidecarError(f"The attempt has ended for {what}: let this error pass", "job-suspended")

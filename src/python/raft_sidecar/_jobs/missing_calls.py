@@ -1,8 +1,8 @@
-"""Keeps a job with a version on its path: a run may do nothing new until it has repeated the calls of earlier runs.
+"""A run of a job with a version may begin no new step until it has repeated the steps and waits of earlier runs.
 
 Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
 reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
-Unchanged code waits too, when one branch has new work and another still replays. But its missing calls come.
+Unchanged code waits too, when one branch has new work and another still replays. But that replay ends the wait.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class MissingCalls:
         self.all_made = future()
         self._patience = attempt.patience
         self._missing: dict[tuple[str, str], int] = {}
-        """The kind and name of each call, with the number of its outcome, or 0."""
+        """Maps the kind and name of each missing call to the sequence number of its saved outcome, or to 0."""
         self._of_threads: list[tuple[str, str]] = []
         self._awaited: tuple[tuple[str, str], str] | None = None
         if attempt.worker_version is None:
@@ -34,13 +34,13 @@ class MissingCalls:
         pin = saved.get(records.PIN, "")
         for prefix, name, record in saved.marked(*_KINDS):
             self._missing[_KINDS[prefix], name] = number_of(record)
-            # Release 0.7 wrote no pin, and marked the calls of all threads as sure.
+            # Release 0.7 saved no version record (pin), and marked even the calls of other threads as `sure`.
             if pin is None or not record.get("sure"):
                 self._of_threads.append((_KINDS[prefix], name))
         for field in ("waits", "threadedWaits"):
             waits = (pin or {}).get(field)
             for name in waits if isinstance(waits, list) else ():
-                # Before cluster version 12, a job that starts over loses its waits, but keeps its pin.
+                # Before cluster version 12, a job that starts over loses its waits, but its pin still lists them.
                 if isinstance(name, str) and has_saved(attempt.job, name):
                     ends = (saved.get(prefix, name) for prefix in (records.SUCCESS, records.WAIT_END, records.ANY_END))
                     self._missing["wait", name] = max(number_of(end or {}) for end in ends)
@@ -52,9 +52,11 @@ class MissingCalls:
 
     @property
     def first(self) -> str:
+        """The name of the first call that this run has not repeated yet."""
         return next(iter(self._missing))[1]
 
     def made(self, kind: str, name: str) -> None:
+        """Notes that this run has repeated the call, which is then no longer missing."""
         self._remove([(kind, name)])
 
     def excuse_threads(self) -> None:
@@ -63,14 +65,19 @@ class MissingCalls:
         self._of_threads.clear()
 
     def excuse_below(self, number: float) -> None:
-        """Stops expecting calls numbered below `number`. A quick replay may cancel a task before it makes them."""
+        """Stops expecting the calls whose saved outcome has a sequence number below `number`.
+
+        A quick replay may cancel a task before the task makes these calls.
+        """
         self._remove([call for call, own in self._missing.items() if own < number])
 
     def give_up(self) -> None:
+        """Stops expecting any missing call, and wakes the calls that wait for `all_made`."""
         self._awaited = None
         self._remove(list(self._missing))
 
     async def be_patient(self, action: str, limit: float, has_threads: bool) -> None:
+        """Gives the handler up to a second, and at most `limit` seconds, to make the first missing call."""
         call = next(iter(self._missing))
         self._awaited = call, place_of(action, *call)
         await self._patience.wait_at(self._awaited[1], limit, has_threads or bool(self._of_threads))

@@ -25,8 +25,8 @@ MAX_ERROR_LENGTH = 2000
 _MAX_STACK_LENGTH = 8000
 SHORT_ERROR_LENGTH = 100
 """Length to which an error is cut when the sidecar's MAX_COMMAND_BYTES is too small for the whole error."""
-# Refusals that end the repeats. The first five are permanent. The others may be temporary, but `max_run` would run the
-# job again during the wait.
+# Error codes after which the worker stops resending a write. The first five are permanent. The others may be temporary,
+# but `max_run` would run the job again while the worker waits.
 _FINAL_CODES = frozenset(
     (
         "invalid-command",
@@ -48,16 +48,19 @@ _FINAL_CODES = frozenset(
 
 @dataclass(slots=True)
 class Outcome:
+    """How an attempt has ended, in the form in which the worker sends that to the cluster."""
+
     kind: Literal["done", "failed", "suspended", "released"]
     fields: dict[str, Any] = field(default_factory=dict)
-    """The fields of the finish."""
+    """The fields of the `finishJob` change, such as `error` or `snooze`."""
     line: str = ""
-    """For `done`: the whole transaction, so that later changes of the result's objects do not count."""
+    """For `done`: the whole transaction as JSON, made at once, so that mutating the result later has no effect."""
     for_older_cluster: Outcome | None = None
     """What to send instead to a cluster that does not know these fields."""
 
 
 def released() -> Outcome:
+    """Returns the outcome that gives the job back to its queue, without using an attempt."""
     return Outcome("released", {"release": True})
 
 
@@ -88,11 +91,13 @@ def deciding_part_of(error: BaseException) -> BaseException:
 
 
 def retry_in_of(error: BaseException | None) -> Any:
+    """Returns the pause before the next attempt that a JobError asks for, also within a group. Otherwise None."""
     part = None if error is None else deciding_part_of(error)
     return getattr(part, "retry_in", None) if isinstance(part, JobError) else None
 
 
 def _pause_of(error: Any) -> float:
+    """Returns the error's `retry_in` in seconds: infinity for "never", and minus infinity if it is invalid."""
     try:
         return math.inf if error.retry_in == "never" else seconds(error.retry_in)
     except ValueError:
@@ -123,7 +128,10 @@ def stack_of(error: BaseException) -> str:
 
 
 def is_caused_by_exit(error: BaseException) -> bool:
-    """While Python exits, pools refuse work. Early releases of 3.12 also refuse threads and forks."""
+    """Whether the error was raised because Python is exiting.
+
+    During the exit, pools refuse work. Early releases of 3.12 also refuse threads and forks.
+    """
     return getattr(threading, "_SHUTTING_DOWN", False) and any(
         isinstance(one, RuntimeError) and re.search("interpreter shutdown|atexit after shutdown", text_of(one))
         for one in causes_of(error)
@@ -173,8 +181,10 @@ def unstorable(reason: str) -> Outcome:
 
 
 def for_good(error: str) -> Outcome:
+    """Returns the outcome that fails the job permanently, with no retry."""
     return Outcome("failed", {"error": error[:MAX_ERROR_LENGTH], "retryIn": "never"})
 
 
 def kept_because(what: str, error: SidecarError) -> SidecarError:
+    """Returns a copy of the error which says that the worker keeps resending `what`, such as "the outcome"."""
     return changed(error, f"The worker keeps {what}, and sends it until it is accepted. {error}")

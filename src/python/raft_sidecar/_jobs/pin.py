@@ -15,19 +15,25 @@ from .versions import has_saved_any
 from .writes import Owner, Writes
 
 _MAX_LISTED_WAITS = 100
-"""Limit on the waits listed in the pin. Each suspension writes the list again, so it must stay short in a long loop."""
+"""Limit on the waits that the job's version record (pin) lists.
+
+Each suspension writes the list again, so the list must stay short in a long loop.
+"""
 
 
 class Pin:
+    """The record in a job's meta that binds the job to a workflow version, and lists the waits it has called."""
+
     def __init__(self, attempt: Owner, writes: Writes, branches: Branches) -> None:
         self.sure_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
         self.threaded_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
-        """The waits in the threads of `together`."""
+        """Names of the waits that were called in the threads of `together`."""
         self._attempt, self._writes, self._branches = attempt, writes, branches
         self._is_saved = PIN in attempt.job.get("meta", ())
         self._saving = asyncio.Lock()
 
     async def save(self) -> None:
+        """Writes the job's version to its meta, unless the version is saved already or is not needed."""
         if self._is_saved or not self._is_wanted:
             return
         async with self._saving:
@@ -47,10 +53,10 @@ class Pin:
 
     @property
     def _is_wanted(self) -> bool:
-        """Whether to write the pin.
+        """Whether to save the job's version.
 
-        A job of release 0.7 with threads gets none, and has version 1 anyway. With a pin, later runs would trust the
-        marks of its threads.
+        The version is not saved for a job that release 0.7 has begun with threads, which has version 1 anyway. With a
+        saved version, later runs would trust the `sure` marks that release 0.7 gave to calls of threads.
         """
         if self._attempt.worker_version is None:
             return False

@@ -1,7 +1,8 @@
-"""The errors that the calls of one attempt have raised, and what each means for the job if it ends the handler.
+"""The errors that the steps and waits of one attempt have raised, and what each means if it ends the handler.
 
-A retry of the job should run a step again that has failed finally, but not after `except JobError: refund`. It would
-ship a refunded order. So a saved failure may be undone only if the code that got it has begun no step or wait since.
+A retry of the job should undo a step's saved failure, so that the step runs again. But after `except JobError: refund`,
+that would ship a refunded order. So a saved failure may be undone only if the code that got it has begun no step or
+wait since.
 """
 
 from __future__ import annotations
@@ -18,7 +19,11 @@ from .records import FAILURE, Record
 
 E = TypeVar("E", bound=BaseException)
 Kind: TypeAlias = Literal["mistake", "unsaved", "inner", "final", "children"]
-"""`inner` is an unsaved error in the work of another step. The handler sees only the outcome of the outer step."""
+"""The source of an error.
+
+`mistake`: a misuse of the job's API. `unsaved`: a step's error that is not saved. `inner`: the same within the work of
+another step. `final`: a saved failure. `children`: failed child jobs, on a worker without a version.
+"""
 
 _MAX_WARNINGS = 100
 _MAX_UNDONE = 1000
@@ -27,43 +32,57 @@ _MAX_UNDONE = 1000
 
 @dataclass(eq=False)
 class Scope:
-    """The code that makes calls: the handler, a step's work, or a branch. It tracks its errors since its last call."""
+    """Code that calls steps and waits: the handler, a step's work, or a branch of `together`.
+
+    A scope tracks the errors that it has got since its last such call.
+    """
 
     undoable: list[str] = field(default_factory=list)
-    """Steps whose saved failures no later call relies on."""
+    """Names of failed steps that a retry may run again, because no step or wait has begun since they failed."""
     unsaved: str | None = None
     """The name of a step that has raised an error which was not saved."""
     outer: Scope | None = None
-    """For a branch: the scope that has called `together`."""
+    """The scope that has started this branch with `together`. None if this scope is not a branch."""
     interruption: BaseException | None = None
-    """For the handler or a step's work: an error that is not saved, and has ended one of its branches."""
+    """The error that has ended a parallel branch without being saved.
+
+    Only the handler or a step's work has one. While it is set, that code may start no further step.
+    """
     calls: int = 0
     open_calls: int = 0
     _earlier_calls: int = 0
 
     @property
     def root(self) -> Scope:
-        """The scope of the handler or of the step's work that this scope belongs to."""
+        """The outermost scope around this branch: the handler, or a step's work. Without a branch, this scope."""
         return self if self.outer is None else self.outer.root
 
     @property
     def _calls_around(self) -> int:
+        """The number of steps and waits that this scope and its enclosing scopes have begun."""
         return self.calls + (0 if self.outer is None else self.outer._calls_around)
 
     def new_branch(self) -> Scope:
+        """Returns the scope for one branch of a `together` that this scope calls."""
         return Scope(outer=self, _earlier_calls=self._calls_around)
 
     def pass_on_undoable(self) -> None:
-        """Passes this branch's undoable failures to the outer scope, unless a call outside the branches followed."""
+        """Hands this branch's failed steps that a retry may run again to the enclosing scope.
+
+        Does nothing if an enclosing scope has begun a step or wait since this branch began.
+        """
         if self.outer is not None and self.outer._calls_around == self._earlier_calls:
             self.outer.undoable += self.undoable
 
     def undoable_entries(self) -> list[str]:
+        """Returns the names of the meta entries to delete, so that a retry runs the failed steps again."""
         return [FAILURE + step for step in self.undoable[:_MAX_UNDONE]]
 
 
 @dataclass
 class _Origin:
+    """The step that has raised an error, the kind of that error, and its saved form if it has one."""
+
     error: BaseException
     kind: Kind
     step: str | None
@@ -81,16 +100,18 @@ class StepErrors:
         """The kinds of errors that the handler has met."""
 
     def note(self, error: E, kind: Kind, step: str | None = None) -> E:
-        """An error that passes through several steps belongs to the innermost."""
+        """Records the error's kind and step, and returns the error. Among nested steps, the innermost counts."""
         if kind != "inner":
             self.kinds.add(kind)
         self._origins.setdefault(id(error), _Origin(error, kind, step))
         return error
 
     def has_cause(self, error: BaseException, kind: Kind) -> bool:
+        """Whether the error, or one of its causes, was recorded with this kind."""
         return any(origin.kind == kind for origin in self._origins_of(error))
 
     def record_of(self, error: BaseException) -> Record:
+        """Returns the error in the form in which a step saves it: name, message, code and stack."""
         error = deciding_part_of(error)
         if (origin := self._origins.get(id(error))) is not None and origin.saved:
             return origin.saved
@@ -100,7 +121,10 @@ class StepErrors:
         return {**record, "stack": stack_of(error)}
 
     def final(self, scope: Scope, step: str, record: Record) -> JobError:
-        """Builds a step's JobError from its record alone, so all runs get the same. Call it when the scope gets it."""
+        """Returns the JobError for a step's saved failure. It uses only the record, so all runs get the same error.
+
+        Call this method at the moment when the error is raised in `scope`.
+        """
         saved = record.get("error", {})
         error = JobError(saved.get("message", ""), "never")
         error.name, error.code = saved.get("name", error.name), saved.get("code")
@@ -110,9 +134,9 @@ class StepErrors:
         return error
 
     def go_on(self, scope: Scope) -> None:
-        """Notes that the scope begins a step or a wait, or has succeeded.
+        """Notes that the code of `scope` begins a step or a wait, or has succeeded.
 
-        Its earlier failures can no longer be undone.
+        That code may now rely on earlier step failures, so a retry must not run those steps again.
         """
         scope.calls += 1
         relying: Scope | None = scope
@@ -121,9 +145,10 @@ class StepErrors:
         self.warn_of_unsaved(scope)
 
     def undo_all_or_none(self, errors: list[BaseException], scope: Scope) -> None:
-        """Keeps a retry from shipping an order that another branch has refunded. The errors have ended the branches.
+        """Lets a retry rerun the failed steps of a `together` only if that can undo all `errors` of its branches.
 
-        A branch's own error may follow a refund too, so it counts as a failure that no retry undoes.
+        Otherwise a retry could ship an order that another branch has refunded. A branch's own error may follow a refund
+        too, so it counts as a failure that no retry undoes.
         """
         causes = [self._undoable_origins_of(error, scope) for error in errors]
         if not all(causes):
@@ -131,6 +156,7 @@ class StepErrors:
             scope.undoable = []
 
     def warn_of_unsaved(self, scope: Scope) -> None:
+        """Warns if the code of `scope` continues after a step's error that was not saved."""
         step, scope.unsaved = scope.unsaved, None
         # Warn only once per step. Digits are removed, so that the numbered steps of a loop share one warning.
         if step is None or (key := re.sub(r"\d+", "", step)) in self._warned or len(self._warned) == _MAX_WARNINGS:
@@ -142,6 +168,7 @@ class StepErrors:
         self._report(SidecarError(message, "step-error-unsaved"))
 
     def failure_of(self, error: BaseException) -> Outcome:
+        """Returns the outcome for the error that has ended the handler, with the steps that a retry runs again."""
         fields, origins = failure_of(error).fields, self._origins_of(error)
         if origins and origins[0].error is error and (stack := origins[0].saved.get("stack")):
             fields["stack"] = stack
@@ -168,8 +195,10 @@ class StepErrors:
         return Outcome("failed", {**fields, "step": step}, for_older_cluster=Outcome("failed", older))
 
     def _undoable_origins_of(self, error: BaseException, scope: Scope) -> list[_Origin]:
+        """Returns the failed steps behind this error that a retry of the job may run again."""
         origins = [origin for origin in self._origins_of(error) if origin.step not in self._futile]
         return [origin for origin in origins if origin.kind == "children" or origin.step in scope.undoable]
 
     def _origins_of(self, error: BaseException) -> list[_Origin]:
+        """Returns the recorded step and kind for the error and for each of its causes that has them."""
         return [self._origins[id(cause)] for cause in causes_of(error, False) if id(cause) in self._origins]

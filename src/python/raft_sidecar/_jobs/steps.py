@@ -44,7 +44,7 @@ _BUSY_WAIT_SECONDS = 5
 After that, the thread may be waiting for a lock that a new step holds.
 """
 _NEXT_STEP = 0.01
-"""The time that a handler gets to begin the step that follows a finished one."""
+"""Seconds that a handler gets to begin its next step, before an open wait suspends the job."""
 
 
 class Steps:
@@ -62,11 +62,11 @@ class Steps:
         self._missing = MissingCalls(attempt, self._records)
         self._pin = Pin(attempt, self._writes, self.branches)
         self._blocked: dict[str, None] = {}
-        """New calls that wait for the missing ones."""
+        """Names of new steps or children that wait until this run has repeated the calls of earlier runs."""
         self._end: Stop | None = None
         self._names: set[str] = set()
         self._waits: dict[Wait, None] = {}
-        """In the order of the calls."""
+        """The open waits, in the order in which the handler has called them."""
         self._in_progress = 0
         """Number of calls that are running their work, writing, or waiting to deliver their outcome."""
         self._returned, self._idle, self._next_call = future(), future(), future()
@@ -81,7 +81,7 @@ class Steps:
     # Steps
 
     async def begin(self, work: Work) -> Record | None:
-        """Returns what an earlier attempt has saved, or raises its failure. With None, the work must run."""
+        """Begins a step. Returns its saved record, or raises its saved failure. Returns None if its work must run."""
         work.caller = await self._claim("step", work.name)
         async with self._checking(work.name):
             work.check(self.callers.work)
@@ -110,7 +110,10 @@ class Steps:
 
     @contextlib.contextmanager
     def running(self, work: Work) -> Iterator[None]:
-        """Surrounds the work, in the thread or task of the handler. It keeps an error that `save` must write."""
+        """Surrounds a step's work, in the handler's thread or task.
+
+        An error that must be saved is not raised, but kept in `work.error` for `save`.
+        """
         try:
             with self.callers.running(work):
                 yield
@@ -140,7 +143,7 @@ class Steps:
             raise error from None
 
     async def save(self, work: Work) -> Record:
-        """Returns the record as later attempts will get it, or raises the failure in that form."""
+        """Saves a step's outcome. Returns the record, or raises the failure, exactly as later attempts will get it."""
         self._attempt.abort_if_exiting(work.error)
         self._writes.raise_if_aborted()
         if work.is_refused:
@@ -159,7 +162,10 @@ class Steps:
         return saved
 
     def result_of(self, work: Work, saved: Record) -> Any:
-        """Every run makes the result from the record, also the first. It runs in the thread or task of the handler."""
+        """Converts a step's saved result to its declared type, in the handler's thread or task.
+
+        The first run uses the saved record too, so that all runs get the same value.
+        """
         try:
             return self._writes.json.rebuilder.rebuild(self._type_of(work), saved.get("result"), "result")
         except Exception as cause:
@@ -169,16 +175,19 @@ class Steps:
             raise error from cause
 
     def end(self, work: Work) -> None:
+        """Stops counting the step as in progress. A second call does nothing."""
         if work.is_counted:
             work.is_counted = False
             self._leave()
 
     def _type_of(self, work: Work) -> Any:
+        """Returns the declared type of a step's result: `returns`, or else the annotation of its function."""
         if work.returns is None:
             work.returns = result_type_of(work.function, self._writes.json.rebuilder)
         return work.returns
 
     async def _save_record(self, work: Work, prefix: str, head: Record) -> Record:
+        """Writes a step's record to the job's meta. If the record cannot be saved, later steps are refused."""
         try:
             return await work.save(self._writes, prefix, head)
         except JobError as refusal:
@@ -186,6 +195,7 @@ class Steps:
             raise
 
     async def _pause(self, work: Work, length: float) -> NoReturn:
+        """Suspends the job for a backoff of this length before the failed step's next try."""
         self.end(work)
         await self._wait(Wait("backoff", work.name, length))
 
@@ -219,6 +229,7 @@ class Steps:
         await self._refuse()
 
     async def _end_of(self, prefix: str, wait: Wait) -> Record:
+        """Returns the saved record of how the wait has ended. Suspends the job if the wait has not ended yet."""
         if (mark := self._made("wait", wait.name)) == "sure":
             self._pin.sure_waits.append(wait.name)
         elif mark == "threaded" and self.together.scope.outer is not None:
@@ -230,6 +241,7 @@ class Steps:
         return saved
 
     async def _wait(self, wait: Wait) -> NoReturn:
+        """Registers an open wait, blocks until the attempt ends, and then raises. The wait returns in a later run."""
         if not self._is_over:
             async with self._checking(wait.name):
                 if len(self._waits) == MAX_WAITS:
@@ -270,7 +282,10 @@ class Steps:
 
     @property
     def _longest_delay(self) -> float:
-        """A quarter of the seconds that the run had left. Longer delays risk a timeout, which spends an attempt."""
+        """The most seconds to wait for other branches: a quarter of the run time that the job had left.
+
+        A longer delay risks a timeout, which uses up an attempt.
+        """
         return float(self._job.get("runLeftMs", math.inf)) / 1000 / 4
 
     # Branches
@@ -293,7 +308,7 @@ class Steps:
     # The path of a job with a version
 
     def _made(self, kind: str, name: str) -> Mark | None:
-        """Notes a call, and returns the mark for its record."""
+        """Notes that the handler has made this call. Returns the mark that tells whether later runs must repeat it."""
         if self._missing:
             self._missing.made(kind, name)
             if self.branches.are_by_chance:
@@ -305,7 +320,10 @@ class Steps:
         return mark if self._path.is_repeatable else None
 
     async def _admit(self, name: str) -> None:
-        """Returns when this call, which is in progress, may have an effect."""
+        """Waits until a new step or new children may begin. The call must already count as in progress.
+
+        First this run must repeat the calls of earlier runs, and the job's version must be saved.
+        """
         if self._missing:
             self._blocked[name] = None
             self._leave()
@@ -327,6 +345,7 @@ class Steps:
 
     @property
     def _stop(self) -> Stop | None:
+        """Where the handler has stopped: at its end, or at a blocked step or a wait. None if it has not stopped."""
         if self._end or not (reached := [*self._blocked, *(wait.name for wait in self._waits)]):
             return self._end
         # Prefer a new call, because another branch may have stopped at a call that earlier runs have made too.
@@ -334,6 +353,7 @@ class Steps:
         return Stop(f"reached {dumps(name)}", step=name)
 
     async def _hold_unless_moved(self) -> None:
+        """Gives the handler a short time to repeat the calls of earlier runs, and holds the job if it does not."""
         limit = self._longest_delay
         if self._stop is not None:
             await self._missing.be_patient(self._stop.action, limit, self.branches.has_threads)
@@ -398,14 +418,18 @@ class Steps:
         try:
             return children.results_of(name, ended)
         except ChildrenError as error:
-            # No retry undoes this failure once a later call relies on it. So every run makes the same later calls.
+            # With a version, failed children count as a saved failure, which no retry undoes once a later call relies
+            # on it. So every run makes the same later calls.
             is_final = self._attempt.worker_version is not None
             scope.undoable.append(name)
             self.errors.note(error, "final" if is_final else "children", name)
             raise
 
     async def _require_same_list(self, name: str, earlier: Record, own: Record) -> None:
-        """Refuses a changed list, which cannot tell which children an older job lacks. The call must be in progress."""
+        """Refuses a list of children that differs from the saved one, while some children are still to be added.
+
+        A changed list cannot tell which children the job lacks. The call must count as in progress.
+        """
         try:
             children.refuse_other_list(name, earlier, own, children.ADVICE_FOR_MISSING)
         except ValueError as error:
@@ -430,17 +454,18 @@ class Steps:
             if self.callers.work is not None:
                 await within(PATIENCE, written)
             elif not self._waits and not self._in_progress:
-                # Stop waiting when another call begins. Its wait would suspend the job before this task has continued.
+                # Stop waiting for the write when a step or wait begins. A wait would otherwise suspend the job before
+                # this task has continued.
                 self._next_call = future()
                 await within(PATIENCE, written, self._next_call)
 
     # What all calls share
 
     async def close(self, end: Stop | None) -> None:
-        """Waits for the steps that outlast the handler. So they are saved, and do not run beside the next attempt.
+        """Waits for the steps that outlast the handler, so that they are saved before the next attempt begins.
 
-        `end` is given if the job would end now. A branch that the handler has left behind may then still replay the
-        missing calls. Otherwise the job is held.
+        `end` is given if the job would end now. A branch that still runs may then repeat the calls of earlier runs that
+        this run has skipped. If no branch does, the job is held.
         """
         if self._missing:
             if end is not None:
@@ -462,6 +487,7 @@ class Steps:
 
     @property
     def _is_over(self) -> bool:
+        """Whether the caller may begin no more steps or waits: the attempt is aborted, held, or has returned."""
         if self._attempt.reason is not None:
             return True
         if (work := self.callers.work) is not None:  # The work of a step that still runs may call further steps.
@@ -484,7 +510,7 @@ class Steps:
             await self._refuse()
 
     async def _claim(self, call: str, name: str) -> Scope:
-        """Returns the scope of the caller."""
+        """Checks that a step or wait may begin, and reserves its name. Returns the scope of the calling code."""
         await self._refuse_if_stopped()
         cannot = f"Cannot call {call} with the name {name!r:.200}"
         async with self._checking(name):
@@ -505,6 +531,7 @@ class Steps:
 
     @contextlib.asynccontextmanager
     async def _checking(self, name: str | None, kind: Kind = "mistake") -> AsyncIterator[None]:
+        """Treats an exception in the block as a misuse of the job's API, which holds a job with a version."""
         try:
             yield
         except Exception as error:
@@ -512,6 +539,7 @@ class Steps:
 
     @contextlib.contextmanager
     def _counted(self) -> Iterator[None]:
+        """Counts the block as a call in progress, during which the job is not suspended."""
         self._enter()
         try:
             yield
@@ -522,10 +550,12 @@ class Steps:
             self._leave()
 
     def _enter(self) -> None:
+        """Counts one more call as in progress, which keeps the job from being suspended."""
         self._in_progress += 1
         self._suspend_soon()
 
     def _leave(self) -> None:
+        """Stops counting one call as in progress. After the last call, an open wait may suspend the job."""
         self._in_progress -= 1
         if not self._in_progress and self._returned.done():
             settle(self._idle)

@@ -1,8 +1,8 @@
 """`together` ends only when every branch has ended, so no branch outlives an `except` around it.
 
-It saves nothing. A branch that has failed fails again in each run, while the others continue after their waits. That
-does not hold for an error that is not saved: the next run repeats the step, which may then succeed. So such an error
-interrupts the handler, or the work that has called `together`. That may make no further call, and fails in any case.
+`together` saves nothing. A failed branch fails again in each run, while the others continue after their waits. An error
+that is not saved is different: the next run repeats the step, which may then succeed. So such an error interrupts the
+caller of `together`. That handler or step may make no further call, and fails in any case.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _TICK = 0.02
 _TICKS = 50
 """Ticks (one second in all) to wait for a branch's next call.
 
-After that, it may need a lock that a waiting branch holds.
+A branch that takes longer may be blocked on a lock that a waiting branch holds.
 """
 _UNSAVED_KINDS: tuple[Kind, ...] = ("unsaved", "inner", "mistake")
 
@@ -46,8 +46,7 @@ class Branch:
     is_cancelled: bool = False
     """The task that has called `together` was cancelled."""
     stops: int = 0
-    """Number of things that the branch is blocked on: waits, calls that wait for missing calls, and its open branches.
-    """
+    """How many things block this branch: its waits, its steps that wait for the replay, and its own open branches."""
 
     def enter(self) -> None:
         """Makes this the current branch. Call it in the thread or task of the branch."""
@@ -66,11 +65,12 @@ class Together:
 
     @property
     def scope(self) -> Scope:
-        """The scope of the code that is making the current call."""
+        """The error-tracking scope of the calling code: the handler, a step's work, or one of their branches."""
         root = self._errors.handler if (work := self._callers.work) is None else work.scope
         return branch.scope if (branch := _branch.get()) is not None and branch.scope.root is root else root
 
     def begin(self, functions: Sequence[Callable[[], Any]]) -> list[Branch]:
+        """Creates a branch for each function of a `together`, and registers the branches as open."""
         scope, outer = self.scope, self._own_branch
         self.warn_of_overlap()
         self._errors.warn_of_unsaved(scope)
@@ -81,6 +81,7 @@ class Together:
         return branches
 
     def end(self, branch: Branch) -> None:
+        """Closes a branch. If its error is not saved, the code that has called `together` is interrupted."""
         self._open.remove(branch)
         if branch.outer is not None:
             branch.outer.stops -= 1
@@ -100,7 +101,10 @@ class Together:
         return [branch.result for branch in branches]
 
     def _may_not_repeat(self, branch: Branch, error: BaseException) -> bool:
-        """Whether a later run may not get this error. `scope.unsaved` also finds an error that the branch replaced."""
+        """Whether a later run might not get the error that has ended this branch, because the error is not saved.
+
+        `scope.unsaved` also reveals an unsaved error that the branch has caught and replaced with another.
+        """
         if self._attempt.reason is not None or isinstance(error, JobSuspended):
             return False
         if branch.is_cancelled and isinstance(error, asyncio.CancelledError):
@@ -108,14 +112,17 @@ class Together:
         is_unsaved = any(self._errors.has_cause(error, kind) for kind in _UNSAVED_KINDS)
         return is_unsaved or branch.scope.unsaved is not None or not isinstance(error, Exception)
 
-    # A wait must not end the attempt before the other branches have made their calls. It may depend on one of them.
+    # A wait must not end the attempt before the other branches have made their calls, because the awaited event may
+    # depend on such a call.
 
     @property
     def _own_branch(self) -> Branch | None:
+        """The open branch of this attempt in which the caller runs, or None."""
         return branch if (branch := _branch.get()) in self._open else None
 
     @contextlib.contextmanager
     def stopped(self) -> Iterator[None]:
+        """Counts the caller's branch as blocked during the block, so that the branch does not delay a suspension."""
         if (branch := self._own_branch) is not None:
             branch.stops += 1
         try:
@@ -139,7 +146,7 @@ class Together:
 
     @contextlib.contextmanager
     def calling(self) -> Iterator[None]:
-        """Surrounds a step, a wait or `together`."""
+        """Counts a step, a wait or a `together` as open during the block, for the warning about overlapping calls."""
         scope, count = self.scope, 0 if self._callers.may_be_nested else 1
         with self._lock:
             scope.open_calls += count

@@ -58,10 +58,10 @@ class Job(BaseJob[Data]):
                 self._bridge.post(lambda: steps.end(own))
 
     def sleep(self, name: str, duration: Duration) -> None:
-        """Ends the attempt with JobSuspended. After the time, the handler runs again, and this call returns.
+        """Ends the attempt with JobSuspended. After `duration`, the handler runs again, and this call then returns.
 
-        Wait before or after a step. A wait begins only when all steps have ended, so the job hangs if a thread that a
-        step has started calls one.
+        Wait before or after a step. A wait begins only when all steps have ended. So the job hangs if a step starts a
+        thread that calls a wait.
         """
         with self._calling() as steps:
             self._bridge.run(steps.sleep(name, duration))
@@ -72,7 +72,7 @@ class Job(BaseJob[Data]):
             return self._bridge.run(steps.wait_for(name, timeout))
 
     def wait_for_any(self, name: str, messages: Iterable[str], *, timeout: Duration) -> Message | None:
-        """Like `wait_for`, for the earliest of these messages. It consumes none, so a later wait gets it too."""
+        """Like `wait_for`, for the earliest of these messages. The message stays, so a later wait gets it too."""
         with self._calling() as steps:
             return self._bridge.run(steps.wait_for_any(name, messages, timeout))
 
@@ -136,7 +136,10 @@ class Job(BaseJob[Data]):
             return self._bridge.run(steps.join(begun))
 
     def snooze(self, duration: Duration) -> NoReturn:
-        """Ends the attempt with JobSuspended, without spending it. The job keeps its place in its group."""
+        """Ends the attempt with JobSuspended, and runs the job again after `duration`.
+
+        The attempt does not count against `attempts`. The job keeps its place in its group.
+        """
         with self._calling() as steps:
             self._bridge.run(steps.snooze(duration))
 
@@ -150,6 +153,7 @@ class Job(BaseJob[Data]):
 
     @contextlib.contextmanager
     def _calling(self) -> Iterator[Steps]:
+        """Yields the attempt's steps, and records the block as an open call of the current thread."""
         steps = self._bridge.call(lambda: self._attempt.steps)
         with steps.branches.calling(self._thread), steps.together.calling():
             yield steps

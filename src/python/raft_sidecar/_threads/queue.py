@@ -41,7 +41,7 @@ class _Add(Protocol[P]):
 
 
 def _with_data_type(add: Callable[Concatenate[Any, Any, P], AddedJob]) -> _Add[P]:
-    """For type checkers. `blocking` keeps the options of `add`, but cannot tie `data` to the type of the queue."""
+    """Returns `add` unchanged, but tells type checkers that `data` has the queue's type. `blocking` cannot do so."""
     return cast("_Add[P]", add)
 
 
@@ -68,14 +68,16 @@ class Worker:
         self._bridge.run(self._inner.wait())
 
     def stop(self, grace: Duration | None = None) -> None:
-        """Takes no more jobs. Those that still run after the grace are cancelled, and lose no attempt."""
+        """Stops the worker. Jobs that still run after the grace period are cancelled, without using an attempt."""
         if self._bridge.pid == os.getpid():
             self._bridge.run(self._inner.stop(grace))
 
 
 class Queue(Generic[Data, Result]):
-    """Filters are `state`, `name`, `group`, `unique`, `search`, `waits_for_message`, `has_failure_job`, `held`,
-    `since` and `before`.
+    """The calls for one queue of jobs.
+
+    Calls on many jobs take the filters `state`, `name`, `group`, `unique`, `search`, `waits_for_message`,
+    `has_failure_job`, `held`, `since` and `before`.
     """
 
     def __init__(self, inner: AsyncQueue[Data, Result]) -> None:
@@ -94,7 +96,7 @@ class Queue(Generic[Data, Result]):
 
         The options are those of `add`. `each(data, index)` returns the options of one job, which may include `id`.
         """
-        # The application's code runs in its own thread, where it may use its connection to a database.
+        # `items` and `each` are evaluated in the calling thread, where they may use its connection to a database.
         return Bridge.current().run(self._inner._add_all(self._inner._adds_of(items, each, options), timeout))
 
     def start(
@@ -110,9 +112,9 @@ class Queue(Generic[Data, Result]):
     ) -> Worker:
         """Starts a worker in the background, with a thread for each slot. A dict has a handler for each name of a job.
 
-        What a handler returns is the result, and what it raises fails the attempt. `around(job)` surrounds it.
+        What a handler returns is the result, and what it raises fails the attempt. `around(job)` wraps each run.
         Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
-        with which it began, and is held if the handler leaves its path.
+        with which it began, and is held (paused) if the handler's calls no longer fit the job's saved steps.
         If the process has no handler for SIGTERM, that signal stops the worker before it ends the process.
         For that, start the worker in the main thread. `stop_on_signals=False` leaves the signal alone.
         Running jobs also get their grace period when Python exits.
@@ -177,7 +179,7 @@ class Queue(Generic[Data, Result]):
         """Like `start`, but it waits. In the main thread, SIGTERM and SIGINT stop all workers of the client."""
         bridge = Bridge.current()
         stop = bridge.call(lambda: StopBySignal(self._inner._cores()))
-        # The first handler may run before `start` returns, so the signals come first.
+        # Install the signal handlers first, because a job may already run before `start` returns.
         with (
             signals.stop_on_signals(stop, stop_on_signals),
             self.start(

@@ -21,7 +21,10 @@ export function keepBodiesUnread(app: FastifyInstance): void {
 /** Type of a body, from the header content-type. `form`: curl sends it by default. `none`: the header is missing. */
 export type BodyType = 'json' | 'bytes' | 'lines' | 'text' | 'form' | 'other' | 'none'
 
-/** Resolves with the complete body of a proposal, in the turn of the event loop in which its last byte arrives. */
+/**
+ * Resolves with the complete body of a write request, as soon as its last byte arrives. Rejects if the body is too
+ * large, or if the node has too many pending proposals.
+ */
 export function readProposal(
   { raw }: FastifyRequest,
   { node, bodies, pace, maxCommandBytes }: ApiContext,
@@ -30,15 +33,15 @@ export function readProposal(
 ): Promise<Buffer> {
   const announcedBytes = Number(raw.headers['content-length'] ?? 0)
   return new Promise((resolve, reject) => {
-    // Other proposals may have used up the limits while this body arrived.
+    // Check the limits on pending proposals again, because other requests may have reached them during the read.
     const take = (body: Buffer) => {
       const refusal = node.admit(body.length)
       if (refusal === null) resolve(body)
       else reject(refusal)
     }
     if (announcedBytes > limitBytes) throw tooLarge()
-    // If there is room in this turn, reading begins synchronously. Node would otherwise buffer the body first, which is
-    // slower.
+    // `pace` calls this synchronously if this turn of the event loop has budget left. A later start is slower, because
+    // Node then buffers the body first.
     const begin = () => {
       const refusal = node.admit(announcedBytes)
       if (refusal === null) readBody(raw, limitBytes, tooLarge, bodies, take, reject)
@@ -64,7 +67,7 @@ export async function readParameters<Schema extends TObject>(
 ): Promise<Static<Schema>> {
   const type = bodyTypeOf(raw.headers)
   const body = await new Promise<Buffer>((resolve, reject) =>
-    readBody(raw, limitBytes, () => notSmall(limitBytes), bodies, resolve, reject),
+    readBody(raw, limitBytes, () => bodyTooLargeRefusal(limitBytes), bodies, resolve, reject),
   )
   if (body.length > 0 && type !== 'json' && type !== 'form')
     throw unsupportedType(raw.headers, 'the parameters as application/json')
@@ -148,7 +151,7 @@ export function bodyTypeOf({
   if (contentType === 'application/json') return 'json'
   const [essence = '', ...parameters] = contentType.toLowerCase().split(';')
   const type = bodyTypes[essence.trim()] ?? 'other'
-  return type === 'bytes' || parameters.every(saysUtf8) ? type : 'other'
+  return type === 'bytes' || parameters.every(allowsUtf8) ? type : 'other'
 }
 
 const bodyTypes: Readonly<Record<string, BodyType>> = {
@@ -163,12 +166,12 @@ const bodyTypes: Readonly<Record<string, BodyType>> = {
   'text/plain': 'text',
 }
 
-function saysUtf8(parameter: string): boolean {
+function allowsUtf8(parameter: string): boolean {
   const [name = '', value = ''] = parameter.split('=')
   return name.trim() !== 'charset' || /^\s*"?utf-?8"?\s*$/.test(value)
 }
 
-function notSmall(limitBytes: number): Refusal {
+function bodyTooLargeRefusal(limitBytes: number): Refusal {
   const detail = `The body is larger than ${limitBytes} bytes, which this path never needs.`
   return new Refusal('invalid-parameter', detail)
 }

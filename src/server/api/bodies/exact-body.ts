@@ -30,7 +30,7 @@ export function parseExact(
   return { parsed, texts }
 }
 
-/** Valid JSON has line breaks only between tokens, where a space means the same. */
+/** Replaces the line breaks in JSON with spaces. That is safe, because valid JSON has them only between tokens. */
 export function onOneLine(json: string): string {
   return (json.includes('\n') || json.includes('\r') ? json.replace(/\r\n?|\n/g, ' ') : json).trim()
 }
@@ -77,7 +77,7 @@ function takeTexts(source: JsonSource, names: readonly string[] | 'all') {
  */
 export function checked<Schema extends TObject>(schema: Schema, value: unknown, what: string): Static<Schema> {
   if (validatorOf(schema).Check(value)) return value as Static<Schema>
-  const { words, ...more } = mistakeOf(schema, value)
+  const { words, ...more } = describeSchemaMismatch(schema, value)
   throw new Refusal('invalid-command', `${what} ${words}.`, more)
 }
 
@@ -85,7 +85,7 @@ interface Mistake extends Pick<ProblemDetails, 'reason' | 'field'> {
   readonly words: string
 }
 
-function mistakeOf({ properties, required }: TObject, value: unknown): Mistake {
+function describeSchemaMismatch({ properties, required }: TObject, value: unknown): Mistake {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return { words: 'is not a JSON object' }
   for (const [name, field] of Object.entries(value)) {
     const schema = Object.hasOwn(properties, name) ? properties[name] : undefined
@@ -100,7 +100,7 @@ function mistakeOf({ properties, required }: TObject, value: unknown): Mistake {
     const rule = 'allowedValues' in params ? `must be one of ${JSON.stringify(params.allowedValues)}` : message
     const example = 'examples' in schema ? `, such as ${JSON.stringify((schema.examples as unknown[])[0])}` : ''
     const path = name + instancePath.slice(0, 60)
-    // A closed object gives each field that it does not know the schema `false`.
+    // The validator reports an unknown field of a nested object with the keyword `boolean`, as its schema is `false`.
     const reason = keyword === 'boolean' ? 'unknown-field' : 'wrong-value'
     return { words: `has a wrong \`${path}\`: it ${rule}${example}`, reason, field: path }
   }

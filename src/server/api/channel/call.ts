@@ -15,7 +15,9 @@ export interface Carrier {
   send(text: string, written?: () => void): void
   /** Whether the channel has so much unsent text that a large answer should wait. */
   readonly isFull: boolean
-  /** Calls `answer` in a later turn, when the channel has room, unless the call ends first. `answer` must not throw. */
+  /**
+   * Calls `answer` later, when the channel's send buffer has room, unless the call ends first. `answer` must not throw.
+   */
   whenRoom(id: number, answer: () => void): void
   /** Tells the channel that the handler wants more of the body. */
   readMore(): void
@@ -112,7 +114,7 @@ export class CallResponse extends EventEmitter {
     })
   }
 
-  /** All answers on a channel are text. */
+  /** Sends the last part of the answer. A Buffer is decoded, because all answers on a channel are text. */
   end(body?: string | Buffer | null): void {
     if (this.#isOver) return
     this.writableEnded = true
@@ -121,8 +123,8 @@ export class CallResponse extends EventEmitter {
   }
 
   /**
-   * Calls `answer` when the channel has room. Hundreds of reads may get their turn together, and each could otherwise
-   * copy megabytes that the client does not take yet.
+   * Calls `answer` when the channel's send buffer has room. Hundreds of reads may become ready together, and each could
+   * otherwise copy megabytes that the client does not read yet.
    */
   withRoom<Result>(answer: () => Result): Result | Promise<Result> {
     if (!this.#carrier.isFull && !this.#isOver) return answer()

@@ -1,5 +1,6 @@
-// The sidecar's end of a channel: it turns messages into calls, and sends the answers and events of one turn in one
-// write. A call that is refused, slow or cancelled never closes the connection, because a session may be on it.
+// The sidecar's end of a channel, which is one connection that carries many API calls. All answers and events of one
+// turn of the event loop share a write. A refused, slow or cancelled call never closes the connection, because a
+// session may be on it.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
@@ -31,11 +32,11 @@ const callHeaders = [
  */
 export const maxCalls = 256
 /**
- * While more than this waits to be sent, no new calls are read, and reads wait with their answers. The events of a
- * session alone stay below it.
+ * Limit on a channel's unsent text. Above it, no new calls are read, and read requests delay their answers. The events
+ * of a session alone stay below this limit.
  */
 const maxUnsentLength = 4 * 1024 * 1024
-/** Limit for one write. Joined together, the answers of one turn could exceed the maximum length of a string. */
+/** Limit on one socket write. Joined together, the pending answers could exceed the maximum length of a string. */
 const maxWriteLength = 1024 * 1024
 export const checkEveryMs = 5000
 
@@ -54,22 +55,22 @@ export class Channel implements Carrier {
   readonly #calls = new Map<number, Call>()
   readonly #reader = new MessageReader({
     begin: (head, bodyBytes) => this.#begin(head, bodyBytes),
-    part: (bytes) => this.#takePart(bytes),
+    part: (bytes) => this.#pushBodyChunk(bytes),
     end: () => this.#endBody(),
   })
   /** The call whose body is arriving. Null also while the rest of a refused body is dropped. */
   #arriving: Call | null = null
   /** Whether the handler of the arriving call has yet to read the part of the body that has arrived. */
   #isBodyWaiting = false
-  /** For how long the body has been arriving, or the channel has had no call. */
+  /** Time for the timeouts: how long the current call's body has been arriving, or the channel has been idle. */
   #waitedMs = 0
-  /** The next write, and the functions that wait for it. */
+  /** The text of the next socket write. `#written` has the callbacks to run when it is sent. */
   #text = ''
   #written: (() => void)[] = []
-  /** Texts of this turn that go before `#text`, and their total length. */
+  /** Unsent texts that precede `#text`, split off at `maxWriteLength`. `#earlierLength` is their total length. */
   #earlierTexts: string[] = []
   #earlierLength = 0
-  /** Functions that make an answer, by the id of the call, oldest first. */
+  /** The answers that wait for room in the send buffer, as functions that send them. By call id, oldest first. */
   readonly #waitingForRoom = new Map<number, () => void>()
   #isAnswerPlanned = false
   /** Ends the channel after a bug outside a call, because a message may have been only partly read or written. */
@@ -85,23 +86,23 @@ export class Channel implements Carrier {
     for (const name of channelHeaders) if (headers[name] !== undefined) this.#headers[name] = headers[name]
     const fail = this.#fail
     const timer = setInterval(
-      guarded(() => this.#checkTime(), fail),
+      guarded(() => this.#enforceTimeouts(), fail),
       checkEveryMs,
     ).unref()
-    const stop = () => this.#noteIdle()
+    const stop = () => this.#markIdleIfUnused()
     context.closing.addEventListener('abort', stop)
     socket.on(
       'data',
       guarded((chunk: Buffer) => this.#read(chunk), fail),
     )
-    socket.on('drain', () => this.#regulate())
+    socket.on('drain', () => this.#applyBackpressure())
     socket.on('end', () => socket.destroy())
     socket.on('close', () => {
       clearInterval(timer)
       context.closing.removeEventListener('abort', stop)
       for (const call of this.#calls.values()) cancel(call)
     })
-    this.#noteIdle()
+    this.#markIdleIfUnused()
   }
 
   send(text: string, written?: () => void): void {
@@ -128,7 +129,7 @@ export class Channel implements Carrier {
   readMore(): void {
     if (!this.#isBodyWaiting) return
     this.#isBodyWaiting = false
-    this.#regulate()
+    this.#applyBackpressure()
   }
 
   forget(id: number): void {
@@ -171,15 +172,16 @@ export class Channel implements Carrier {
       this.#flush()
       this.socket.destroy()
     }
-    this.#regulate()
+    this.#applyBackpressure()
   }
 
-  #regulate(): void {
+  #applyBackpressure(): void {
     this.#answerSoon()
     if (this.#isBodyWaiting || this.socket.writableLength > maxUnsentLength) this.socket.pause()
     else if (this.socket.isPaused()) this.socket.resume()
   }
 
+  /** Handles the head of a message: starts, refuses or cancels a call. */
   #begin(head: { readonly id: number } & Readonly<Record<string, unknown>>, bodyBytes: number): void {
     const { id, method, url } = head
     const earlier = this.#calls.get(id)
@@ -230,14 +232,14 @@ export class Channel implements Carrier {
     const headers: IncomingHttpHeaders = Object.assign({ 'content-length': String(bodyBytes) }, this.#headers)
     for (const [anyCase, value] of Object.entries(given as object)) {
       if (typeof value !== 'string' || /[^ -~]/.test(value)) return null
-      // An `Idempotency-Key` that was ignored for its spelling would let a repeat take effect twice.
+      // Accept header names in any case. Ignoring an `Idempotency-Key` would let a repeat take effect twice.
       const name = anyCase.toLowerCase()
       if (callHeaders.includes(name)) headers[name] = value
     }
     return headers
   }
 
-  #takePart(bytes: Buffer): void {
+  #pushBodyChunk(bytes: Buffer): void {
     if (this.#arriving === null) return
     this.#isBodyWaiting = !this.#arriving.request.push(ownMemory(bytes))
   }
@@ -256,7 +258,7 @@ export class Channel implements Carrier {
     response.end(problemText({ code, detail, ...outcomeFieldOf(method, 'not_applied') }))
   }
 
-  #checkTime(): void {
+  #enforceTimeouts(): void {
     this.#waitedMs = this.#arriving === null && this.#calls.size > 0 ? 0 : this.#waitedMs + checkEveryMs
     if (this.#arriving === null) {
       if (this.#waitedMs > keepAliveTimeoutMs) this.socket.destroy()
@@ -288,10 +290,10 @@ export class Channel implements Carrier {
         for (const call of written) call()
       })
     this.#answerSoon()
-    this.#noteIdle()
+    this.#markIdleIfUnused()
   }
 
-  #noteIdle(): void {
+  #markIdleIfUnused(): void {
     if (this.#calls.size > 0 || this.#text !== '') return
     this.#waitedMs = 0
     markIdle(this.socket, true)

@@ -84,7 +84,7 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
         if (Object.keys(report).length > 1) throw new Refusal('invalid-parameter', '`copied` takes no other field.')
         return await changeStore(context, request, { op: 'backup-copied', member })
       }
-      const [outcome, maxAgeMs] = [outcomeOf(report), maxAgeOf(report)]
+      const [outcome, maxAgeMs] = [outcomeOf(report), parseMaxAgeMs(report)]
       return await changeStore(context, request, { op: 'backup', member, maxAgeMs, outcome, kept: report.kept })
     },
   )
@@ -127,6 +127,7 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Returns the reported backup as saved or failed. Throws Refusal unless the report says exactly one of both. */
 function outcomeOf({ saved, failure }: BackupReportRequest): BackupReport['outcome'] {
   if (saved !== undefined && failure === undefined) return { kind: 'saved', isComplete: true, ...saved }
   if (saved === undefined && failure !== undefined)
@@ -134,7 +135,7 @@ function outcomeOf({ saved, failure }: BackupReportRequest): BackupReport['outco
   throw new Refusal('invalid-parameter', 'A report needs exactly one of `saved`, `copied` and `failure`.')
 }
 
-function maxAgeOf({ maxAge }: BackupReportRequest): BackupReport['maxAgeMs'] {
+function parseMaxAgeMs({ maxAge }: BackupReportRequest): BackupReport['maxAgeMs'] {
   if (maxAge === undefined) return undefined
   return maxAge === 'none' ? null : durationOf('maxAge', maxAge, 1000)
 }

@@ -22,7 +22,7 @@ import type { ApiContext } from '../options.ts'
 import { checksOf } from './checks.ts'
 
 const healthIntervalMs = 250
-/** Room for two lists of 300 members with the longest names and addresses. */
+/** Limit on the unsent bytes of one client. It fits two lists of 300 members with the longest names and addresses. */
 const maxQueuedBytes = 256 * 1024
 
 export const ClusterEvents = Type.Object({
@@ -84,8 +84,8 @@ export class NodeEvents {
   }
 
   /**
-   * A stream that begins with the current state. It misses no change, because it subscribes in the same turn in which
-   * it reads the state.
+   * Returns a stream of events that begins with the current state. The stream misses no change, because it reads the
+   * state and subscribes synchronously.
    */
   open(): Readable {
     const stream = new Readable({
@@ -107,12 +107,13 @@ export class NodeEvents {
     return stream
   }
 
+  /** Subscribes to the node's changes, and starts the health timer. Returns the function that stops both. */
   #start(): () => void {
     this.#health = this.#healthText()
     const fail = (error: unknown) => this.#failAll(error)
     const changed = (change: NodeChange) => {
       const text = changeText(change)
-      if (text !== null) this.#tellAll(text)
+      if (text !== null) this.#sendToAllClients(text)
     }
     const unsubscribe = this.#parts.node.subscribe(guarded(changed, fail))
     let silentMs = 0
@@ -121,7 +122,7 @@ export class NodeEvents {
       silentMs += healthIntervalMs
       if (silentMs < heartbeatMs) return
       silentMs = 0
-      this.#tellAll(heartbeat)
+      this.#sendToAllClients(heartbeat)
     }
     const timer = setInterval(guarded(tick, fail), healthIntervalMs)
     timer.unref()
@@ -135,7 +136,7 @@ export class NodeEvents {
     const text = this.#healthText()
     if (text === this.#health) return
     this.#health = text
-    this.#tellAll(text)
+    this.#sendToAllClients(text)
   }
 
   #healthText(): string {
@@ -143,7 +144,7 @@ export class NodeEvents {
     return textOf('health', { ready: checks.every(({ ok }) => ok), checks })
   }
 
-  #tellAll(text: string): void {
+  #sendToAllClients(text: string): void {
     for (const stream of this.#listeners) tell(stream, text)
   }
 
@@ -157,6 +158,7 @@ export class NodeEvents {
     }
   }
 
+  /** Removes a client's stream. After the last client, the subscription and the timer stop. */
   #leave(stream: Readable): void {
     this.#listeners.delete(stream)
     if (this.#listeners.size > 0) return
@@ -165,11 +167,13 @@ export class NodeEvents {
   }
 }
 
+/** Queues the text for one client, or disconnects the client if it has too much unread text. */
 function tell(stream: Readable, text: string): void {
   if (stream.readableLength + text.length > maxQueuedBytes) stream.destroy()
   else if (!stream.destroyed) stream.push(text)
 }
 
+/** Formats a server-sent event of the cluster. */
 function textOf<Name extends keyof ClusterEvents>(name: Name, data: ClusterEvents[Name]): string {
   return eventText(name, JSON.stringify(data))
 }

@@ -200,11 +200,13 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Describes a change of the members for the record of operators' actions. */
 function actionOf(change: MembershipChange): RecordedAction {
   if (change.kind === 'add') return ['add-member', change.peerAddress, change.isForced ? 'forced' : null]
   return change.kind === 'voters' ? ['set-voters', String(change.maxVoters)] : [`${change.kind}-member`, change.name]
 }
 
+/** Explains why this number of voters is not allowed. */
 function whyNot(voters: number): string {
   if (voters < smallestOf(limits)) return 'fewer than three survive no failure'
   if (voters > largestOf(limits)) return 'each write would wait for too many of them'

@@ -1,5 +1,5 @@
-// The part of the status that a page asks for. With 1,000 queues the whole status takes milliseconds, so pages that ask
-// at about the same time share one.
+// Selects the queues of the status that a client, such as the web page, asks for. With 1,000 queues, building the
+// status takes milliseconds, so requests at about the same time share one status.
 
 import { type Static, Type } from 'typebox'
 import { largestOf } from '../../../common/lists.ts'
@@ -36,10 +36,10 @@ export function selectQueues(
     selected.running += running
     selected.failed += failed
   }
-  return { selected, queues: (queueOrder === undefined ? found : bySize(found)).slice(0, limit) }
+  return { selected, queues: (queueOrder === undefined ? found : sortLargestFirst(found)).slice(0, limit) }
 }
 
-function bySize(queues: readonly QueueStatus[]): readonly QueueStatus[] {
+function sortLargestFirst(queues: readonly QueueStatus[]): readonly QueueStatus[] {
   const sized = queues.map((queue) => ({ queue, bytes: largestOf(Object.values(queue.bytes)) }))
   return sized.sort((a, b) => b.bytes - a.bytes).map(({ queue }) => queue)
 }

@@ -108,6 +108,7 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Yields the backup's file in chunks. Throws if the file is truncated. */
 async function* partsOf(backup: OpenBackup): AsyncGenerator<Buffer> {
   const { sizeBytes } = backup.snapshot
   for (let position = 0; position < sizeBytes; ) {

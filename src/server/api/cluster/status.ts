@@ -38,6 +38,7 @@ export type ActivityResponse = Static<typeof ActivityResponse>
 export const StatusResponse = StatusSchema
 export type StatusResponse = Static<typeof StatusResponse>
 
+/** Converts a node's internal status and problems to the answer of GET /v1/status. */
 export function describeStatus(
   status: NodeStatus,
   problems: readonly KnownProblem[],

@@ -78,7 +78,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
       const body = await readProposal(request, context, maxBytes, () => tooLarge(`more than ${maxBytes} bytes`))
       const { wait = 'applied' } = request.query
       let proposed: ReturnType<typeof node.proposeBatch>
-      // Other bodies arrive while this one is checked and waits.
+      // Count this body against the memory budget until it is proposed, because other bodies arrive meanwhile.
       const lease = bodies.hold(body.length)
       try {
         const commands: NewCommand[] = []
@@ -108,6 +108,7 @@ function indexOfResult(result: AppliedCommand | ProposalError): number {
   return result instanceof ProposalError ? (result.committed?.index ?? 0) : result.index
 }
 
+/** Returns the JSON of each line's result. */
 async function batchTexts(results: readonly (AppliedCommand | ProposalError)[], wait: ProposalWait): Promise<string[]> {
   const texts: string[] = []
   for (const result of results) {

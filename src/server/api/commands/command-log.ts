@@ -58,7 +58,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
   async function stream({ headers, query }: Request, reply: FastifyReply): Promise<FastifyReply> {
     if (query.limit !== undefined || query.wait !== undefined)
       throw new Refusal('invalid-parameter', 'A stream takes neither `limit` nor `wait`: leave them out.')
-    const after = lastEventIdOf(headers, query) ?? afterOf(query)
+    const after = lastEventIdOf(headers, query) ?? parseAfterIndex(query)
     const open = () => {
       refuseUnknown(node, after)
       return commandsAfter(node, after, null)
@@ -68,7 +68,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
   }
 
   async function page({ query }: Request, reply: FastifyReply, timeoutMs: number): Promise<FastifyReply> {
-    const after = afterOf(query)
+    const after = parseAfterIndex(query)
     const limit = limitOf(query.limit)
     const waitMs = waitMsOf(query.wait)
     const release = waitMs === 0 ? () => {} : streams.take()
@@ -113,7 +113,7 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
 
 type Request = FastifyRequest<{ Querystring: ReadQuery }>
 
-function afterOf({ after }: ReadQuery): number {
+function parseAfterIndex({ after }: ReadQuery): number {
   return after === undefined ? 0 : indexOf('after', after)
 }
 
@@ -126,8 +126,8 @@ function isAhead(node: Node, after: number): boolean {
 }
 
 /**
- * Throws CompactedError when the position is from another cluster. Call it when the store has everything that is
- * committed.
+ * Throws CompactedError if `after` lies beyond the end of the log, so that it must be from another cluster. Call this
+ * only when the store has applied everything that is committed.
  */
 function refuseUnknown(node: Node, after: number): void {
   if (!isAhead(node, after)) return
@@ -138,8 +138,8 @@ function refuseUnknown(node: Node, after: number): void {
 }
 
 /**
- * Waits until this node has caught up, and then refuses a position from another cluster. Without a quorum, it refuses
- * nothing, and the client waits as usual.
+ * Waits until this node has caught up, and then refuses an index `after` that lies beyond the end of the log. Without a
+ * quorum, nothing is refused, and the client waits as usual.
  */
 async function catchUp(node: Node, after: number, timeoutMs: number): Promise<void> {
   try {
@@ -151,7 +151,7 @@ async function catchUp(node: Node, after: number, timeoutMs: number): Promise<vo
   refuseUnknown(node, after)
 }
 
-/** Resolves as soon as there is a command, or when the time is over. */
+/** Resolves with the commands after the index `after` as soon as there is one, or with none after `waitMs`. */
 async function poll(
   context: ApiContext,
   { raw: response }: FastifyReply,
@@ -171,6 +171,7 @@ async function poll(
   }
 }
 
+/** Returns the JSON body of an answer with these commands. */
 function pageOf({ commands, through }: CommittedRead): Buffer {
   const parts = commands.flatMap((command, at) => [Buffer.from(at === 0 ? '' : ','), jsonOf(command)])
   return Buffer.concat([Buffer.from('{"commands":['), ...parts, Buffer.from(`],"through":${through}}`)])
@@ -199,6 +200,7 @@ function commandsAfter(node: Node, start: number, first: CommittedRead | null): 
   }
 }
 
+/** Returns the bytes of the server-sent event for a command. */
 function eventOf(command: Command): readonly Uint8Array[] {
   const json = jsonOf(command)
   // JSON has line breaks only between tokens, where a space means the same.

@@ -25,6 +25,7 @@ export class ErrorLog {
     this.#logger = logger
   }
 
+  /** Logs an error answer with a 5xx status, at most once per 10 s for each code. */
   answered({ method, url }: FastifyRequest, { code }: ProblemDetails, error: unknown): void {
     const [status] = rowOf(code)
     if (status < 500) return
@@ -60,7 +61,7 @@ export class ErrorLog {
   }
 }
 
-/** An unexpected condition is a bug: its stack says where. */
+/** Returns the error's text for the log: with its stack for a bug, and otherwise only its message. */
 function causeOf(code: Code, error: unknown): string {
   return (code === 'internal-error' || !(error instanceof Error) ? inspect(error) : error.message).slice(
     0,

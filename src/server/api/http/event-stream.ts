@@ -15,7 +15,7 @@ import { compactedProblem, internalProblem, problemText } from './problem.ts'
 export const heartbeatMs = 15_000
 export const heartbeat = ':\n\n'
 /**
- * Begins each stream. It makes the headers leave immediately, and tells the client how long to wait before it
+ * The first text of each event stream. It flushes the headers, and tells the client how long to wait before it
  * reconnects.
  */
 export const opening = 'retry: 1000\n\n'
@@ -31,7 +31,7 @@ export const eventHeaders = {
   'x-accel-buffering': 'no',
 }
 
-/** `data` is JSON without line breaks. */
+/** Formats one server-sent event. `data` must be JSON without line breaks. */
 export function eventText(event: string, data: string, id: number | string | null = null): string {
   return `${id === null ? '' : `id: ${id}\n`}event: ${event}\ndata: ${data}\n\n`
 }
@@ -51,8 +51,8 @@ export function wantsEvents({ accept }: IncomingHttpHeaders): boolean {
 export type NextEvents = (signal: AbortSignal) => Promise<Buffer | string>
 
 /**
- * Asks for the next portion only when the connection accepts more. So a slow client costs only the memory of one
- * portion.
+ * Returns a stream of the events from `next`, which is called only when the connection accepts more. So a slow client
+ * costs only the memory of one portion of events.
  */
 export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
   const left = new AbortController()
@@ -124,7 +124,7 @@ export function endOf({ closing }: Pick<ApiContext, 'closing'>, response: Server
   return end.signal
 }
 
-/** Throws Refusal when too many streams are open. */
+/** Answers the request with this stream of server-sent events. Throws Refusal when too many streams are open. */
 export function sendEvents(
   reply: FastifyReply,
   events: Readable,

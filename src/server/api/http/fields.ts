@@ -10,14 +10,17 @@ import { limits } from '../../store/commands/limits.ts'
 import { quoted } from '../bodies/exact-body.ts'
 import { type Refusal, wrongValue } from './problem.ts'
 
+/** Returns the schema of a field that holds a duration, such as `30s`. */
 export function Duration(description: string) {
   return Type.String({ description: `${description}. A number with ms, s, m, h or d`, examples: ['30s'] })
 }
 
+/** Returns the schema of a field that holds a time in ISO 8601. */
 export function Time(description: string) {
   return Type.String({ description: `${description}. ISO 8601, with a time zone`, examples: ['2027-01-31T03:00:00Z'] })
 }
 
+/** Parses a duration such as `30s` into milliseconds. `name` is the field that a refusal names. */
 export function durationOf(name: string, text: string, minimumMs = 0): number {
   const sumMs = readDurationMs(text)
   if (Number.isNaN(sumMs)) throw wrong(name, text, 'give a number with ms, s, m, h or d, such as 30s')
@@ -34,8 +37,8 @@ export function showDuration(durationMs: number): string {
 }
 
 /**
- * A time without a zone is refused, because the nodes may be in different ones. In a query, an unescaped plus arrives
- * as a space.
+ * Parses an ISO 8601 time into Unix milliseconds. The zone is required, because the nodes may be in different zones. A
+ * space counts as the zone's plus sign, because an unescaped plus in a query arrives as a space.
  */
 export function timeOf(name: string, text: string): number {
   const form = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(?:Z|([-+ ])(\d\d):?(\d\d)?)$/i
@@ -64,19 +67,21 @@ export function rateOf(name: string, text: string): { readonly jobs: number; rea
   throw wrong(name, text, `give 1 to ${limits.rate} jobs and a period, such as 100/1m`)
 }
 
+/** Parses a size such as `200MiB` into bytes. `name` is the field that a refusal names. */
 export function sizeOf(name: string, text: string): number {
   const sizeBytes = parseSizeBytes(text.trim().replace(/(?<=\d) /, '')) ?? 0
   if (sizeBytes >= 1 && Number.isSafeInteger(sizeBytes)) return sizeBytes
   throw wrong(name, text, 'give a whole number of bytes, KiB, MiB or GiB, such as 200MiB')
 }
 
+/** Parses a whole number from `least` to `most`. `name` is the field that a refusal names. */
 export function integerOf(name: string, text: string, least: number, most: number): number {
   const number = /^[-+]?\d{1,16}$/.test(text.trim()) ? Number(text) : Number.NaN
   if (number >= least && number <= most) return number
   throw wrong(name, text, `give a whole number from ${least} to ${most}`)
 }
 
-/** The name of a lock or a group, or an id. */
+/** Returns `text` if it is valid as an id, or as the name of a lock or a group. Otherwise throws Refusal. */
 export function nameOf(name: string, text: string): string {
   // Refuse a stray CR or byte order mark. A script saved on Windows would otherwise take a different lock.
   if (/^\uFEFF|\r\n?$/.test(text)) throw wrong(name, text, 'remove the line end or the byte order mark from it')
@@ -84,16 +89,19 @@ export function nameOf(name: string, text: string): string {
   throw wrong(name, text, `give 1 to ${limits.nameLength} complete characters`)
 }
 
+/** Returns `text` if it has only ASCII letters, digits and `_.:-`, as a queue's name does. Otherwise throws Refusal. */
 export function plainNameOf(name: string, text: string): string {
   if (isPlainName(text)) return text
   throw wrong(name, text, 'give 1 to 100 ASCII letters, digits and _ . : -, and begin with a letter or a digit')
 }
 
+/** Returns `text` if it is a valid name for a queue. Otherwise throws Refusal. */
 export function queueNameOf(text: string, name = 'queue'): string {
   if (text === 'finish') throw wrong(name, text, 'choose another name, because POST /v1/jobs/finish finishes jobs')
   return plainNameOf(name, text)
 }
 
+/** Returns the refusal of a field's value. `wanted` tells the client what to give instead. */
 function wrong(name: string, text: string, wanted: string): Refusal {
   return wrongValue(name, `\`${name}\` is ${quoted(text)}: ${wanted}.`)
 }

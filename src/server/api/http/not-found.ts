@@ -3,10 +3,10 @@
 import type { FastifyInstance } from 'fastify'
 import { type ProblemDetails, Refusal } from './problem.ts'
 
-/** What a listener says about a path that it does not have. */
+/** The text and reason of the 404 answer that an HTTP server gives for an unknown path. */
 export type MissingPath = Required<Pick<ProblemDetails, 'detail' | 'reason'>>
 
-/** Must be called before the routes are added. */
+/** Installs the 404 and 405 answers. Call it before any route is added, because it collects the routes' methods. */
 export function addNotFound(app: FastifyInstance, { detail, reason }: MissingPath): void {
   const known: { readonly pattern: RegExp; readonly methods: readonly string[] }[] = []
   app.addHook('onRoute', ({ url, method }) => {

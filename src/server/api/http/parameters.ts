@@ -9,6 +9,7 @@ const defaultTimeoutMs = 5_000
 const minTimeoutMs = 100
 export const maxTimeoutMs = 60_000
 
+/** Parses the parameter `timeout`: 100 ms to 60 s, and 5 s by default. */
 export function timeoutMsOf(timeout: string | undefined): number {
   return timeout === undefined ? defaultTimeoutMs : durationMsOf('timeout', timeout, minTimeoutMs)
 }
@@ -30,6 +31,7 @@ export function minIndexOf(headers: IncomingHttpHeaders): number | null {
   )
 }
 
+/** Parses a log index from the parameter or header `name`. Throws Refusal if it is not valid. */
 export function indexOf(name: string, value: string, minimum = 0): number {
   const index = wholeNumber(value)
   if (Number.isSafeInteger(index) && index >= minimum) return index
@@ -37,8 +39,9 @@ export function indexOf(name: string, value: string, minimum = 0): number {
 }
 
 /**
- * Index after which a client resumes a stream. It overrides the other parameters, which a browser repeats unchanged. An
- * EventSource that cannot set headers sends it in the query. Null without both.
+ * Returns the index after which a client resumes a stream, or null if it gives none. The index is in the header
+ * Last-Event-ID, or in the query for a client that cannot set headers. It overrides the other parameters, which a
+ * browser repeats unchanged.
  */
 export function lastEventIdOf(
   { 'last-event-id': header }: IncomingHttpHeaders,
@@ -51,6 +54,7 @@ export function lastEventIdOf(
 const defaultLimit = 100
 export const maxLimit = 1_000
 
+/** Parses the page size in the parameter `limit`: 1 to 1,000, and 100 by default. */
 export function limitOf(limit: string | undefined): number {
   if (limit === undefined) return defaultLimit
   const count = wholeNumber(limit)
@@ -69,10 +73,12 @@ export function refuseKey(headers: IncomingHttpHeaders): void {
   if (headers['idempotency-key'] !== undefined) throw meaningless('Idempotency-Key')
 }
 
+/** Returns the refusal of a header that this route does not support. */
 export function meaningless(header: string): Refusal {
   return new Refusal('invalid-parameter', `The header ${header} has no meaning here: send the request without it.`)
 }
 
+/** Parses a duration from `minimumMs` to 60 s. Throws Refusal for any other text. */
 function durationMsOf(name: string, text: string, minimumMs: number): number {
   const durationMs = readDurationMs(text)
   if (durationMs >= minimumMs && durationMs <= maxTimeoutMs) return Math.round(durationMs)
@@ -84,6 +90,7 @@ function wholeNumber(text: string): number {
   return /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN
 }
 
+/** Returns the refusal of a parameter's value. `wanted` tells the client what to give instead. */
 function invalid(name: string, value: string, wanted: string): Refusal {
   return wrongValue(name, `The parameter \`${name}\` is ${JSON.stringify(value)}: ${wanted}.`)
 }

@@ -98,6 +98,7 @@ export const codes = {
 
 export type Code = keyof typeof codes
 
+/** Returns the HTTP status, the meaning and the seconds for Retry-After that belong to an error code. */
 export function rowOf(code: Code): Row {
   return codes[code]
 }
@@ -185,7 +186,7 @@ export function nothingChanged(
   return new Refusal(code, detail, { outcome: 'committed', index, term, ...more, succeeded: false, ...repeated })
 }
 
-/** Every method of this API that does more than read can propose something. */
+/** Returns the field `outcome` for the error of a write. Returns no field for an HTTP method that only reads. */
 export function outcomeFieldOf(method: string, outcome: Outcome): { readonly outcome?: Outcome } {
   return method === 'GET' || method === 'HEAD' || method === 'OPTIONS' ? {} : { outcome }
 }
@@ -223,8 +224,8 @@ export function internalProblem(method: string): ProblemDetails {
 }
 
 /**
- * The error codes that always come with a `reason`. Without it, a client takes the node for release 0.8, and reads
- * `detail`.
+ * The error codes that always come with a `reason`. If `reason` were missing, a client would assume a node of release
+ * 0.8, and would parse `detail` instead.
  */
 const codesWithReason: ReadonlySet<Code> = new Set(['invalid-command', 'invalid-parameter', 'not-found'])
 
@@ -261,7 +262,10 @@ function refusalOfFastify(error: unknown, request: FastifyRequest): Refusal | nu
   return isClientError ? new Refusal('invalid-request', 'This is not a valid HTTP request.') : null
 }
 
-/** Any other error with a status may have come after a write, so it must not count as a refusal. */
+/**
+ * Whether Fastify itself has raised the error. Any other error with a status may have come after a write, so it must
+ * not count as a refusal.
+ */
 function isFrameworkError(error: unknown): error is FrameworkError {
   const isOfFastify = error instanceof Error && 'code' in error && String(error.code).startsWith('FST_')
   return isOfFastify && 'statusCode' in error && typeof error.statusCode === 'number'

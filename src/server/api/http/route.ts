@@ -10,7 +10,7 @@ import type { Code } from './problem.ts'
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** The reader whose applied index is the `raft-index` of the answer. `raft-min-index` waits for the same reader. */
+    /** Whose applied index the header `raft-index` reports and `raft-min-index` awaits: store or application. */
     reader?: Reader
     role?: TokenRole | 'none'
   }
@@ -72,9 +72,9 @@ export interface Operation<Query extends TObject = TObject, Param extends string
   readonly answerHeaders?: readonly (keyof typeof answerHeaders)[]
   /** Errors in addition to those that every route has. */
   readonly problems?: readonly Code[]
-  /** The reader whose applied index the route reports and waits for. Default: the store. */
+  /** Whose applied index the route reports and waits for: that of the store (default), or of the application. */
   readonly reader?: Reader
-  /** False where a HEAD would do all the work of a GET, or never end. */
+  /** False turns off the automatic HEAD route, where a HEAD would do all the work of the GET, or never end. */
   readonly hasHead?: false
 }
 
@@ -84,15 +84,17 @@ export interface RouteAnswer {
   readonly content?: Readonly<Record<string, TSchema>>
 }
 
+/** Describes an answer with a JSON body, for the OpenAPI document. */
 export function json(description: string, schema: TSchema): RouteAnswer {
   return { description, content: { 'application/json': schema } }
 }
 
+/** Describes an answer with a text body, for the OpenAPI document. */
 export function plainText(description: string, contentType = 'text/plain'): RouteAnswer {
   return { description, content: { [contentType]: Type.String() } }
 }
 
-/** `data`: schema of the data of each event, by the event's name. */
+/** Describes a body of server-sent events. `data` has the schema of each event's data, by the event's name. */
 export function eventStream(data: Readonly<Record<string, TSchema>>): NonNullable<RouteAnswer['content']> {
   const contentSchema = Type.Object(data, { description: 'Data of each event, by its name' })
   return { 'text/event-stream': Type.String({ contentMediaType: 'text/event-stream', contentSchema }) }

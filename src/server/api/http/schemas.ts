@@ -7,7 +7,7 @@ import { LeaderView, SnapshotView } from '../../status/node.ts'
 export { ConfiguredMembers, LeaderOrNone, MaxVoters, NodeRole, SnapshotOrNone } from '../../status/node.ts'
 export { nullable, SentenceOrNull }
 
-/** A query accepts no property that it does not name, so that nothing is ignored silently. */
+/** The option that makes an object schema refuse unknown properties, so that nothing is ignored silently. */
 export const closed = { additionalProperties: false } as const
 
 export const Timeout = Type.Optional(
@@ -29,7 +29,7 @@ export const WaitQuery = Type.Object({ timeout: Timeout }, closed)
 
 export const Existed = Type.Object({ existed: Type.Boolean() }, { $id: 'Existed' })
 
-/** The end of each page of a listing. */
+/** The pagination fields that each page of a listing has. */
 export const Page = {
   more: Type.Boolean(),
   next: nullable(Type.String(), '`after` for the next page; null on the last one'),

@@ -85,13 +85,17 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Parses the cursor `after` into the step and position at which the next page begins. */
 function placeAfter(after: string): Pick<FamilyLink, 'step' | 'position'> {
   const [, position, step] = /^(\d{1,9})\.(.+)$/s.exec(after) ?? []
   if (step !== undefined) return { step, position: Number(position) + 1 }
   throw new Refusal('invalid-parameter', `\`after\` is ${quoted(after)}: give \`next\` of the previous page.`)
 }
 
-/** Yields one part in each turn of the event loop, because the search for a rare state passes all children. */
+/**
+ * Yields the links to a job's children, one batch per turn of the event loop. A search for a rare state visits all
+ * children, and must not block the node.
+ */
 async function* partsOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'step' | 'position'>, only?: string) {
   for (let place = from; ; await nextTurn()) {
     const links: FamilyLink[] = []
@@ -104,6 +108,7 @@ async function* partsOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'ste
   }
 }
 
+/** Returns a child's link, with the state, result and error that its parent sees. */
 function childOf({ queues }: StoreView, parent: Job, link: FamilyLink) {
   // While a child's queue is being deleted, the child may still exist, and its link may not hold its fixed outcome yet.
   return { link, ...outcomeOfChild(link, queues.childOf(link, isFixed(parent, link.step))) }

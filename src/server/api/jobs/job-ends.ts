@@ -1,5 +1,5 @@
-// Tells waiting requests about the end of their jobs. It hears each end while the entry is applied, so a result reaches
-// them even if the store drops it right afterwards.
+// Tells waiting requests that their jobs have ended. Each end is noticed while its log entry is applied, so a request
+// gets the result even if the store drops it right afterwards.
 
 import type { Node } from '../../node/contract.ts'
 import { hasEnded, type Job } from '../../store/jobs/job.ts'
@@ -70,6 +70,7 @@ export class JobEnds {
     }
   }
 
+  /** Returns the job from the node's current store, if it exists. */
   #jobOf(queue: string, id: string): Job | undefined {
     return this.#node.store.queues.get(queue)?.jobs.get(id)
   }
@@ -78,11 +79,11 @@ export class JobEnds {
     const stop = this.#node.watchJobs(queue, (job) => this.#endIfOver(queue, job.id, () => job))
     const watched = { byId: new Map(), stop }
     this.#queues.set(queue, watched)
-    this.#timer ??= setInterval(() => this.#lookAgain(), lookAgainMs).unref()
+    this.#timer ??= setInterval(() => this.#recheckAwaitedJobs(), lookAgainMs).unref()
     return watched
   }
 
-  #lookAgain(): void {
+  #recheckAwaitedJobs(): void {
     const { appliedIndex } = this.#node.store
     if (appliedIndex === this.#lookedAtIndex) return
     this.#lookedAtIndex = appliedIndex

@@ -1,4 +1,4 @@
-// The events of a job, derived from its changes. A change that only the store cares about gives none.
+// The events of a job, derived from its changes. A change of only the store's internal bookkeeping causes no event.
 
 import { type Static, Type } from 'typebox'
 import { jobStates } from '../../store/commands/job-changes.ts'
@@ -100,17 +100,18 @@ export const JobEvents = Type.Object({
 })
 export type JobEvents = Static<typeof JobEvents>
 
+/** Returns the names of the events that a change of a job causes, in the order in which they are sent. */
 export function eventsOf({ old, next }: Pick<JobChange, 'old' | 'next'>): readonly ChangeEvent[] {
   if (old === null) return ['added']
   if (next === null) return ['deleted']
   const events: ChangeEvent[] = []
   if (progressOf(old) !== progressOf(next)) events.push('progress')
   if (isUpdated(old, next)) events.push('updated')
-  const moved = old.state === next.state ? null : moveOf(old, next)
+  const moved = old.state === next.state ? null : eventOfStateChange(old, next)
   return moved === null ? events : [...events, moved]
 }
 
-function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
+function eventOfStateChange(old: Job, { state, runs }: Job): ChangeEvent | null {
   if (state === 'done' || state === 'failed' || state === 'cancelled') return state
   if (state === 'running') return 'started'
   if (hasEnded(old)) return 'retried'
@@ -122,6 +123,7 @@ function moveOf(old: Job, { state, runs }: Job): ChangeEvent | null {
   return last?.token === old.runs.token && last.outcome === 'snoozed' ? 'snoozed' : 'released'
 }
 
+/** Whether the job's data, priority, due time or meta was edited. A change of the progress does not count. */
 function isUpdated(old: Job, next: Job): boolean {
   if (old.details.edits === next.details.edits) return false
   if ((old.json !== next.json && old.state !== 'done') || old.priority !== next.priority) return true
@@ -133,7 +135,10 @@ function progressOf({ details }: Job): string | undefined {
   return details.meta?.entries.get('progress')
 }
 
-/** `isGone`: the job cannot be read any more, so the event is the only way to its result, however large. */
+/**
+ * Returns the JSON data of a job's event. `isGone` means that the store has dropped the job. The event that ends its
+ * attempt is then the only way to get the result, so the size limit does not apply.
+ */
 export function jobEventJson(queue: string, job: Job, old: Job | null = null, isGone = false): string {
   const { id, group, state, atMs, runs, json, details } = job
   const values = Object.entries({ progress: progressOf(job), result: state === 'done' ? json : undefined })

@@ -30,7 +30,7 @@ const checkStoreMs = 500
 export class Feed {
   listeners = 0
   sizeBytes = 0
-  /** The last bug that may have cost this feed an event. It ends the streams that had joined before it. */
+  /** The last internal error that may have lost an event. It ends the streams that joined this feed before it. */
   failure: { readonly error: unknown } | null = null
   /**
    * The feed's name, which is part of each position. It is random, so a position is invalid on another node, after a
@@ -46,7 +46,7 @@ export class Feed {
     return this.#positionAt(this.#events.length)
   }
 
-  /** The next portion, and the position after it. Null when the position is not known. */
+  /** Returns the text of the next events after `position`, and the new position. Null for an unknown position. */
   after(position: string): { readonly text: string; readonly position: string } | null {
     const [, name, count] = /^(\w+)-(\d{1,15})$/.exec(position) ?? []
     let at = Number(count) - this.#dropped
@@ -121,9 +121,12 @@ export class JobFeeds {
     this.#errors = errors
   }
 
-  /** The feed has a listener until `left` aborts, which it must not have done yet. */
+  /**
+   * Adds a listener to the feed of a queue or a job, and returns the feed. The listener is removed when `left` aborts,
+   * so that signal must not be aborted yet.
+   */
   join(queue: string, job: string | null, left: AbortSignal): Feed {
-    this.#checkStore()
+    this.#restartIfStoreReplaced()
     const { feeds } = this.#queues.get(queue) ?? this.#watch(queue)
     const feed = feeds.get(job) ?? new Feed()
     feeds.set(job, feed)
@@ -161,15 +164,16 @@ export class JobFeeds {
     this.#watched ??= {
       store: this.#node.store,
       timer: setInterval(
-        this.#forAll(() => this.#checkStore()),
+        this.#forAll(() => this.#restartIfStoreReplaced()),
         checkStoreMs,
       ).unref(),
     }
     return watched
   }
 
+  /** Adds the events for a job's change to the feed of its queue and to the feed of the job. */
   #record(feeds: WatchedQueue['feeds'], job: Job, change: JobChange): void {
-    this.#checkStore()
+    this.#restartIfStoreReplaced()
     if (change.index !== this.#drainedAtIndex) this.#tellDrained()
     if (!change.isIdle) this.#drained.delete(change.queue)
     const concerned = [feeds.get(null), feeds.get(job.id)].filter((feed) => feed !== undefined)
@@ -187,7 +191,7 @@ export class JobFeeds {
   }
 
   #publish(feed: Feed | undefined, { event, json }: Publication): void {
-    this.#checkStore()
+    this.#restartIfStoreReplaced()
     if (feed === undefined) return
     this.#resize(feed, () => feed.add('published', `{"event":${JSON.stringify(event)},"data":${json}}`))
     this.#keepLimit()
@@ -223,13 +227,13 @@ export class JobFeeds {
     this.#drained.clear()
   }
 
-  #checkStore(): void {
+  #restartIfStoreReplaced(): void {
     if (this.#watched === null || this.#watched.store === this.#node.store) return
     this.#watched.store = this.#node.store
     for (const feed of this.#allFeeds()) this.#resize(feed, () => feed.restart())
   }
 
-  /** Guards work that all feeds share. */
+  /** Wraps `run` so that an error in it ends the streams of all feeds, and does not stop the node. */
   #forAll(run: () => void): () => void {
     return guarded(run, (error) => {
       this.#drained.clear()
@@ -267,6 +271,7 @@ export class JobFeeds {
     this.#lingering.delete(feed)
   }
 
+  /** Runs `change` on a feed, and updates the total size of all feeds. */
   #resize(feed: Feed, change: () => void): void {
     this.#sizeBytes -= feed.sizeBytes
     change()

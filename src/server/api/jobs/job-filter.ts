@@ -1,4 +1,5 @@
-// Which jobs a request means. Lists and changes take the same filter, so a list shows what a change would reach.
+// The filter that selects the jobs of a request. Listings and bulk changes take the same filter, so a listing shows
+// which jobs a change would affect.
 
 import { type Static, Type } from 'typebox'
 import { type JobState, jobStates } from '../../store/commands/job-changes.ts'
@@ -66,8 +67,8 @@ export function givenFilters(query: FilterQuery): readonly string[] {
 }
 
 /**
- * `possible`: the states that the request can concern. An empty value is refused, because it is mostly a variable that
- * was not set, and ignoring it would widen a change.
+ * Parses the filter in a query. `possible` lists the states that the request can concern. An empty value is refused: it
+ * usually comes from an unset variable, and ignoring it would change too many jobs.
  */
 export function filterOf(query: FilterQuery, possible: readonly JobState[] = jobStates): JobFilter {
   const { state, name, group, unique, error, from, to, search } = query

@@ -122,7 +122,7 @@ export function jobNotFound(store: StoreView, queue: string, id: string): Refusa
   )
 }
 
-/** The job that must end before this one can start. */
+/** Returns the job that is first in this job's group, or holds its unique key. That may be the job itself. */
 function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
   const { unique, isAway } = job.details
   if (hasEnded(job)) return undefined
@@ -130,6 +130,7 @@ function predecessorOf({ jobs, settings }: Queue, job: Job): Job | undefined {
   return job.group === null || settings.groupConcurrency > 1 ? undefined : jobs.groups.firstOf(job.group)
 }
 
+/** Returns a job's field `held`, which says why its workflow cannot continue. */
 export function holdResponse(held: Hold): NonNullable<JobResponse['held']> {
   return {
     reason: reasonOfHold(held),

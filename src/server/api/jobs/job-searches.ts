@@ -28,7 +28,7 @@ export interface JobQuery {
   readonly queue: string
   readonly filter: JobFilter
   readonly order: JobOrder | StartOrder
-  /** Null for an order of start. */
+  /** The place after which the search continues. Always null when jobs are listed in the order of their start. */
   readonly after: ScanPlace | null
   /** Only these jobs are looked at, in this order. */
   readonly ids?: readonly string[] | undefined
@@ -48,7 +48,7 @@ export class JobSearches {
   readonly #waitingToBegin: (() => void)[] = []
   #longSearches = 0
 
-  /** A long search takes one of the `slots`, also while it waits. */
+  /** `slots` limits the node's open streams. Each long search takes one slot, also while it waits to begin. */
   constructor(node: Pick<Node, 'store'>, slots: StreamSlots, closing: AbortSignal) {
     this.#closing = closing
     this.#slots = slots
@@ -126,16 +126,16 @@ export class JobSearches {
   /** Waits for this search's next time slice. Resolves with the time at which the slice ends. */
   async #turn(signal: AbortSignal): Promise<number> {
     await new Promise<void>((resolve) => {
-      if (this.#waitingForTurn.push(resolve) === 1) setImmediate(() => this.#giveTurn())
+      if (this.#waitingForTurn.push(resolve) === 1) setImmediate(() => this.#grantNextTimeSlice())
     })
     if (this.#closing.aborted) throw new Refusal('shutting-down', 'This node is shutting down.')
     if (signal.aborted) throw new Refusal('invalid-request', 'The client has closed its connection.')
     return performance.now() + turnMs
   }
 
-  #giveTurn(): void {
+  #grantNextTimeSlice(): void {
     this.#waitingForTurn.shift()?.()
-    if (this.#waitingForTurn.length > 0) setImmediate(() => this.#giveTurn())
+    if (this.#waitingForTurn.length > 0) setImmediate(() => this.#grantNextTimeSlice())
   }
 
   async #beginLong(): Promise<void> {
@@ -150,7 +150,10 @@ export class JobSearches {
   }
 }
 
-/** Jumps over the offset when every job of the scan matches. Otherwise the search must skip matches one by one. */
+/**
+ * Returns the jobs to scan, and the number of matches that the search must still skip for `offset`. If every job of the
+ * scan matches, the scan begins directly after the offset.
+ */
 function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, order, after, ids, offset = 0 }: JobQuery) {
   if (ids !== undefined) {
     const named = ids.flatMap((id) => jobs.get(id) ?? [])
@@ -169,6 +172,7 @@ function beginningOf(jobs: JobTable, sorted: Ordered<Job> | null, { filter, orde
   return { scan: place === undefined ? [] : scanOf(jobs, filter, order, place), toSkip: 0 }
 }
 
+/** Whether the job matches the filter's conditions on its own fields. */
 function hasFields(job: Job, filter: JobFilter): boolean {
   const { name, group, unique, error } = filter
   return (
@@ -185,11 +189,15 @@ function hasFields(job: Job, filter: JobFilter): boolean {
   )
 }
 
+/** Whether the job's id, group, name or unique key is exactly this text. */
 function isCalled({ id, group, details }: Job, text: string | null): boolean {
   return id === text || group === text || details.name === text || details.unique === text
 }
 
-/** It searches what `jobJson` shows as data, result and error, and the errors of steps in a backoff. */
+/**
+ * Searches a job's texts piece by piece, and yields for each piece whether it matches. The texts are the data, result
+ * and error that `jobJson` shows, and the errors of steps in a backoff.
+ */
 function* piecesOf({ keptData }: JobTable, job: Job, search: TextSearch): Generator<boolean, void, undefined> {
   const data = job.state === 'done' ? keptData.of(job) : undefined
   const error = job.runs.history.length === 0 ? null : jobErrorOf(job)

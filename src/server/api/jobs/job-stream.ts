@@ -1,5 +1,5 @@
-// The events of a queue or a job as a stream. It begins with the present state and a position, which are read in the
-// same turn. So no change falls between them.
+// The events of a queue or a job as a stream. The stream begins with the present state and its position in the feed.
+// Both are read synchronously, so no change falls between them.
 
 import { Type } from 'typebox'
 import type { Node } from '../../node/contract.ts'
@@ -53,8 +53,8 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
       const isBehind = position !== feed.end
       if (!isBehind) await feed.changed(heartbeatMs, signal)
       if (position === feed.end) return heartbeat
-      // Listeners take turns when there are many. A lagging listener waits too, or a fast connection would get its
-      // whole backlog in one turn.
+      // Many listeners of one feed write in turns, so that they do not block the node. A lagging listener waits too,
+      // because a fast connection would otherwise get its whole backlog in one turn of the event loop.
       if (isBehind || feed.listeners > maxUnpacedListeners) await fanOut.turn(`${queue}/${job ?? ''}`, isBehind)
       if (feed.failure !== earlierFailure) throw feed.failure?.error
       const portion = position === null ? null : feed.after(position)
@@ -95,6 +95,7 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Returns the event that begins a stream: `synced` for a queue, and `state` or `missing` for a job. */
 function beginning({ store }: Node, queue: string, id: string | null, position: string): string {
   if (id === null) return eventText('synced', '{}', position)
   const job = store.queues.get(queue)?.jobs.get(id)

@@ -176,6 +176,7 @@ class WaitStream {
     return text || heartbeat
   }
 
+  /** Queues an event, and wakes the stream. `textOf` is called only when the client can take the event. */
   #send(textOf: () => string): void {
     this.#unsent.push(textOf)
     this.#wake()
