@@ -1,4 +1,5 @@
-// What a new cluster would begin with. Making a plan only reads, so a refusal changes nothing.
+// The plan of a `restore` or `recover`: the state with which the new cluster would begin. Planning only reads files, so
+// a refused command changes nothing.
 
 import type { StoredSnapshot } from '../node/ports.ts'
 import type { EntryId, EntryTimes } from '../raft/entry.ts'
@@ -7,9 +8,9 @@ import type { RestoreOptions } from './new-directory.ts'
 export type Moment = EntryId & EntryTimes
 
 export interface ClusterPlan extends Pick<StoredSnapshot, 'store' | 'application' | 'close'> {
-  /** The last entry whose effect is kept. */
+  /** The last entry of the old cluster whose effect the new cluster keeps. */
   readonly last: Moment
-  /** The new cluster must begin after this index and term. */
+  /** The highest index and term that the old cluster is known to have used. The new cluster must begin after them. */
   readonly known: EntryId
   /** Whether the snapshot holds enough for an empty application with hooks to rebuild its whole state. */
   readonly hasState: boolean

@@ -14,8 +14,8 @@ import type { Survivor } from './survivor.ts'
 export interface RecoveryPlan extends ClusterPlan, Pick<Kept, 'positions'> {
   readonly identity: { readonly cluster: string; readonly name: string; readonly peerAddress: string }
   /**
-   * Set if the recovered node's application differs from a majority. The whole new cluster would inherit that differing
-   * state.
+   * The finding that the recovered node's deterministic application differs from a majority, or null. The whole new
+   * cluster would inherit that differing state.
    */
   readonly outvoted: Finding | null
   /**
@@ -68,8 +68,8 @@ export async function planRecovery(
 }
 
 /**
- * Reads the record of listeners from the snapshot before the log. Only that snapshot may know the last command before
- * the log. This loads a whole store, so call it while no other store is in memory.
+ * Reads the store's record of listeners from the snapshot after which the log begins. Only that snapshot may know the
+ * index of the last command before the log. This loads a whole store, so call it while no other store is in memory.
  */
 async function listenersAtFirst({ first, snapshot, hadHooks }: Survivor, nextTurn: NextTurn) {
   if (first === null || first === snapshot || hadHooks) return undefined
@@ -104,13 +104,14 @@ function deliveredOf({
   hadHooks,
   isUndone,
 }: Survivor): NonNullable<ClusterPlan['delivered']> {
-  // Keep a position that lies beyond a damaged end of the log, so that the application is restored from a snapshot.
+  // Keep the application's position even if damage has cut the log short of it. The application is then restored from a
+  // snapshot.
   const hooks = {
     position: cursor.position,
     trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,
   }
-  // Drop a listener position that cannot be trusted. The listener is then called immediately, and must report its
-  // position before a barrier passes.
+  // Drop the listener's position if it lies beyond the log, or may come from a later cluster that was undone. The
+  // listener is then called immediately, and must report its position before a barrier passes.
   if (place === null || place.position > last.index || isUndone) return { ...hooks, place: null }
   const index = Math.min(place.index, last.index)
   const notRenumbered = { renumberedAfter: 0, renumberedThrough: 0 }

@@ -23,7 +23,7 @@ import { joinOnlyName, newcomerFiles } from '../storage/small-files/newcomer-fil
 import { isUnused, lastUsedIn } from './old-directories.ts'
 
 export interface NestedDisk extends Disk {
-  /** The directory must be empty. */
+  /** Removes a directory, which must be empty. */
   removeDirectory(path: string): Promise<void>
 }
 
@@ -31,7 +31,7 @@ export interface NestedDisk extends Disk {
 export interface HeldDirectory {
   readonly disk: NestedDisk
   readonly directory: string
-  /** Throws when the directory may no longer be written. */
+  /** Throws when this process has lost its lock on the directory, and so must not write to it any more. */
   readonly mayGoOn: () => void
 }
 
@@ -44,12 +44,10 @@ interface Marker {
 /** Name of the file that records which command created the directory. See named-command.ts. */
 export const commandNoteName = 'made-by'
 const newFilesName = 'replacing-files'
-/**
- * Name of a file that telemetry/audit-journal.ts writes. A test checks that `reset` leaves no file of a node behind.
- */
+/** Name of a file that telemetry/audit-journal.ts writes. A test checks that `reset` moves every file of a node. */
 const auditPositionName = 'audit-position'
 
-/** Keeps the node's files in the old directory `to`, and replaces them with those that `create` writes durably. */
+/** Moves the node's files into the subdirectory `to`, and replaces them with the files that `create` writes durably. */
 export async function replaceFiles(
   held: HeldDirectory,
   to: string,
@@ -62,7 +60,7 @@ export async function replaceFiles(
     await disk.makeDirectory(`${directory}/${newFilesName}`)
     await create(`${directory}/${newFilesName}`)
   } catch (error) {
-    // If this fails too, the marker stays, and the next command rolls back.
+    // If the rollback fails too, the `replacing` marker stays, so the next command rolls back.
     await rollBack(held).catch(() => {})
     throw error
   }
@@ -70,7 +68,7 @@ export async function replaceFiles(
   await finish(held, { isUndone: false })
 }
 
-/** Keeps the node's files in the old directory `to`, and replaces them with those of the old directory `from`. */
+/** Undoes a replacement: moves the node's files into the subdirectory `to`, and puts back those in `from`. */
 export async function putBack(held: HeldDirectory, { from, to }: Pick<Marker, 'from' | 'to'>): Promise<void> {
   const marker = { from, to, areOldFilesOut: false }
   await begin(held, marker)
@@ -78,7 +76,10 @@ export async function putBack(held: HeldDirectory, { from, to }: Pick<Marker, 'f
   await finish(held, { isUndone: true })
 }
 
-/** Returns to the files from before an interrupted replacement. False when there is none, or when it was complete. */
+/**
+ * Rolls back an interrupted replacement of the node's files. Returns false when no replacement was interrupted, or when
+ * it was already complete.
+ */
 export async function rollBack(held: HeldDirectory): Promise<boolean> {
   const { disk, directory } = held
   if (!(await disk.list(directory)).includes(replacingName)) return false
@@ -111,16 +112,21 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
 }
 
 /**
- * Whether the last replacement was undone or rolled back. If so, a repeated undo must not bring back even older files.
+ * Whether the last replacement of the node's files was undone or rolled back. If so, a repeated `reset --undo` must not
+ * bring back even older files.
  */
 export async function isUndone({ disk, directory }: HeldDirectory): Promise<boolean> {
   if (!(await disk.list(directory)).includes(undoneName)) return false
-  // If a restore ran twice and the second run was rolled back, the first run still needs its undo.
+  // Files that no node has used may come from a restore whose repetition was rolled back. That first restore still
+  // needs its undo.
   const old = (await isUnused(disk, directory)) ? await lastUsedIn(disk, directory) : null
   return old === null || (await isUnused(disk, `${directory}/${old}`))
 }
 
-/** Whether the last replacement has put this old directory back, or was rolled back before it had filled it. */
+/**
+ * Whether the files of the subdirectory `old` are back in the data directory, because the last replacement was an undo
+ * or was rolled back.
+ */
 export async function isPutBack(held: HeldDirectory, old: string): Promise<boolean> {
   if (!(await held.disk.list(held.directory)).includes(undoneName)) return false
   const { from, to } = await readMarker(held, undoneName)
@@ -139,11 +145,13 @@ export async function filesOfNode(disk: Disk, directory: string): Promise<string
   })
 }
 
+/** Writes the marker file that lets this node only join a cluster, and never found one. */
 export function markJoinOnly(disk: Disk, directory: string): Promise<void> {
   const notice = 'This node was reset. While this file exists, it only joins a cluster, and never founds one.\n'
   return createDurably(disk, directory, joinOnlyName, (file) => file.write(Buffer.from(notice), 0))
 }
 
+/** Begins a replacement of the node's files by writing the `replacing` marker. */
 async function begin(held: HeldDirectory, marker: Marker): Promise<void> {
   const { disk, directory } = held
   // Delete the disk reserve, a file without data, so that the markers fit on a full disk. The next start creates it
@@ -155,6 +163,7 @@ async function begin(held: HeldDirectory, marker: Marker): Promise<void> {
   await writeMarker(held, marker)
 }
 
+/** Moves the node's files into `marker.to`, and then the files in `marker.from` into the data directory. */
 async function exchange(held: HeldDirectory, marker: Marker): Promise<void> {
   const { disk, directory } = held
   const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
@@ -165,6 +174,7 @@ async function exchange(held: HeldDirectory, marker: Marker): Promise<void> {
   for (const path of [from, to]) await removeIfEmpty(disk, path)
 }
 
+/** Ends a replacement by removing its markers. With `isUndone`, the `replacing` marker is renamed to `undone`. */
 async function finish({ disk, directory }: HeldDirectory, { isUndone }: { readonly isUndone: boolean }): Promise<void> {
   await disk.remove(`${directory}/${restoringName}`).catch(unlessMissing)
   await disk.syncDirectory(directory)
@@ -174,8 +184,8 @@ async function finish({ disk, directory }: HeldDirectory, { isUndone }: { readon
 }
 
 /**
- * Writes the `restoring` marker, the only one that stops release 0.7 from starting. It must never exist without the
- * `replacing` marker, or a plain restore would delete the files.
+ * Writes the `restoring` marker, the only marker that stops release 0.7 from starting. It must never exist without the
+ * `replacing` marker, or a `restore` without `--replace` would delete the node's files.
  */
 function keepEarlierReleasesOut({ disk, directory }: HeldDirectory): Promise<void> {
   return createDurably(disk, directory, restoringName, () => {})

@@ -23,7 +23,7 @@ export interface OldWrites {
   readonly loadStore: () => Promise<Tables | null>
   /** The last entry that the new cluster keeps. */
   readonly lastIndex: number
-  /** Entries at which the store throws, and which are left out. */
+  /** Indexes of the entries to leave out, because the store throws when it applies them (`recover --without`). */
   readonly without: readonly number[]
 }
 
@@ -32,7 +32,7 @@ export interface Replayed {
   readonly copy: StoreCopy
   /** The store after the whole replay, which may continue beyond the last kept entry. */
   readonly store: Store
-  /** What the store knew of commands and listeners before the replay. */
+  /** The store's record of listeners and of the application's newest command, as it was before the replay. */
   readonly listenersBefore: Store['listeners']
   /** The commands that the replayed entries skip, each with the index of the entry that skips it. */
   readonly skips: ReadonlyMap<number, number>
@@ -89,7 +89,7 @@ async function replayOnce(
   let lost = 0
   const range = { step: 'Replaying the log', after: store.appliedIndex, through: Math.max(log.commitIndex, lastIndex) }
   let hasFailed = false
-  refuseNewer(store)
+  assertSupportedVersion(store)
   for await (const entry of readOldLog(options, log, range)) {
     const { index } = entry
     if (index > lastIndex && isCommand(entry)) lost++
@@ -101,7 +101,7 @@ async function replayOnce(
       if (copy === null) return { index, cause }
       hasFailed = true
     }
-    refuseNewer(store)
+    assertSupportedVersion(store)
     if (index === lastIndex) copy = store.copy()
   }
   if (copy === null) throw new Error(`The log no longer holds entry ${lastIndex}`)
@@ -119,12 +119,13 @@ function withoutEffect(entry: Entry): Entry {
   return { index, term, timestampMs, clusterTimeMs, origin, sequence, key, record, traceparent, kind: 'store', payload }
 }
 
-function refuseNewer({ version }: Store): void {
+function assertSupportedVersion({ version }: Store): void {
   if (version <= newestVersion) return
   const why = `The data has cluster version ${version}, and this release supports versions up to ${newestVersion}`
   throw refusal(why, 'Install the release that has written it')
 }
 
+/** Creates the error that refuses a replay, with the reason and what to do. */
 function refusal(why: string, advice: string): FatalError {
   return new FatalError(exitCodes.dataError, `${why}. Nothing was changed. ${advice}.`)
 }
@@ -132,6 +133,7 @@ function refusal(why: string, advice: string): FatalError {
 /** Reading the old log yields to the event loop after this many bytes. */
 const bytesInTurn = 256 * 1024
 
+/** Yields the old cluster's entries in the given range. Reports progress, and regularly yields to the event loop. */
 export async function* readOldLog(
   { onProgress, nextTurn }: ReplayOptions,
   log: OldLog,

@@ -24,18 +24,19 @@ export interface Survivor {
   readonly identity: Identity
   readonly recovered: Recovered
   readonly missing: JudgedDirectory['missing']
-  /** The last entry of the log, and the last one that is known to be committed. */
+  /** The last entry of the log, committed or not. */
   readonly last: EntryId & EntryTimes
+  /** Index of the last entry that is known to be committed. */
   readonly commitIndex: number
   /** The newest snapshot, or null when there is none. */
   readonly snapshot: OpenSnapshot | null
-  /** The snapshot after which the log begins, if it is still there. */
+  /** The snapshot after which the log begins. Null when that snapshot is missing or damaged. */
   readonly first: OpenSnapshot | null
   /** Whether APP_URL was set at the last run. */
   readonly hadHooks: boolean
   /**
-   * Whether this machine was in a later cluster that was undone. Its application may then have commands that this log
-   * lacks.
+   * Whether this machine ran in a later cluster, and then went back to these files with `reset --undo`. Its application
+   * may then have commands that this log lacks.
    */
   readonly isUndone: boolean
   readonly cursor: Awaited<ReturnType<typeof readCursor>>
@@ -43,7 +44,7 @@ export interface Survivor {
   readonly place: ListenerPlace | null
   /** All entries in the log after this index, committed or not. */
   entriesAfter(index: number): AsyncGenerator<Entry>
-  /** The application's results that this directory has. */
+  /** Reads the results of the application's commands from the newest snapshot and from the results file. */
   results(): Promise<readonly KeptResult[]>
   close(): Promise<void>
 }

@@ -1,4 +1,4 @@
-// The plan of `restore --until`: a backup, continued with the committed log of a member up to a point.
+// The plan of `restore --until`: a backup, continued with a member's committed log up to a given index or time.
 
 import { exitCodes, FatalError, InvalidSnapshotError } from '../base/errors.ts'
 import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
@@ -25,11 +25,13 @@ export interface UntilOptions extends ReplayOptions {
 }
 
 export interface UntilPlan extends RestorePlan {
-  /** Paths of newer backups that precede the restore point, but cannot be loaded. */
+  /** Paths of the backups that are newer than the chosen backup and would fit `--until`, but cannot be loaded. */
   readonly unusable: readonly string[]
   /** The last entry that is known to be committed. */
   readonly end: Moment
-  /** Numbers of commands: `kept` and `skipped` lie before the point, and `lost` after it. */
+  /**
+   * Numbers of commands: `kept` and `skipped` count those through the last restored entry, and `lost` those after it.
+   */
   readonly commands: Readonly<Record<'kept' | 'skipped' | 'lost', number>>
 }
 
@@ -71,7 +73,7 @@ export async function planUntil(options: UntilOptions): Promise<UntilPlan> {
   }
 }
 
-/** Finds the entry at the point, and the newest intact backup that is not after it. */
+/** Finds the last entry that `--until` keeps, and the newest intact backup that does not go beyond that entry. */
 async function choose(options: UntilOptions, log: OldLog) {
   const { disk, directory, point, nextTurn } = options
   const candidates = await candidatesOf(options, log)
@@ -116,7 +118,10 @@ async function choose(options: UntilOptions, log: OldLog) {
   throw refusal(point, `no backup from before that point can be loaded (${unusable.join(', ')})`, advice)
 }
 
-/** The backups that the log continues, oldest first. Reads only their heads, because there may be many large ones. */
+/**
+ * Returns the backups from which the log continues without a gap, oldest first. Reads only the header of each file,
+ * because there may be many large backups.
+ */
 async function candidatesOf({ disk, backups }: UntilOptions, log: OldLog): Promise<readonly Candidate[]> {
   const candidates: Candidate[] = []
   for (const path of backups) {
@@ -136,7 +141,7 @@ async function momentAt(log: OldLog, index: number): Promise<Moment | null> {
   return null
 }
 
-/** Positive when the entry is after the point. */
+/** Compares an entry with the index or time of `--until`. Positive when the entry is later, negative when earlier. */
 function compare({ index, timestampMs }: Moment, point: Point): number {
   return 'index' in point ? index - point.index : timestampMs - point.unixMs
 }
@@ -144,6 +149,7 @@ function compare({ index, timestampMs }: Moment, point: Point): number {
 const otherWays =
   'use the data directory of another member, or restore one backup without --until. An erasure removes the earlier log, and an earlier backup brings the erased data back'
 
+/** Creates the error that refuses `restore --until`, with the reason and what to do. */
 function refusal(point: Point, why: string, advice: string): FatalError {
   const wanted = 'index' in point ? `entry ${point.index}` : new Date(point.unixMs).toISOString()
   return new FatalError(exitCodes.dataError, `Cannot go back to ${wanted}: ${why}. Nothing was changed. ${advice}.`)

@@ -15,7 +15,7 @@ export async function describeDataDisk(
   neededBytes = 0,
 ): Promise<{ fileSystem: string | null; pastBytes: number }> {
   let pastBytes = 0
-  // The node may delete a past segment meanwhile.
+  // Ignore a failed `stat`, because the node may have deleted that old log segment since the listing.
   for (const name of (await readdir(directory)).filter(isPastName))
     pastBytes += 512 * ((await stat(`${directory}/${name}`).catch(() => null))?.blocks ?? 0)
   return { fileSystem: await fileSystemId(directory), pastBytes: Math.max(pastBytes - neededBytes, 0) }

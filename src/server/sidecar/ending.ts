@@ -11,12 +11,12 @@ import { type LastLine, lastLineOf } from './last-line.ts'
 const stopSignals = ['SIGTERM', 'SIGINT'] as const
 
 export class ProcessEnding {
-  /** Null until the settings are read. */
+  /** The node's logger. Null until the settings are read. */
   logger: Logger | null = null
   answerClients = async () => {}
 
   constructor() {
-    // No guard has caught these errors, so the node's state can no longer be trusted.
+    // No code has handled these errors, so the node's state can no longer be trusted.
     process.on('uncaughtException', this.fail)
     process.on('unhandledRejection', this.fail)
     for (const signal of stopSignals) process.on(signal, this.#endStart)
@@ -50,7 +50,7 @@ export class ProcessEnding {
   failStart(error: unknown): never {
     const line = lastLineOf(error)
     const text = `raft-sidecar: ${forService(line.message, serviceName())}`
-    // The journal stores each line with its own priority; 3 is an error.
+    // systemd's journal reads a priority from the start of each line, and `<3>` means error.
     console.error(goesToJournal(2) ? text.replace(/^/gm, '<3>') : text)
     // On a terminal, the JSON would only repeat the message.
     if (process.stdout.isTTY && line.fields.stack === undefined) process.exit(line.fields.exitCode)
@@ -59,7 +59,7 @@ export class ProcessEnding {
 
   #exit({ fields, message }: LastLine): never {
     try {
-      const logger = this.#anyLogger()
+      const logger = this.#loggerOrDefault()
       // LOG_LEVEL=silent must not hide why the node is gone.
       logger.level = 'fatal'
       logger.fatal(fields, forService(message, serviceName()))
@@ -71,9 +71,9 @@ export class ProcessEnding {
   /** Ends the process on a signal during the start, which may wait days for the cluster. */
   readonly #endStart = (signal: NodeJS.Signals): void => {
     const exitCode = 128 + constants.signals[signal]
-    const logger = this.#anyLogger()
+    const logger = this.#loggerOrDefault()
     logger.info({ event: 'stopped', signal, exitCode }, `${signal}: stopped during the start`)
-    // The kernel drops a signal to the first process of a container, unless that process handles it.
+    // Exit directly as a container's first process, because the kernel would drop an unhandled signal to it.
     if (process.pid === 1) process.exit(exitCode)
     // The process ends by the signal itself, because systemd would count the exit code as a failure.
     logger.flush()
@@ -81,7 +81,7 @@ export class ProcessEnding {
     process.kill(process.pid, signal)
   }
 
-  #anyLogger(): Logger {
+  #loggerOrDefault(): Logger {
     return this.logger ?? createLogger({ level: 'info', journal: goesToJournal(1) })
   }
 }

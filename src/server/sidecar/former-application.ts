@@ -1,5 +1,5 @@
-// Protects the state of an application from a start without APP_URL. Such a node takes snapshots that lack the state,
-// and they replace its only saved copy.
+// Protects an application's state when its node starts without APP_URL. Such a node takes snapshots that lack the
+// state, and these snapshots would replace the only saved copy of the state.
 
 import { exitCodes, FatalError, messageOf } from '../base/errors.ts'
 import type { Config } from '../config/config.ts'
@@ -25,11 +25,11 @@ export async function leaveApplication(config: Config, storage: DurableStorage, 
     // At position 0, the application has applied no command, so there is no state to save.
     if (snapshot && part && position > 0) {
       if (appWebhookUrl !== null) throw refusal('its snapshot holds the state of an application')
-      // If the snapshot also holds commands after the state, save it whole as a backup, because only a node can deliver
+      // If commands follow the state in the snapshot, save the whole snapshot as a backup. Only a node can deliver
       // those commands.
       const bytes = part.later === undefined ? part.state.body : wholeFile(snapshot)
       const saved = replacedStatesIn(disk, dataDir).save(snapshot.file.lastIncluded.index, async () => bytes)
-      const path = await saved.catch((error: unknown) => Promise.reject(notKept(error)))
+      const path = await saved.catch((error: unknown) => Promise.reject(stateNotSavedError(error)))
       const kept = `The application's state through command ${position} is kept in ${path}${part.later ? ', as a backup' : ''}`
       logger.warn(
         { event: 'state-kept', path },
@@ -50,6 +50,7 @@ async function* wholeFile(snapshot: StoredSnapshot): AsyncGenerator<Uint8Array> 
   }
 }
 
+/** Creates the error that refuses a start with APP_WEBHOOK_URL, because the application's state would be lost. */
 function refusal(why: string): FatalError {
   const sentences = [
     `Cannot start this node with APP_WEBHOOK_URL: ${why}, and a listener's node keeps no such state.`,
@@ -60,7 +61,7 @@ function refusal(why: string): FatalError {
   return new FatalError(exitCodes.configuration, sentences.join(' '))
 }
 
-function notKept(cause: unknown): FatalError {
+function stateNotSavedError(cause: unknown): FatalError {
   if (cause instanceof FatalError) return cause
   const what = `Cannot keep the application's state before a run without APP_URL: ${messageOf(cause)}`
   return new FatalError(exitCodes.ioError, `${what}. Set APP_URL again, or free some disk space.`, { cause })

@@ -13,6 +13,7 @@ export interface LastLine {
   >
 }
 
+/** Returns the message and the fields of the last log line of a process that ends with this error. */
 export function lastLineOf(error: unknown): LastLine {
   if (error instanceof FatalError && (error.exitCode !== exitCodes.software || error.cause === undefined))
     return lineOfExpectedError(error)

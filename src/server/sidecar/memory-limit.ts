@@ -18,7 +18,7 @@ export function parentLimitBytes(read = readOrNothing): number {
     version1 === undefined
       ? ['/sys/fs/cgroup', ['memory.max', 'memory.high']]
       : ['/sys/fs/cgroup/memory', ['memory.limit_in_bytes']]
-  // With version 1, a container sees its own cgroup as the root, and Node.js has read that limit.
+  // With cgroups v1, a container sees its own cgroup as the root, and Node.js has already read that cgroup's limit.
   if (version1 !== undefined && read([root, ...names, files[0]].join('/')) === '') return unlimited
   let lowest = unlimited
   for (let depth = 0; depth < names.length; depth++)

@@ -26,7 +26,7 @@ import { CertificateDates } from './certificate-dates.ts'
 /** Interval at which the files are read again. */
 const rereadMs = 10_000
 
-/** Rejects with FatalError `configuration` when the files cannot be used. */
+/** Reads the peer secrets, the certificate or both. Rejects with FatalError when their files cannot be used. */
 export async function readCredentials(source: PeerCredentialSource, nodeId: string): Promise<Credentials> {
   if (source.kind === 'secret') return await readSecrets(source)
   if (source.kind === 'certificate') return await readCertificate(source, nodeId)
@@ -56,7 +56,7 @@ async function readCertificate(source: CertificateSource, nodeId: string): Promi
   return { kind: 'certificate', certificate, key, authority }
 }
 
-/** Reads the files again at each call of `renew`. */
+/** The credentials for connections between peers. Each call of `renew` reads their files again. */
 export class CredentialFiles {
   readonly #source: PeerCredentialSource
   readonly #nodeId: string
@@ -67,7 +67,7 @@ export class CredentialFiles {
   #flaw: string | null = null
   #isReading = false
 
-  /** `used` are the credentials that the node has now. */
+  /** `used` holds the credentials that the node uses at first. */
   constructor(source: PeerCredentialSource, nodeId: string, used: Credentials, logger: Pick<Logger, 'info' | 'warn'>) {
     this.#source = source
     this.#nodeId = nodeId
@@ -96,6 +96,7 @@ export class CredentialFiles {
     return this.#flaw
   }
 
+  /** The credentials in use, which may be older than the files. */
   get used(): Credentials {
     return this.#used
   }
@@ -105,7 +106,7 @@ export class CredentialFiles {
     return this.#dates
   }
 
-  /** Calls `renew` regularly. The returned function ends this. */
+  /** Reads the files again every `rereadMs`, and passes changed credentials to `use`. Returns a function to stop. */
   follow(use: (credentials: Credentials) => void): () => void {
     const timer = setInterval(() => void this.renew(use), rereadMs).unref()
     return () => clearInterval(timer)
@@ -122,7 +123,7 @@ export class CredentialFiles {
     try {
       const credentials = await readCredentials(this.#source, this.#nodeId)
       if (!isDeepStrictEqual(credentials, this.#used)) await this.#replace(credentials, use)
-      // A certificate may have become valid since.
+      // Check the unchanged certificate again, because it may have become valid since its last check.
       else if (this.#flaw !== null) this.#flaw = await flawOf(credentials)
       this.#problem = null
     } catch (error) {
@@ -155,6 +156,7 @@ export class CredentialFiles {
   }
 }
 
+/** Reads the file that the setting `name` points to. Rejects with a FatalError that names the setting. */
 async function read(name: string, path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8')
@@ -163,6 +165,7 @@ async function read(name: string, path: string): Promise<string> {
   }
 }
 
+/** Runs `parse` for the file of the setting `name`. Turns its error into a FatalError that names the setting. */
 function check<T>(name: string, path: string, parse: () => T): T {
   try {
     return parse()
@@ -183,6 +186,7 @@ function wholePem(text: string): string {
   return text
 }
 
+/** Creates the error for a setting whose file cannot be used. */
 function unusable(name: string, path: string | null, reason: string): FatalError {
   return new FatalError(exitCodes.configuration, `${name}=${JSON.stringify(path)} cannot be used: ${reason}`)
 }

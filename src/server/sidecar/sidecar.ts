@@ -59,7 +59,10 @@ import { TokenFile } from './token-file.ts'
 const mebibyte = 1024 * 1024
 const wholeHeapBytes = getHeapStatistics().heap_size_limit
 const heapLimitBytes = usableHeapBytes(wholeHeapBytes, nodeOptions())
-/** Node.js does not fit its heap to the limit of a parent cgroup, so that limit may be reached first. */
+/**
+ * The memory that the heap can really use. Node.js does not fit its heap to the limit of a parent cgroup, so that limit
+ * may be reached first.
+ */
 const heldBytes = Math.min(heapLimitBytes, parentLimitBytes())
 
 /**
@@ -81,11 +84,13 @@ interface Sidecar {
   readonly api: Api
   readonly diagnosis: Diagnosis
   readonly brokenParts: BrokenParts
-  /** Null without APP_URL. */
+  /** The application that receives commands through its hooks. Null without APP_URL. */
   readonly application: Application | null
   readonly knownPeers: KnownPeersFile
   readonly unlock: () => Promise<void>
-  /** Takes a sample of the activity, and returns the role and the worst problem for `systemctl status`. */
+  /**
+   * Records a sample for the node's activity history, and returns the role and worst problem for `systemctl status`.
+   */
   readonly sample: () => string
 }
 
@@ -95,6 +100,7 @@ export async function runSidecar(): Promise<void> {
   await start(ending).catch((error: unknown) => ending.failStart(error))
 }
 
+/** Loads the settings, starts the sidecar, sets up its orderly stop, and tells the service manager that it is ready. */
 async function start(ending: ProcessEnding): Promise<void> {
   const given = loadConfig(undefined, undefined, defaultStoreBytes(heapLimitBytes))
   const { cluster, nodeId: node, logLevel: level, serviceManager } = given
@@ -148,6 +154,7 @@ async function start(ending: ProcessEnding): Promise<void> {
   await notifier.ready(told)
 }
 
+/** Locks the data directory, then creates and starts the storage, the transport, the node and the API. */
 async function assemble(
   config: Config,
   logger: Logger,
@@ -234,7 +241,8 @@ async function assemble(
         promisedMs: storage.promisedMs,
         // A silent member can be replaced after this time, which is a minute by default.
         replaceAfterMs: 30 * config.electionTimeoutMaxMs,
-        // Small batches should not wait for each other. More bytes would delay heartbeats and reads on a slow link.
+        // Allow many messages in flight, so that small batches do not wait for each other. Their bytes have a separate
+        // limit, because more bytes would delay heartbeats and reads on a slow link.
         maxInFlightMessages: 16 * config.maxInflightAppends,
         maxInFlightBytes: config.maxInflightAppends * bounds.maxMessageBytes,
       },
@@ -299,11 +307,13 @@ async function assemble(
   }
 }
 
+/** Returns the node names that MEMBERS lists, and the names of the cluster's founding members. */
 function machinesOf({ members }: Config, { foundingConfiguration }: Identity): NamedMachines {
   const founders = foundingConfiguration.members.map(({ id }) => nodeName(id))
   return { named: members?.map(({ id }) => id) ?? [], founders }
 }
 
+/** Returns what the node needs to find other clusters with its name: its own founding, addresses and founders. */
 function discoveryOf({ nodeId, members, join }: Config, identity: Identity): Discovery {
   const { foundingDigest: digest, after, foundingConfiguration } = identity
   const founders = [...foundingConfiguration.members, ...(members ?? [])].map(({ id }) => nodeName(id))
@@ -373,6 +383,7 @@ async function stop(config: Config, { node, api, application, knownPeers, unlock
   await unlock()
 }
 
+/** Opens the storage in DATA_DIR with the node's settings, and logs a warning if the end of the log was torn. */
 async function open(
   config: Config,
   identity: WantedIdentity,

@@ -1,5 +1,5 @@
-// Joins the equal problems of several members for people to read. The status itself keeps them apart, because
-// readiness, alerts and programs depend on the member of each.
+// Merges the equal problems of several members for people to read. The status itself keeps them apart, because
+// readiness, alerts and programs need to know which member has each problem.
 
 import type { Static } from 'typebox'
 import { some } from './name-lists.ts'

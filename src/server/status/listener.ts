@@ -1,4 +1,5 @@
-// The listener of a member. It is part of the member's report, so a new field must be optional.
+// The status of a member's listener (APP_WEBHOOK_URL). Members of different releases send it to each other, so a new
+// field must be optional.
 
 import { Type } from 'typebox'
 import { nullable, type View } from './fields.ts'

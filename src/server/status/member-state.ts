@@ -1,5 +1,5 @@
-// Picks one state for each part of a member, which the command line and the dashboard only put into words. Whether
-// something takes too long is the node's judgement, so that is read from its problems.
+// Sums up a member's application or listener as one state, which the command line and the dashboard put into words.
+// Only the node judges whether something takes too long, so that is read from the problems in its status.
 
 import type { Static } from 'typebox'
 import type { ProblemName } from '../../common/problem-names.ts'
@@ -10,8 +10,8 @@ type Status = Static<typeof StatusSchema>
 type Member = Status['members'][number]
 
 /**
- * A member whose log lags longer than this does not keep up. It is exported because the member list alone does not
- * include that problem.
+ * A member whose log lags for longer than this counts as behind. The command line needs this limit too, because the
+ * member list comes without the node's problems.
  */
 export const maxLogLagMs = 10_000
 
@@ -20,11 +20,12 @@ export function isNoticeable(lagMs: number | null): lagMs is number {
   return lagMs !== null && lagMs >= 1000
 }
 
+/** Whether the leader has declared this member lost after a long time without contact, and it is still unreachable. */
 export function isLost({ lostSince, reachable }: Member): boolean {
   return typeof lostSince === 'string' && !reachable
 }
 
-/** Why the clients of this member get no answers to commands, although its application runs. Null when they do. */
+/** Why this member's clients get no answers to commands, although its application runs. Null when they get answers. */
 export function impairmentOf({ id, report }: Member, { machine }: Status): 'set aside' | 'stopped' | 'outdated' | null {
   if (machine === undefined) return null
   if (machine.findings.some(({ member, isSetAside }) => member === id && isSetAside)) return 'set aside'
@@ -52,7 +53,7 @@ export function listenerState(id: string, listener: NonNullable<Status['listener
   return progressOf(listener.lagMs, listener.deliveredIndex, status)
 }
 
-/** The position that the listener itself is known to have. Null when it is unknown. */
+/** Index of the last command that the listener itself is known to have. Null when that is unknown. */
 export function listenerPosition({ position, ownPosition = position }: NonNullable<Status['listener']>): number | null {
   return ownPosition
 }
@@ -81,6 +82,7 @@ export function membersWithProblem({ id, problems }: Status): ReadonlySet<string
   )
 }
 
+/** Returns whether an application or a listener is up to date, behind or still catching up. */
 function progressOf(lagMs: number | null, index: number, { commitIndex }: Status) {
   if (lagMs === null) return 'catches up'
   return isNoticeable(lagMs) && index < commitIndex ? 'behind' : 'ok'

@@ -42,7 +42,7 @@ export type DiskRoom = NonNullable<DiskStatus['room']>
 /** `commands` and `barriers` go to the application, `writes` and `reads` to the store. */
 export type CallKind = 'deliveries' | 'commands' | 'barriers' | 'writes' | 'reads'
 
-/** The last error of each kind of call that has mostly failed for ten seconds. */
+/** The last error of each kind of call, for the kinds in which most calls have failed for ten seconds. */
 export type FailingCalls = { readonly [Kind in CallKind]?: string }
 
 const text = { minLength: 1, maxLength: 2000 }

@@ -121,7 +121,7 @@ export interface NodeStatus extends Omit<View<typeof StatusSchema>, AddedByApi |
   readonly mayReturn: boolean
   /** Peers whose log has forked from this node's log. Absent when there are none. */
   readonly forks?: readonly ForkedPeer[]
-  /** Running voters that this node has not met since its recent start. Absent when there are none. */
+  /** Running voters for whose connection this node still waits after its recent start. Absent when there are none. */
   readonly unmetVoters?: readonly string[]
   readonly departures?: Departures
   /** Former members that may return with their data. Absent when there are none. */

@@ -1,13 +1,13 @@
-// Which calls through a node fail. The command line and the dashboard only put this into words.
+// Decides which kinds of calls through a node fail. The command line and the dashboard put the answer into words.
 
 import type { Static } from 'typebox'
 import type { ProblemName } from '../../common/problem-names.ts'
 import type { StatusSchema } from './node.ts'
 
 /**
- * Problems that do not stop writes, even when they are critical. A full store still takes deletes and commands, a side
- * of a fork works if it has a leader, and commands commit without a listener. These problems may need restarts, which
- * wait for `acceptsWrites`.
+ * Problems that do not stop writes, even when they are critical. A full store still accepts deletes and commands. Each
+ * side of a forked log works if it has a leader, and commands commit without a listener. Fixing these problems may need
+ * restarts, which wait for `acceptsWrites`.
  */
 export const allowWrites: readonly ProblemName[] = [
   'history-forked',

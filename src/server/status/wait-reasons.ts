@@ -1,12 +1,17 @@
 // The reasons that the status and the diagnosis of a queue give for a waiting job.
 
 /**
- * Why a job waits. `group-failing`: an earlier job of its group has failed an attempt. `group-order`: that job runs, or
- * is not due. `attempt-stopping`: an attempt that was cancelled or has timed out still keeps the place. `lost-twice`:
- * the job was lost twice, and every session with a free slot runs another such job. `unique-key`: the holder of its key
- * has not ended. `workers-busy`: workers ask for their jobs, and none asks now. `timed-pause`: see `pauseFor`.
- * `no-room`: the store is full, so the job is held, or its place has an attempt that waits for room.
- * `unhandled-failures`: the reserve is used up, and the jobs of `onFailure` or `onUnread` must be taken first.
+ * Why a job waits.
+ * - `group-failing`: an earlier job of its group has failed an attempt.
+ * - `group-order`: an earlier job of its group runs, or is not due.
+ * - `attempt-stopping`: a cancelled, lost or timed-out attempt may still run, and blocks the job until it has stopped.
+ * - `lost-twice`: the job has lost its worker twice, and every session with a free slot runs another such job.
+ * - `unique-key`: another job with the same unique key has not ended.
+ * - `workers-busy`: the workers fetch their jobs themselves, and no worker asks for a job now.
+ * - `timed-pause`: the queue is paused for a set time. See `pauseFor`.
+ * - `no-room`: the store is full, so the job may not start, or is blocked by an attempt that waits for room.
+ * - `unhandled-failures`: the store's reserve is used up, so the jobs of `onFailure` or `onUnread` must be taken first.
+ *
  * `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
  */
 export const waitReasons = [

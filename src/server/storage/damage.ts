@@ -10,7 +10,7 @@ const usualRemedy =
 /** Durable bytes are not what was written, or a file does not belong where it is. */
 export class DamageError extends FatalError {
   readonly path: string
-  /** Null when the file is intact but misplaced, or missing. */
+  /** Byte offset of the damage in the file. Null when the file is intact but misplaced, or missing. */
   readonly offset: number | null
   readonly problem: string
   readonly remedy: string

@@ -1,5 +1,6 @@
-// Removes the files from before an erasure, once the log begins after its entry. An empty file, `erased-<index>`, marks
-// that this is done. Without the mark, each start would also remove the past segments of later times.
+// Removes the files that may still hold erased data, once the log is compacted through the `erase` entry. An empty
+// file, `erased-<index>`, marks that this is done. Without the mark, each start would also remove newer compacted log
+// files, which `restore --until` needs.
 
 import { isOldDirectoryName } from './directory/judge-directory.ts'
 import { createTemporary, type Disk } from './disk/disk.ts'
@@ -22,7 +23,10 @@ export function isErasureMark(name: string): boolean {
   return /^erased-\d+$/.test(name)
 }
 
-/** See Storage.erase. */
+/**
+ * Removes the files from before `index`. Resolves with the paths that only an operator may delete, or with null when
+ * the call must be repeated. See Storage.erase.
+ */
 export async function eraseFiles(
   { disk, directory, space, snapshots, isOpen }: Files,
   { index, entry }: { readonly index: number; readonly entry: number },
@@ -41,7 +45,7 @@ export async function eraseFiles(
     if (!isOpen() || names.some((name) => snapshots.mayPrecede(name, index))) return null
     // Temporary files were removed without a sync, so a crash could bring them back.
     await disk.syncDirectory(directory)
-    // A failed sync must stop the node at once, so the error does not wait until the file is closed.
+    // `createTemporary` reports a failed sync without waiting for the file to close, so the node can stop at once.
     await createTemporary(disk, `${directory}/${mark}`, () => {})
     await disk.syncDirectory(directory)
   }

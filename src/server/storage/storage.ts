@@ -38,9 +38,9 @@ import { SnapshotStore } from './snapshots/snapshot-store.ts'
 export interface StorageOptions extends DirectoryOptions {
   /** Size of the reserve, a file that is deleted when the disk is full. Default: no reserve. */
   readonly reserveBytes?: number
-  /** Most bytes of past segments. Default: none are kept. */
+  /** Size limit of the compacted log segments that stay for `restore --until`. Default: none are kept. */
   readonly pastBytes?: number
-  /** Runs once after a delay; the returned function cancels it. */
+  /** Calls `run` once after the delay. The returned function cancels that call. */
   readonly after: (delayMs: number, run: () => void) => () => void
   /** The start cut off the remains of a write that was interrupted or damaged. */
   readonly onTornTail?: (tail: TornTail) => void
@@ -50,20 +50,24 @@ export interface StorageOptions extends DirectoryOptions {
   readonly onFailure?: (error: FatalError) => void
 }
 
-/** After this time without a write, a vote gets its second copy, and a sole voter saves its commit index. */
+/**
+ * After this time without a write, the metafile stores a second copy of term and vote. A sole voter also saves its
+ * commit index then.
+ */
 const idleMs = 50
 
 /**
- * The disk counts as idle after a pause this many times as long as the last write. Elections cause pauses of up to
- * three writes.
+ * The disk counts as idle after a pause this many times as long as the last write. A pause during an election can last
+ * as long as three writes, and must not count.
  */
 const idleWrites = 4
 
-/** After this many writes, term and vote get their second copy. A busy disk has no idle moment for it. */
+/** After this many writes, the metafile stores a second copy of term and vote, even if the disk is never idle. */
 const writesBeforeSecondCopy = 10
 
 /**
- * Rejects with FatalError: `dataError` when the directory is damaged or another node's, `ioError` when the disk fails.
+ * Opens or founds the data directory. Rejects with FatalError: `dataError` when the directory is damaged or another
+ * node's, `ioError` when the disk fails.
  */
 export async function openStorage(options: StorageOptions): Promise<DurableStorage> {
   const { disk, directory, segmentBytes } = options
@@ -154,9 +158,9 @@ export class DurableStorage implements Storage {
   readonly #space: Space
   readonly #past: PastKeeper
   readonly #snapshots: SnapshotStore
-  /** Groups that wait for the write in progress, oldest first. */
+  /** Groups of saves that wait for the write in progress, oldest first. Each group becomes one write. */
   #pending: Group[] = []
-  /** A group or the copy of a vote is being written. `#work` resolves when nothing is left to write. */
+  /** Whether saves or the second copy of the vote are being written. `#work` resolves when nothing is left to write. */
   #busy = false
   #work: Promise<void> = Promise.resolve()
   #inFlight: Group | null = null
@@ -166,7 +170,7 @@ export class DurableStorage implements Storage {
   #currentTerm: number
   #failure: FatalError | null = null
   #closing: Promise<void> | null = null
-  /** Whether something is left to do in the next idle moment. */
+  /** Whether the second copy of the vote, or a sole voter's commit index, must be written once the disk is idle. */
   #hasChores = false
   #isSoleVoter = false
   /** The last entry on the disk. Null during a write, which a full disk may end halfway. */
@@ -174,14 +178,14 @@ export class DurableStorage implements Storage {
   #writes = 0
   #writesSinceVote = 0
   /**
-   * How often the idle timer found the newest write in progress. `#idleLooks` counts how often it found the disk idle
-   * since.
+   * How many checks of the idle timer found the newest write still in progress. `#idleLooks` counts the later checks
+   * that found the disk idle.
    */
   #busyLooks = 0
   #idleLooks = 0
   #cancelIdle: (() => void) | null = null
 
-  /** Only for `openStorage`. */
+  /** Only `openStorage` may call this constructor. */
   constructor(
     options: StorageOptions,
     opened: OpenedDirectory,
@@ -196,7 +200,8 @@ export class DurableStorage implements Storage {
     const { metafile, recovered, run, promisedMs, isNew } = opened
     this.#options = options
     this.#metafile = metafile
-    // A caller may ignore the failure of its own file. But the directory also holds the names of the log's files.
+    // A failed sync of the directory fails the whole storage, because the directory also holds the log's files. The
+    // caller might otherwise ignore that failure.
     const syncDirectory = (path: string) =>
       background.syncDirectory(path).catch((error: unknown) => {
         throw isDiskFull(error) ? error : this.fail(error)
@@ -227,19 +232,23 @@ export class DurableStorage implements Storage {
     return this.#space.isFull
   }
 
+  /** Returns the free space and the size of the disk. */
   room(): Promise<DiskRoom> {
     return this.background.room(this.#options.directory)
   }
 
+  /** Sets which compacted entries stay on the disk for `restore --until`, and deletes the others in the background. */
   keepPast(rule: PastRule): void {
     if (this.#failure || this.#closing) return
     this.#past.follow(rule).catch((error: unknown) => isDiskFull(error) || this.fail(error))
   }
 
+  /** The index after which the disk still has every entry, including compacted entries. */
   get pastBaseIndex(): number {
     return Math.min(this.#past.baseIndex ?? Number.POSITIVE_INFINITY, this.#log.baseIndex)
   }
 
+  /** Whether the entries just before `pastBaseIndex` were deleted because the disk was short of space. */
   get pastLackedRoom(): boolean {
     return this.#past.lackedRoom
   }
@@ -280,6 +289,7 @@ export class DurableStorage implements Storage {
     return Math.max(this.#commits.savedIndex, this.newestSnapshot?.lastIncluded.index ?? 0)
   }
 
+  /** Saves the commit state within a second. A sole voter also saves it as soon as the disk is idle. */
   note(state: CommitState, isSoleVoter: boolean): void {
     this.#isSoleVoter = isSoleVoter
     this.#commits.note(state)
@@ -291,6 +301,7 @@ export class DurableStorage implements Storage {
     })
   }
 
+  /** Counts back from `index`, and returns the first durable entry that does not fit into `bytes`. 0 when all fit. */
   lastBeyond(index: number, bytes: number): number {
     return this.#log.lastBeyond(index, bytes)
   }
@@ -359,6 +370,7 @@ export class DurableStorage implements Storage {
     return this.#snapshots.receive(file)
   }
 
+  /** Makes the received snapshot the newest one without changing the log, to repair the application's state. */
   async keepSnapshot(lastIncluded: EntryId): Promise<void> {
     this.#checkOpen('keep a snapshot')
     assert(lastIncluded.index <= this.#lastIndex, `a snapshot through ${lastIncluded.index} is past ${this.#lastIndex}`)
@@ -404,7 +416,7 @@ export class DurableStorage implements Storage {
     this.#lastIndex = index
   }
 
-  #endAt(error: unknown): void {
+  #handleWriteError(error: unknown): void {
     if (!(this.#closing && error instanceof StorageFullError)) {
       this.fail(error)
       return
@@ -420,6 +432,7 @@ export class DurableStorage implements Storage {
     for (const group of this.#pending) group.reject(error)
   }
 
+  /** Starts to write the pending saves, unless a write is already in progress. */
   #start(): void {
     if (this.#busy) return
     this.#busy = true
@@ -427,8 +440,8 @@ export class DurableStorage implements Storage {
   }
 
   /**
-   * Never rejects. No turn of the event loop lies between the last check of `#pending` and the change of `#busy`, so no
-   * save is missed.
+   * Writes the pending saves until none is left, and never rejects. `#busy` is cleared synchronously after the last
+   * check of `#pending`, so no save is missed.
    */
   async #commitPending(): Promise<void> {
     try {
@@ -438,7 +451,7 @@ export class DurableStorage implements Storage {
         await this.#commit(group)
       }
     } catch (error) {
-      this.#endAt(error)
+      this.#handleWriteError(error)
     }
     this.#busy = false
   }
@@ -456,8 +469,8 @@ export class DurableStorage implements Storage {
       this.#writesSinceVote = 0
     }
     if (group.snapshot) {
-      // Begin a new segment before the install. Otherwise a start after a crash would begin the new log in the old
-      // segment.
+      // A snapshot from after an erasure needs a new segment before it is installed. Otherwise a start after a crash
+      // would begin the new log in the old segment, which holds erased data.
       if (this.#snapshots.isErasureClaimed) await this.#log.beginSegment()
       await this.#snapshots.install(group.snapshot.lastIncluded)
       await this.#log.beginAfter(group.snapshot.lastIncluded)
@@ -475,7 +488,8 @@ export class DurableStorage implements Storage {
   }
 
   /**
-   * Waits for disk space. The metafile is already allocated, so only a copy-on-write file system can lack space for it.
+   * Runs a write of the metafile, and retries it until the disk has space. The metafile is already allocated, so only a
+   * copy-on-write file system can lack space for it.
    */
   async #whenRoom(write: () => Promise<void>): Promise<void> {
     await write().catch((error: unknown) => this.#space.retry(error, metafileFormat.slotBytes, write))
@@ -492,7 +506,7 @@ export class DurableStorage implements Storage {
       this.#cancelIdle = null
       if (this.#busy) this.#busyLooks++
       this.#idleLooks = this.#busy || this.#writes !== writes ? 0 : this.#idleLooks + 1
-      // These writes would delay the next save, so they wait until the disk is idle.
+      // The writes of `#doChores` would delay the next save, so they wait until the disk is idle.
       if (this.#idleLooks > idleWrites * this.#busyLooks) this.#work = this.#doChores()
       else this.#watchForIdleness()
     })
@@ -502,7 +516,7 @@ export class DurableStorage implements Storage {
   async #doChores(): Promise<void> {
     this.#busy = true
     this.#hasChores = false
-    await this.#whenRoom(() => this.#metafile.double()).catch((error: unknown) => this.#endAt(error))
+    await this.#whenRoom(() => this.#metafile.double()).catch((error: unknown) => this.#handleWriteError(error))
     if (this.#isSoleVoter) void this.#commits.saveNow()
     await this.#commitPending()
   }
@@ -511,7 +525,7 @@ export class DurableStorage implements Storage {
   async #endRun(): Promise<void> {
     const state = this.#commits.stop()
     // Write the log's end mark too, because an earlier release reads only that mark after a downgrade.
-    if (this.#lastIndex > 0) await this.#log.mark().catch((error: unknown) => this.#endAt(error))
+    if (this.#lastIndex > 0) await this.#log.mark().catch((error: unknown) => this.#handleWriteError(error))
     if (this.#failure) return
     await this.#metafile.endRun(state, this.#lastWritten).catch((error: unknown) => {
       if (!isDiskFull(error)) this.fail(error)

@@ -211,6 +211,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
   }
 }
 
+/** Gives the lock to the session, or puts the session in line for the lock. Repeating the command changes nothing. */
 function lock({ sessions, locks, now }: Tables, command: Command<'lock'>): TableResult | RefusalCode {
   const claim = { ...command, id: command.claim }
   if (!sessions.isOpen(claim.session)) return 'session-ended'

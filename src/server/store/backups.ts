@@ -11,7 +11,7 @@ import { flag, integer, listOf, object, optional, orNull, type ValueOf } from '.
 
 /** Most members whose backups are tracked. A cluster has at most 200, but an autoscaler keeps bringing new names. */
 const maxMembers = 200
-/** Enough for two days of hourly backups on twenty machines. */
+/** Limit of the list of existing backups. It is enough for two days of hourly backups on twenty machines. */
 const maxKept = 1000
 
 const Kept = object({ atMs: unixMs, member: name, index: isIndex })
@@ -24,7 +24,10 @@ export const Backups = object({
   lastFailure: orNull(Failure),
   /** The last failure of each member whose regular backup has not succeeded since, oldest first. */
   failing: listOf(Failure, maxMembers),
-  /** Null: no regular backups are expected. A single backup before a migration must not cause a warning a day later. */
+  /**
+   * Age at which the newest backup is overdue. Null when no regular backups are expected, so that a single backup
+   * before a migration causes no warning a day later.
+   */
   maxAgeMs: orNull(integer(1, limits.durationMs)),
   /** The complete regular backups that still exist according to the reports, oldest first. */
   kept: optional(listOf(Kept, maxKept)),
@@ -35,6 +38,7 @@ export type Backups = ValueOf<typeof Backups>
 
 export const noBackups: Backups = { newest: null, lastFailure: null, failing: [], maxAgeMs: null }
 
+/** Returns the record of backups after a report that one backup has succeeded or failed. */
 export function withReport(before: Backups, report: BackupReport, now: Now, version: number): Backups {
   const after = withOutcome(before, report, now)
   if (version < since.pastSegments || report.maxAgeMs === undefined) return after
@@ -43,6 +47,7 @@ export function withReport(before: Backups, report: BackupReport, now: Now, vers
   return { ...others, kept: keptAfter(before.kept ?? [], report, now), ...(copies && { copies }) }
 }
 
+/** Returns the record of backups after a report that this member's backups were copied to another machine. */
 export function withCopy(before: Backups, member: string, { timestampMs: atMs }: Now): Backups {
   const others = (before.copies ?? []).filter((each) => each.member !== member)
   return { ...before, copies: [...others, { atMs, member }].slice(-maxMembers) }
@@ -53,7 +58,7 @@ function keptAfter(before: readonly Kept[], report: BackupReport, { timestampMs:
   const { member, outcome, maxAgeMs } = report
   if (maxAgeMs === null) return []
   const saved = outcome.kind === 'saved' ? outcome : null
-  // A program that does not say what it keeps may overwrite one file.
+  // If the report does not say which backups are kept, assume that each backup overwrites the previous one.
   const { oldestIndex, hasDeleted } = report.kept ?? { oldestIndex: saved?.index ?? 0, hasDeleted: true }
   // Members may share a directory, and then they delete each other's backups.
   const kept = before.filter((each) => each.index >= oldestIndex || (each.member !== member && !hasDeleted))
@@ -61,6 +66,7 @@ function keptAfter(before: readonly Kept[], report: BackupReport, { timestampMs:
   return kept.slice(-maxKept)
 }
 
+/** Returns the record of backups with this report's success or failure. Does not update the list `kept`. */
 function withOutcome(before: Backups, report: BackupReport, { timestampMs: atMs }: Now): Backups {
   const { member, outcome, maxAgeMs = before.maxAgeMs } = report
   const isRegular = report.maxAgeMs !== undefined
@@ -75,7 +81,7 @@ function withOutcome(before: Backups, report: BackupReport, { timestampMs: atMs 
   return { ...before, lastFailure, failing: failing.slice(-maxMembers), maxAgeMs }
 }
 
-/** Leaves out unknown fields, which a snapshot from elsewhere may have. */
+/** Copies the record of backups from a snapshot, without the unknown fields that a snapshot from elsewhere may have. */
 export function loadBackups({ newest, lastFailure, failing, maxAgeMs, kept, copies }: Backups): Backups {
   const failureOf = ({ atMs, member, reason }: ValueOf<typeof Failure>) => ({ atMs, member, reason })
   return {

@@ -49,8 +49,8 @@ export type StoreCommand =
   | { readonly op: 'hold'; readonly index: number }
   | { readonly op: 'release'; readonly index: number }
   /**
-   * Skips the held command at `index`, if the hold that entry `heldAt` began is still in force. For `after`, see
-   * `noteSkip`.
+   * Leaves the command at `index` out of delivery, if the `hold` command at entry `heldAt` still stops its delivery.
+   * `after` is the last command before `index` that is not skipped.
    */
   | {
       readonly op: 'skip'
@@ -63,7 +63,7 @@ export type StoreCommand =
   | { readonly op: 'limit'; readonly maxKeys: number }
   /** Changes nothing. Every node computes the digest of its store at this entry. */
   | { readonly op: 'compare' }
-  /** See erasure.ts. */
+  /** Makes the store forget everything that may still quote deleted data. See erasure.ts. */
   | { readonly op: 'erase' }
   /** Raises the cluster version: from now on, entries, messages and files may use what this version introduced. */
   | { readonly op: 'version'; readonly version: number }
@@ -72,7 +72,7 @@ export function encodeStoreCommand(command: Exclude<StoreCommand, { readonly op:
   return Buffer.from(JSON.stringify(command))
 }
 
-/** `valueJson` is JSON text of any size, and is not copied into a string. */
+/** Encodes a `set` command. `valueJson` is JSON text of any size, and is not copied into a string. */
 export function encodeSet(key: string, valueJson: Uint8Array, ifModifiedIndex: number | null): Buffer {
   const head = JSON.stringify({ op: 'set', key, ifModifiedIndex: ifModifiedIndex ?? undefined })
   return Buffer.concat([Buffer.from(`${head}\n`), valueJson])
@@ -81,10 +81,11 @@ export function encodeSet(key: string, valueJson: Uint8Array, ifModifiedIndex: n
 /** Returns null when the payload is not a command of the store. Never throws, and depends only on the bytes. */
 export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   const bytes = asBuffer(payload)
-  if (hasLines(bytes)) return commandOfLines(bytes)
+  if (hasLines(bytes)) return parseShortTransactions(bytes)
   const end = bytes.indexOf(newline)
   const head = bytes.toString('utf8', 0, end === -1 ? bytes.length : end)
-  // Transactions are long, and the store keeps no object of theirs. So their nesting is checked only when forwarded.
+  // Skip the nesting check for transactions, because they are long and the store keeps none of their objects.
+  // `storeCommandProblem` checks their nesting when another node forwards them.
   const fields = fieldsOf<Record<string, unknown>>(parseJson(head, Number.POSITIVE_INFINITY))
   if (fields.op !== 'transactions' && head.length > 2 * maxJsonDepth && depthProblem(Buffer.from(head)) !== null)
     return null
@@ -113,7 +114,7 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   return null
 }
 
-function commandOfLines(payload: Buffer, readJson?: ReadJson): StoreCommand | null {
+function parseShortTransactions(payload: Buffer, readJson?: ReadJson): StoreCommand | null {
   const command = { op: 'transactions', list: parseLines(payload, readJson) }
   return TableCommand(command) ? command : null
 }
@@ -133,11 +134,11 @@ export function storeCommandProblem(payload: Uint8Array, maxVersion: number): st
   function takeValue(_: Buffer, start: number, end: number): string {
     const value = bytes.subarray(start, end)
     values.push(value)
-    // The store takes no text with a carriage return, and no empty text.
+    // The store accepts no text with a carriage return. Returning an empty text makes the command invalid.
     return value.includes(carriageReturn) ? '' : checkedJson
   }
   const isShort = hasLines(bytes)
-  const command = isShort ? commandOfLines(bytes, takeValue) : parseStoreCommand(bytes)
+  const command = isShort ? parseShortTransactions(bytes, takeValue) : parseStoreCommand(bytes)
   if (command === null || (command.op === 'transactions' && !isShort && depthProblem(payload) !== null))
     return 'it is not a command of the store'
   if (command.op === 'version' && command.version > maxVersion)
@@ -168,12 +169,12 @@ function patchOf(change: TransactionChange): MetaPatch | undefined {
 }
 
 /**
- * Whether the command brings new data. All other commands are small, free space or let a backlog drain, so they may use
- * the reserve of a full disk.
+ * Whether the command adds new data. All other commands are small, free space or let a backlog drain, so they may use
+ * the emergency space of a full disk.
  */
 export function addsData(payload: Uint8Array): boolean {
   const command = parseStoreCommand(payload)
-  // An erasure needs a new segment, and the deletes after it would wait for that.
+  // Count an erasure as new data. It needs a new log segment, and on a full disk later deletes would wait for that.
   if (command?.op === 'erase') return true
   if (command?.op !== 'transactions')
     return command?.op === 'set' || command?.op === 'schedule' || command?.op === 'lock'

@@ -3,8 +3,8 @@
 //
 // For example, two updates each add 2,000 entries to a meta of 97,000. Each fits alone, but the draft has 101,000.
 //
-// A draft follows only what takes room. Where it is not exact, it counts too much: a job that is cancelled or deleted
-// frees nothing, because `onUnread` may keep its messages.
+// A draft tracks only what takes memory in the store. Where it is not exact, it counts too much. For example, a job
+// that is cancelled or deleted frees nothing, because `onUnread` may keep its messages.
 
 import { since } from '../../common/cluster-version.ts'
 import type { AddJob, FinishJob, SendMessage, UpdateJob } from './commands/job-changes.ts'
@@ -66,7 +66,7 @@ function touchesJobLimits(change: TransactionChange): boolean {
   return change.op === 'update-job' || change.op === 'send'
 }
 
-/** Each method for a change returns the bytes that it adds to the store. */
+/** Measures a transaction's changes without applying them. A method for a change returns the bytes that it adds. */
 export class TransactionDraft {
   /** Position of the change that is drafted now. */
   at = 0
@@ -88,18 +88,26 @@ export class TransactionDraft {
     this.#tables = tables
   }
 
-  /** Position of the change that leaves a job over a limit. */
+  /**
+   * Position in the transaction of the change that leaves a job over a limit. Undefined when no job is over a limit.
+   */
   get outgrownAt(): number | undefined {
     return this.#jobs.find(({ before, job }) => job !== undefined && outgrowsLimits(before, job.details))?.at
   }
 
-  /** The result of `lastingBytesOfSuccess` for a finish with the outcome `done`. 0 for any other finish. */
+  /**
+   * Bytes by which a finish with the outcome `done` changes `lastingBytes` (see `lastingBytesOfSuccess`). 0 for any
+   * other finish.
+   */
   lastingBytesOf(finish: FinishJob): number {
     const success = this.#successes?.get(finish)
     return success === undefined ? 0 : lastingBytesOfSuccess(success.job, success.growth)
   }
 
-  /** `bytes` is the growth of the key since the start of the transaction. */
+  /**
+   * Drafts a change of a key, and returns the bytes that this change adds. `bytes` is the key's total growth since the
+   * start of the transaction.
+   */
   changeKey(key: string, bytes: number): number {
     this.#keyBytes ??= new Map()
     const before = this.#keyBytes.get(key) ?? 0
@@ -107,13 +115,14 @@ export class TransactionDraft {
     return bytes - before
   }
 
-  /** Returns whether the limit of queues allows this name too. */
+  /** Records that the transaction names this queue. Returns false if that would exceed the limit on queues. */
   nameQueue(name: string | undefined): boolean {
     if (name === undefined || this.#queueNames.includes(name)) return true
     this.#queueNames.push(name)
     return this.#tables.queues.names.hasRoomForAll(this.#queueNames)
   }
 
+  /** Drafts the next number of a queue, and returns it as a job id. Undefined when no free number was found. */
   drawNumber(queue: string): string | undefined {
     this.#lastNumbers ??= new Map()
     const last = this.#lastNumbers.get(queue) ?? this.#tables.queues.get(queue)?.lastNumber ?? 0
@@ -122,7 +131,7 @@ export class TransactionDraft {
     return isFree ? String(number) : undefined
   }
 
-  /** See `addJob` in jobs/adding.ts. */
+  /** Drafts the adding of a job, and returns the growth or why it is refused. It mirrors `addJob` in jobs/adding.ts. */
   add(added: AddJob): Growth | RefusalCode {
     const { queues } = this.#tables
     const { queue, parent, unique, json, group = null } = added
@@ -131,7 +140,7 @@ export class TransactionDraft {
     if (added.id !== undefined && this.#usesId(queue, added.id)) return noGrowth
     const family = parent && this.#find(parent.queue, parent.id)?.job?.details.family
     if (parent !== undefined && family !== undefined && queues.families.linkAt({ ...parent, family })) return noGrowth
-    const twin = unique === undefined ? undefined : this.#unstartedWith(queue, unique)
+    const twin = unique === undefined ? undefined : this.#findUnstartedByUniqueKey(queue, unique)
     if (twin !== undefined) return added.replace ? { jobs: 0, bytes: this.#replace(twin, added) } : noGrowth
     const id = added.id ?? (added.numbered ? this.drawNumber(queue) : undefined)
     const details = detailsOf(added, 0)
@@ -193,6 +202,7 @@ export class TransactionDraft {
     this.#byId.set(`${queue}/${id}`, drafted)
   }
 
+  /** Drafts an add with `replace`, which gives an existing job new data and options. Returns the bytes that it adds. */
   #replace(drafted: Drafted, added: AddJob): number {
     const job = drafted.job as Job
     const { json, group = job.group } = added
@@ -230,13 +240,14 @@ export class TransactionDraft {
     drafted.isClosed = true
   }
 
+  /** Whether this job id is taken in the queue, after the transaction's changes so far. */
   #usesId(queue: string, id: string): boolean {
     const drafted = this.#byId.get(`${queue}/${id}`)
     if (drafted === undefined) return this.#tables.queues.get(queue)?.usesId(id) ?? false
     return drafted.job !== undefined && holdsId(drafted.job, this.#tables.now.clusterTimeMs)
   }
 
-  #unstartedWith(queue: string, unique: string): Drafted | undefined {
+  #findUnstartedByUniqueKey(queue: string, unique: string): Drafted | undefined {
     const stored = this.#tables.queues.get(queue)?.jobs.uniqueKeys.unstartedOf(unique)
     const drafted = this.#byUnique?.get(`${queue}/${unique}`) ?? (stored && this.#find(queue, stored.id))
     return drafted?.job?.details.unique === unique && !hasEnded(drafted.job) ? drafted : undefined
@@ -253,6 +264,7 @@ export class TransactionDraft {
     return drafted
   }
 
+  /** Adds a job to the draft. `before` holds the job's details before the transaction. */
   #begin(queue: string, before: Details, job: Job | undefined): Drafted {
     const drafted = { queue, before, job, at: this.at, isClosed: false }
     this.#jobs.push(drafted)

@@ -11,8 +11,9 @@ export interface KeyedCommand {
   readonly timestampMs: number
   readonly clusterTimeMs: number
   /**
-   * Shows whether a later command under the same key is the same command. A numbered key has a checksum (meaning.ts).
-   * Before `since.comparedMeanings` it has only the kind, which matches every command of that kind.
+   * Shows whether a later command under the same idempotency key is the same command. For a numbered key (a client id
+   * with a request number), it is a checksum: see meaning.ts. Before `since.comparedMeanings`, it is then only the
+   * command's kind, which matches every command of that kind.
    */
   readonly digest: string
   /** Result of the store. Null for a command of the application, because delivery keeps those results. */
@@ -23,7 +24,7 @@ export const keyLifetimeMs = 24 * 60 * 60 * 1000
 /** Every key is kept for at least this long, even above the limit, so that a client can repeat its request. */
 export const minKeyLifetimeMs = 60 * 1000
 
-/** Stands for a result that took too much memory. */
+/** Replaces the stored result of an idempotency key when that result took too much memory. */
 export const forgottenResult = '{"forgotten":true}'
 
 /** How many keys a command counts for. The long result of a transaction takes the memory of several. */
@@ -33,10 +34,10 @@ export function weightOf({ resultJson }: KeyedCommand): number {
 
 export class IdempotencyTable {
   readonly #byKey = new Map<string, KeyedCommand>()
-  /** In log order. Commands before `#oldest` have expired. */
+  /** The commands with an idempotency key, in log order. Commands before `#oldest` have expired. */
   #queue: KeyedCommand[] = []
   #oldest = 0
-  /** No command before this position has a long result. */
+  /** Where in `#queue` the search for the oldest long result begins. All earlier results are short or expired. */
   #oldestLong = 0
   #weight = 0
 
@@ -48,7 +49,7 @@ export class IdempotencyTable {
     return this.#queue.length - this.#oldest
   }
 
-  /** Null when the table is empty. */
+  /** The oldest command whose idempotency key has not expired. Null when the table is empty. */
   get oldest(): KeyedCommand | null {
     return this.#queue[this.#oldest] ?? null
   }
@@ -57,7 +58,7 @@ export class IdempotencyTable {
     return this.#weight === 0 ? null : (this.#byKey.get(key) ?? null)
   }
 
-  /** The command's entry must come after the entries of all other commands. */
+  /** Remembers a command under its idempotency key. Commands must be added in log order. */
   add(command: KeyedCommand): void {
     this.#byKey.set(command.key, command)
     this.#queue.push(command)
@@ -70,7 +71,7 @@ export class IdempotencyTable {
    */
   blockingSinceMs(maxKeys: number, version: number): number | undefined {
     if (version < since.forgottenResults) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
-    if (this.#weight - this.size >= maxKeys) return this.#firstLong()?.clusterTimeMs
+    if (this.#weight - this.size >= maxKeys) return this.#findOldestLongResult()?.clusterTimeMs
     return this.size < maxKeys ? undefined : this.oldest?.clusterTimeMs
   }
 
@@ -95,7 +96,7 @@ export class IdempotencyTable {
 
   #forgetLongResults(clusterTimeMs: number, maxWeight: number): void {
     while (this.#weight - this.size > maxWeight) {
-      const long = this.#firstLong() as KeyedCommand
+      const long = this.#findOldestLongResult() as KeyedCommand
       if (clusterTimeMs - long.clusterTimeMs < minKeyLifetimeMs) return
       const short = { ...long, resultJson: forgottenResult }
       this.#queue[this.#oldestLong] = short
@@ -104,7 +105,7 @@ export class IdempotencyTable {
     }
   }
 
-  #firstLong(): KeyedCommand | undefined {
+  #findOldestLongResult(): KeyedCommand | undefined {
     this.#oldestLong = Math.max(this.#oldestLong, this.#oldest)
     while (this.#oldestLong < this.#queue.length && weightOf(this.#queue[this.#oldestLong] as KeyedCommand) === 1)
       this.#oldestLong++

@@ -26,7 +26,9 @@ export interface Inspection {
   /** The directory's snapshots, in ascending order. */
   readonly snapshots: readonly InspectedSnapshot[]
   readonly segments: readonly InspectedSegment[]
-  /** The last position up to which the log is known to have been durable. Null when no batch names one. */
+  /**
+   * The last position up to which the log is known to have been durable. Null when no batch records such a position.
+   */
   readonly mark: DurableMark | null
   /** Range of the entries that were read, up to the damage if there is any. Null when none were read. */
   readonly log: { readonly firstIndex: number; readonly lastIndex: number } | null
@@ -51,7 +53,7 @@ export interface InspectedSnapshot {
   readonly damage: { readonly offset: number | null; readonly problem: string } | null
 }
 
-/** A segment that was not read has no batches and no entries. */
+/** One file of the log, as the inspection found it. A segment that was not read reports no batches and no entries. */
 export interface InspectedSegment extends SegmentContents {
   readonly name: string
   readonly number: number
@@ -79,7 +81,7 @@ export interface InspectOptions {
 const maxInspectionsWhileHeld = 3
 const readBytes = 1024 * 1024
 
-/** Rejects with the system's error when the disk cannot be read. */
+/** Inspects a data directory without changing it. Rejects with the system's error when the disk cannot be read. */
 export async function inspectDirectory({ disk, directory, isHeld }: InspectOptions): Promise<Inspection> {
   for (let look = 1; ; look++) {
     const inspection = await inspect(disk, directory)

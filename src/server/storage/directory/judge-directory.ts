@@ -38,7 +38,7 @@ export interface JudgedDirectory {
   readonly missing: { readonly from: number; readonly through: number } | null
 }
 
-/** What was read from a directory so far. The caller keeps this even if the directory is then refused. */
+/** What a check has read from a data directory so far. The caller can still use it if the check then throws. */
 export interface Reading {
   metafile: MetafileContent | null
   log: ScannedLog | null
@@ -83,17 +83,19 @@ export async function judgeContents(
   }
   const isLogSuperseded = !isLogCurrent(directory, scanned, newest)
   const wanted = lastAtStop ?? { index: commitIndex, term: commitTerm }
-  const missing = missingBefore(wanted, isLogSuperseded ? null : scanned.contents, newest?.index ?? 0)
+  const missing = findMissingEntries(wanted, isLogSuperseded ? null : scanned.contents, newest?.index ?? 0)
   return { scanned, snapshots, isLogSuperseded, logIdentity: logOf, missing }
 }
 
-function missingBefore({ index, term }: EntryId, log: ScannedLog['contents'] | null, snapshotIndex: number) {
+function findMissingEntries({ index, term }: EntryId, log: ScannedLog['contents'] | null, snapshotIndex: number) {
   if (index <= snapshotIndex || log?.termAt(index) === term) return null
   if (log === null || log.lastIndex < index) return { from: (log?.lastIndex ?? snapshotIndex) + 1, through: index }
-  // The lost write had replaced entries, which are back now. Only the wanted one is known to be among them.
+  // The log has another term at this index, so a write that replaced entries was lost. Only the entry at `index` is
+  // known to be missing.
   return { from: index, through: index }
 }
 
+/** Throws if entries that were once on this disk are missing from the end of the log. */
 export function refuseShortLog(directory: string, { missing, scanned }: JudgedDirectory): void {
   if (missing === null) return
   const { segment, offset } = scanned.torn?.at ?? scanned.end
@@ -117,6 +119,7 @@ export function refuseHalfRestored(directory: string, names: readonly string[]):
   )
 }
 
+/** Throws if a command that replaces the node's files, such as `reset`, is in progress or was interrupted. */
 export function refuseHalfReplaced(directory: string, names: readonly string[]): void {
   if (!names.includes(replacingName)) return
   throw misplaced(
@@ -127,8 +130,8 @@ export function refuseHalfReplaced(directory: string, names: readonly string[]):
 }
 
 /**
- * Without a metafile, there must be no data yet that a node may have acknowledged. During a first start, there may be a
- * snapshot that holds nothing.
+ * Throws if a directory without a metafile holds data that a node may have acknowledged. During a first start, the
+ * directory may already have the cluster's empty first snapshot.
  */
 export async function refuseWithoutMetafile(
   disk: ReadOnlyDisk,

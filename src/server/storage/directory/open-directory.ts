@@ -1,8 +1,10 @@
-// Opens a data directory, or founds it. The first segment of the log is created before the metafile, and each appears
-// complete or not at all. So a directory without a metafile, whose log was never written, was not founded yet. The log
-// is changed only after everything has been checked. A cluster may begin at a high index (founding/beginning.ts). Each
-// directory then begins with the same snapshot, which holds nothing. The new run is counted last, because a process
-// that only reads or restores is not a run.
+// Opens a data directory, or founds a new one. The first segment of the log is created before the metafile, and each
+// file appears complete or not at all. So a directory without a metafile, whose log was never written, was not founded
+// yet. The log is changed only after everything has been checked.
+//
+// A cluster's log may begin at a high index (founding/beginning.ts). Each directory then begins with the same empty
+// snapshot. The metafile counts this run of the node only after the checks, and never counts a process that only reads
+// or restores.
 
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import type { Beginning, Run, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
@@ -44,9 +46,14 @@ export interface WantedIdentity {
   readonly nodeId: NodeId
   /** 64 random bits in hexadecimal, used in a new directory. */
   readonly newIncarnation: string
-  /** Used in a new directory. Null when the directory exists. */
+  /**
+   * The members with which the cluster was founded, to be stored in a new directory. Null when the directory exists.
+   */
   readonly foundingConfiguration: Configuration | null
-  /** Used in a new directory whose cluster has other founding members, or existed before. */
+  /**
+   * How the cluster was founded, and when this node joined it. A new directory needs this if its cluster has other
+   * founding members, or existed before.
+   */
   readonly origin?: Pick<Identity, 'founders' | 'foundingDigest' | 'joinedIndex'> & Partial<Pick<Identity, 'after'>>
   /** The state before the first command, for a new directory whose log begins after `origin.after`. */
   readonly emptyState?: Pick<StoredSnapshot, 'store' | 'application'>
@@ -60,7 +67,7 @@ export interface DirectoryOptions {
   readonly newRunId: string
   /** How long this process guarantees not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
   readonly leaseMs?: number
-  /** Changes with each boot of the machine. Default: the system has none. */
+  /** An id that changes with each boot of the machine. Null or absent when the system has no such id. */
   readonly bootId?: string | null
   /** Size of a log segment. A start reads one segment at a time into memory. */
   readonly segmentBytes: number
@@ -110,6 +117,7 @@ export async function isFounded(disk: Disk, directory: string): Promise<boolean>
   return names.includes(metafileName)
 }
 
+/** Creates the files of a new node: the first log segment, an empty snapshot if needed, and last the metafile. */
 async function found(options: DirectoryOptions): Promise<Metafile> {
   const { disk, directory, segmentBytes } = options
   await refuseWithoutMetafile(disk, directory, await disk.list(directory))
@@ -121,7 +129,8 @@ async function found(options: DirectoryOptions): Promise<Metafile> {
     ...(origin ?? alone),
   }
   await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes)
-  // An interrupted start may have left the snapshot of another founding. An old erasure mark would skip an erasure.
+  // Remove leftovers. An interrupted start may have left the snapshot of another founding, and an old `erased-<index>`
+  // file would make the node skip a later erasure.
   for (const name of await disk.list(directory))
     if (snapshotId(name) !== null || isErasureMark(name)) await disk.remove(`${directory}/${name}`)
   const beginning = beginningOf(identity)
@@ -134,6 +143,7 @@ async function found(options: DirectoryOptions): Promise<Metafile> {
   return Metafile.create(disk, directory, identity, term)
 }
 
+/** Returns the index after which the cluster's log begins, and whether the cluster began without any data. */
 export function beginningOf({ founders, after: { index } }: Identity): Beginning {
   return { index, isEmpty: index === 0 || Object.keys(founders).length > 0 }
 }
@@ -173,7 +183,7 @@ export async function prepareLog(
   )
 }
 
-/** The log must be unused. Does nothing when the segment exists. */
+/** Creates the first segment of a log that was never written. Does nothing when the right segment already exists. */
 export async function createFirstSegment(
   disk: Disk,
   directory: string,
@@ -237,6 +247,7 @@ function checkIdentity({ directory, identity: wanted }: DirectoryOptions, stored
   }
 }
 
+/** Returns the state with which Raft starts: term, vote, newest snapshot, range of the log and configurations. */
 export function recoveredOf(
   { hardState, identity }: MetafileContent,
   { snapshots, isLogSuperseded, scanned }: JudgedDirectory,

@@ -1,17 +1,17 @@
 // The unit in which a file system counts its blocks. That is `frsize` of statfs(2), which older releases of Node.js do
 // not report. `bsize` is usually the same, but virtiofs may have 1 MiB there and count in 4 KiB.
 
-/** A `bsize` up to this is taken as the unit, so that ordinary disks start no process. */
+/** A `bsize` up to this size is trusted as the block size, so that ordinary disks need no `stat` subprocess. */
 const usualUnitBytes = 4096
 
 /** Caches the block size of each directory, so that `stat` runs only once per directory. */
 const units = new Map<string, Promise<number | null>>()
 
 export async function blockBytes(directory: string, stats: { bsize: number; frsize?: number }): Promise<number> {
-  return stats.frsize || (stats.bsize > usualUnitBytes && (await unitOf(directory))) || stats.bsize
+  return stats.frsize || (stats.bsize > usualUnitBytes && (await cachedBlockBytes(directory))) || stats.bsize
 }
 
-function unitOf(directory: string): Promise<number | null> {
+function cachedBlockBytes(directory: string): Promise<number | null> {
   const unit = units.get(directory) ?? askStat(directory).catch(() => null)
   units.set(directory, unit)
   return unit

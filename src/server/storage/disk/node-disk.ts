@@ -47,9 +47,9 @@ export const nodeDisk: Disk = {
   async makeDirectory(path) {
     const wanted = resolve(path)
     if (await makeWithParents(wanted)) return
-    // A process may have created the directory and died before this sync. A parent that this process may not read is
-    // left to its owner.
-    await syncDirectory(dirname(wanted)).catch(unlessForbidden)
+    // The directory existed, but its creator may have died before it synced the parent. Skip the sync if this process
+    // may not read the parent.
+    await syncDirectory(dirname(wanted)).catch(ignorePermissionError)
   },
   async list(directory) {
     return (await promisify(readdir)(directory)).sort()
@@ -78,8 +78,8 @@ export async function giveToOwner(directory: string): Promise<void> {
 }
 
 /**
- * Syncs the name of each parent before it creates the next directory. False when the directory existed. Node's
- * recursive mkdir reports ENOENT on a full disk.
+ * Creates a directory and its missing parents, and makes each name durable before it creates the next. Returns false
+ * when the directory existed. Node's recursive mkdir is not used, because it reports ENOENT on a full disk.
  */
 async function makeWithParents(path: string): Promise<boolean> {
   let isMade = await makeOne(path)
@@ -114,7 +114,7 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-function unlessForbidden(error: NodeJS.ErrnoException): void {
+function ignorePermissionError(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EACCES' && error.code !== 'EPERM') throw error
 }
 
@@ -138,9 +138,9 @@ function wroteNothing(done: number, bytes: number): Error {
   })
 }
 
-// A write may be short. Then the next one continues, and its error says what was wrong. On a local disk, the kernel
-// neither interrupts (EINTR) nor postpones (EAGAIN) operations on regular files. On a network disk, libuv repeats
-// interrupted ones. Any that are left are fatal.
+// An open file on the real disk. After a short write, the next write continues, and its error says what was wrong. On a
+// local disk, the kernel neither interrupts (EINTR) nor postpones (EAGAIN) operations on regular files. On a network
+// disk, libuv repeats interrupted operations. So any such error that still arrives here is fatal.
 class NodeFile implements DiskFile {
   readonly #descriptor: number
 

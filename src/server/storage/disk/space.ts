@@ -6,7 +6,8 @@
 // A snapshot that does not fit does not make the disk full: the log may still have room for many writes, and deletes
 // make the next snapshot smaller.
 //
-// Past segments never make the disk full. They all go as soon as any write lacks room.
+// Past segments (compacted log files that stay for `restore --until`) never make the disk full. They are all deleted as
+// soon as any write finds no space.
 
 import { StorageFullError } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
@@ -22,8 +23,8 @@ const cancellation = new Error('The space of the reserve is needed')
 
 const retryMs = 500
 /**
- * Attempts to create the reserve file again after a snapshot has used its space. Compaction must free enough space
- * within these attempts, or the disk counts as full.
+ * Number of attempts to create the reserve file again after a snapshot has used its space. Compaction must free enough
+ * space within these attempts, or the disk counts as full.
  */
 const attemptsAfterLoan = 20
 /**
@@ -32,21 +33,21 @@ const attemptsAfterLoan = 20
  */
 const maxRetryMs = 30_000
 
-/** Why past segments are deleted. */
+/** Why past segments (compacted log files that stay for `restore --until`) are deleted. */
 export type DropReason = 'no room' | 'unwanted'
 
 export interface SpaceOptions {
   /** The disk handle for slow background work. */
   readonly disk: Disk
   readonly directory: string
-  /** 0 when no reserve is kept. */
+  /** Size of the reserve, a file that is deleted to make room on a full disk. 0 when no reserve is kept. */
   readonly reserveBytes: number
   /**
-   * Space that must be free besides the reserve before the reserve is created. Otherwise it would be deleted again
+   * Space that must stay free after the reserve file is created. With less, the file would be deleted again
    * immediately.
    */
   readonly besideBytes: number
-  /** The past segments of the log. A new directory has none. */
+  /** The compacted log files that stay for `restore --until`. A new directory has none. */
   readonly past?: { readonly isEmpty: boolean; drop(reason: DropReason): Promise<void> }
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Called at each change of `isFull`, but not for its first value. */
@@ -55,17 +56,18 @@ export interface SpaceOptions {
   readonly onFailure: (error: unknown) => void
 }
 
+/** Tracks whether the disk is full, keeps a reserve file for that case, and retries writes that found no space. */
 export class Space {
   readonly #options: SpaceOptions
-  /** Size of the reserve if it does not exist, otherwise 0. */
+  /** Bytes that the reserve file still needs: its full size while it does not exist, otherwise 0. */
   #missingBytes: number
   #isFull = false
   #besideBytes: number
-  /** A snapshot is using the space of the reserve. */
+  /** Whether the reserve file was deleted so that a snapshot can use its space. */
   #isLent = false
-  /** Attempts to create the reserve that may still fail before the disk counts as full. */
+  /** How many more attempts to create the reserve file may fail before the disk counts as full. */
   #patience = 0
-  /** Number of writes that are being repeated. The reserve is created after them. */
+  /** Number of writes that are being retried for lack of space. The reserve file is created only after they end. */
   #needs = 0
   /** How often a write found no space. */
   #shortages = 0
@@ -75,7 +77,8 @@ export class Space {
   #cancelTimer: (() => void) | null = null
   #closed = false
   /**
-   * Whether past segments were deleted for a write that may still report a full disk. That write gets another attempt.
+   * Whether `giveWay` has deleted compacted log files for a write that may still report a full disk. That write is
+   * retried before the disk counts as full.
    */
   #hasGivenWay = false
   #isDropping = false
@@ -112,15 +115,15 @@ export class Space {
     return this.#isFull
   }
 
-  /** Starts to create the reserve if it is missing. */
+  /** Starts to create the reserve file, which keeps space for a full disk, if that file is missing. */
   start(): void {
     if (!this.#isSettled) this.#look()
   }
 
   /**
-   * Reports that a write of `bytes` or more found no space. Always resolves, after the reserve has been deleted. The
-   * reserve is created again when there is space for both, or when `freed` reports that the write has succeeded.
-   * If past segments can go instead, the disk does not count as full yet.
+   * Reports that a write of `bytes` or more found no space. Deletes the past segments (compacted log files) if there
+   * are any. Otherwise the disk counts as full, and the reserve file is deleted. Never rejects. The reserve file is
+   * created again when there is space for it and the write, or when `freed` reports that the write has succeeded.
    */
   async noRoomFor(bytes: number): Promise<void> {
     const hasMadeRoom = this.#hasPast ? await this.#dropPast() : this.#hasGivenWay
@@ -144,7 +147,8 @@ export class Space {
   }
 
   /**
-   * Deletes the past segments, because some write found no space. That write may be one that the node can do without.
+   * Deletes the past segments (compacted log files), because a write found no space. The disk does not count as full
+   * yet, because the node may be able to do without that write.
    */
   giveWay(): void {
     if (!this.#hasPast || this.#isDropping) return
@@ -153,7 +157,7 @@ export class Space {
   }
 
   /**
-   * Lends the space of the reserve to a snapshot of this size, if that gives it enough room. Call `returned` after the
+   * Deletes the reserve file, if only that makes enough room for a snapshot of this size. Call `returned` after the
    * snapshot.
    */
   async lend(bytes: number): Promise<void> {
@@ -166,6 +170,7 @@ export class Space {
     await removeReserve(this.#options)
   }
 
+  /** Reports that the snapshot after `lend` has ended, so that the reserve file can be created again. */
   returned(): void {
     if (!this.#isLent) return
     this.#isLent = false
@@ -173,7 +178,9 @@ export class Space {
     this.freed()
   }
 
-  /** Whether a snapshot may write more. While the disk is not full, it leaves room for the next segment of the log. */
+  /**
+   * Whether a snapshot may write more. Unless the disk is full, a snapshot must leave room for the next log segment.
+   */
   async hasRoomForSnapshot(): Promise<boolean> {
     return this.#isFull || (await this.#freeFor(this.#besideBytes)) >= this.#besideBytes
   }
@@ -204,8 +211,9 @@ export class Space {
         }
         if (this.#closed)
           throw new StorageFullError('Cannot write: the disk is full, and the storage was closed', { cause: error })
-        // If only past segments were deleted so far, retry at once. The next failure deletes the reserve file.
-        if (this.#isFull) await this.#moment()
+        // The disk does not count as full while only compacted log files were deleted, so retry at once. The next
+        // failure deletes the reserve file.
+        if (this.#isFull) await this.#waitForNextCheck()
       }
     } finally {
       this.#needs--
@@ -214,8 +222,8 @@ export class Space {
   }
 
   /**
-   * Removes a file in the background. Each removal is durable before the next one begins, so a crash leaves the files
-   * that were passed last. After a failure, no other file is removed.
+   * Removes a file in the background. Files are removed durably in the order of the calls, so a crash can leave only
+   * the files of the latest calls. After a failure, no other file is removed.
    */
   remove(name: string): void {
     const { disk, directory } = this.#options
@@ -225,7 +233,10 @@ export class Space {
     })
   }
 
-  /** Removes all past segments in the background, after the files that were passed earlier. See `removed`. */
+  /**
+   * Removes all past segments (compacted log files) in the background, after the removals requested earlier. `removed`
+   * waits for the end.
+   */
   dropPast(): void {
     this.removeBy(async () => await this.#options.past?.drop('unwanted'))
   }
@@ -248,7 +259,9 @@ export class Space {
     await this.#removals.catch(() => {})
   }
 
-  /** Ends all repetitions after a last attempt. Resolves when the reserve is no longer being created. */
+  /**
+   * Gives each write that waits for space a last attempt. Resolves when the reserve file is no longer being written.
+   */
   async close(): Promise<void> {
     this.#closed = true
     this.#unschedule()
@@ -265,13 +278,14 @@ export class Space {
     return this.#closed || (this.#missingBytes === 0 && !this.#isFull)
   }
 
+  /** Whether there are past segments (compacted log files) that can be deleted to make room. */
   get #hasPast(): boolean {
     return this.#options.past?.isEmpty === false && !this.#closed
   }
 
   /**
-   * Deletes the past segments, and never rejects. Returns false on failure: a copy-on-write file system may need space
-   * even for a removal.
+   * Deletes the past segments (compacted log files), and never rejects. Returns false on failure: a copy-on-write file
+   * system may need space even for a removal.
    */
   async #dropPast(): Promise<boolean> {
     this.#isDropping = true
@@ -286,7 +300,7 @@ export class Space {
     }
   }
 
-  /** Returns the disk's free bytes. If fewer than `bytes` are free, deletes the past segments first. */
+  /** Returns the disk's free bytes. If fewer than `bytes` are free, first deletes the compacted log files. */
   async #freeFor(bytes: number): Promise<number> {
     const { disk, directory } = this.#options
     while (true) {
@@ -295,19 +309,21 @@ export class Space {
     }
   }
 
+  /** Sets whether the disk counts as full, and reports a change to `onSpace`. */
   #set(isFull: boolean): void {
     if (this.#isFull === isFull) return
     this.#isFull = isFull
     this.#options.onSpace(isFull)
   }
 
-  #moment(): Promise<void> {
+  #waitForNextCheck(): Promise<void> {
     this.#schedule()
     return new Promise((resolve) => {
       this.#wake.push(resolve)
     })
   }
 
+  /** Lets every write that waits for space try again. */
   #wakeAll(): void {
     const woken = this.#wake
     this.#wake = []
@@ -328,6 +344,7 @@ export class Space {
     this.#cancelTimer = null
   }
 
+  /** Checks the disk: lets waiting writes try again, or otherwise tries to create the reserve file. */
   #look(): void {
     this.#wakeAll()
     if (this.#needs > 0 || this.#restoring || this.#isLent) return
@@ -342,8 +359,8 @@ export class Space {
   }
 
   /**
-   * Creates the reserve when there is room for it. Ends early when a write finds no space meanwhile, because that write
-   * has priority.
+   * Creates the reserve file when there is room for it, after which the disk no longer counts as full. Ends early when
+   * a write finds no space meanwhile, because that write has priority.
    */
   async #restore(): Promise<void> {
     const { besideBytes } = this.#options
@@ -389,7 +406,7 @@ export class Space {
   }
 }
 
-/** On a file system that compresses, zeros would reserve no space. */
+/** Returns pseudo-random bytes for the reserve file. On a file system that compresses, zeros would take no space. */
 function incompressible(sizeBytes: number): Buffer {
   const words = new Uint32Array(sizeBytes / Uint32Array.BYTES_PER_ELEMENT)
   // xorshift32
@@ -404,7 +421,7 @@ function incompressible(sizeBytes: number): Buffer {
 }
 
 async function removeReserve({ disk, directory }: SpaceOptions): Promise<void> {
-  // Another process that needed the space may have deleted the reserve.
+  // The reserve file may be missing, because another process that needed the space may have deleted it.
   await disk.remove(`${directory}/${reserveName}`).catch(unlessMissing)
   // The file system may use the space again only when the removal is durable.
   await disk.syncDirectory(directory)

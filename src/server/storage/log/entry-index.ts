@@ -18,15 +18,15 @@ interface Run {
   readonly shiftBytes: number
 }
 
-/** Covers the entries after `baseIndex` without gaps. */
+/** Maps the index of each entry after `baseIndex` to the segment and offset of its record. */
 export class EntryIndex {
   #chunks: Chunk[] = []
   #baseIndex = 0
   #lastIndex = 0
-  /** The index before the first slot of the chunks. It is never higher than `baseIndex`. */
+  /** The log index before the first entry that `#chunks` stores. It is never higher than `baseIndex`. */
   #origin = 0
   #runs: Run[] = []
-  /** Segment of the last run. Null when the next entry begins a new run. */
+  /** The segment that holds the last of `#runs`. Null when the next entry must begin a new `Run`. */
   #runSegment: number | null = null
   /** Number of bytes before the next entry. Only differences of such numbers have a meaning. */
   #endBytes = 0
@@ -91,7 +91,7 @@ export class EntryIndex {
     this.#origin = baseIndex
   }
 
-  /** Null when there is no such entry. */
+  /** Returns the segment and offset of this entry's record. Null when the log has no such entry. */
   position(index: number): Position | null {
     if (index <= this.#baseIndex || index > this.#lastIndex) return null
     const at = index - this.#origin - 1
@@ -100,7 +100,10 @@ export class EntryIndex {
     return { segment: chunk.segments[slot] as number, offset: chunk.offsets[slot] as number }
   }
 
-  /** Counts back from `index`, and returns the first entry that does not fit into `bytes`. 0 when all fit. */
+  /**
+   * Adds up record sizes backwards from `index`, and returns the index of the first entry that no longer fits into
+   * `bytes`. 0 when all entries fit.
+   */
   lastBeyond(index: number, bytes: number): number {
     let beyond = this.#baseIndex + 1
     let within = Math.min(index, this.#lastIndex) + 1
@@ -121,6 +124,7 @@ export class EntryIndex {
     return shiftBytes + (this.position(index) as Position).offset
   }
 
+  /** Describes the range of the log's entries, for the message of an assertion. */
   #range(): string {
     return `the log holds ${this.#baseIndex + 1} to ${this.#lastIndex}`
   }

@@ -28,14 +28,14 @@ export class LogContents {
   lastTimes: EntryTimes = noTimes
   #base: EntryId | null
   /**
-   * Whether a batch or the first segment says where the log begins. Otherwise the first segments were removed. Then the
-   * first entry that is left serves as the base, because its term can be read. Batches that replace this entry were
-   * also written before the removal.
+   * Whether the log says where it begins: segment 1 still exists, or a batch records a new beginning. Otherwise the
+   * first remaining entry serves as `base`, because its term can be read. Any batch that replaces this entry was also
+   * written before the earlier segments were removed.
    */
   #isBaseStated: boolean
   #baseSegment: number
 
-  /** `firstSegment` is the first segment that still exists. */
+  /** `firstSegment` is the number of the oldest log segment that still exists. */
   constructor(firstSegment: number) {
     const isWhole = firstSegment === 1
     this.#base = isWhole ? { term: 0, index: 0 } : null
@@ -49,12 +49,12 @@ export class LogContents {
     return this.#base
   }
 
-  /** The segment that names the base. Earlier segments are not needed. */
+  /** Number of the segment that says where the log begins. Earlier segments are not needed. */
   get baseSegment(): number {
     return this.#baseSegment
   }
 
-  /** Null when the log continues what the removed segments held. */
+  /** Where the log began, or began again after a snapshot. Null when the log continues the removed segments. */
   get restart(): LogRestart | null {
     return this.#isBaseStated && this.#base ? { segment: this.#baseSegment, index: this.#base.index } : null
   }
@@ -67,13 +67,16 @@ export class LogContents {
     return this.termRuns.at(-1)?.term ?? this.#base?.term ?? 0
   }
 
-  /** Null before the base and after the last entry. */
+  /** Returns the term of this entry. Null for an index before `base` or after the last entry. */
   termAt(index: number): number | null {
     if (this.#base === null || index < this.#base.index || index > this.lastIndex) return null
     return this.termRuns.findLast((run) => run.from <= index)?.term ?? this.#base.term
   }
 
-  /** Throws when the records cannot be part of the log. `position` is where the content begins. */
+  /**
+   * Adds one batch that was read from the disk. Throws when its records cannot be part of the log. `position` is where
+   * `content` begins on the disk.
+   */
   add(header: BatchHeader, content: Buffer, position: Position): void {
     const beginning = restartPointOf(header, content)
     if (beginning !== null) {
@@ -85,7 +88,7 @@ export class LogContents {
       recordSizeAt(content, 0)
       if (recordIndexAt(content, 0) !== header.firstIndex)
         throw new Error('The first entry of a batch is not the one that its header names.')
-      this.#supersede(header.firstIndex, position.segment)
+      this.#truncateFrom(header.firstIndex, position.segment)
     }
     let offset = 0
     let last = 0
@@ -119,7 +122,7 @@ export class LogContents {
     this.index.append(position.segment, position.offset + offset, sizeBytes)
   }
 
-  #supersede(first: number, segment: number): void {
+  #truncateFrom(first: number, segment: number): void {
     if (!this.#isBaseStated && (this.#base === null || first <= this.#base.index)) {
       this.#beginAfter(null, segment)
       return
@@ -133,7 +136,7 @@ export class LogContents {
     while ((this.configurations.at(-1)?.index ?? 0) >= first) this.configurations.pop()
   }
 
-  /** With null, the log begins after the next entry that is added. */
+  /** Forgets all entries, and begins the log after `base`. With null, the next added entry becomes the base. */
   #beginAfter(base: EntryId | null, segment: number): void {
     this.#base = base
     this.#baseSegment = segment

@@ -22,7 +22,10 @@ import {
 } from './segment.ts'
 import { type AllocatorOptions, SegmentAllocator } from './segment-allocator.ts'
 
-/** Limits how long one write blocks the event loop, and how much space the unused end of a segment can waste. */
+/**
+ * Size limit of one batch. It limits how long a write blocks the event loop, and how much space the unused end of a
+ * segment can waste.
+ */
 export const maxBatchBytes = 1024 * 1024
 
 /** Unit in which file systems read and write. */
@@ -31,7 +34,7 @@ const blockBytes = 4096
 export interface LogOptions extends AllocatorOptions {
   /** The same disk as `disk`, for reading old entries. */
   readonly reading: Disk
-  /** Takes the segments that the log no longer needs. Without it, they are removed. */
+  /** Keeps compacted segments for `restore --until`. When this is absent, compacted segments are removed. */
   readonly past?: PastKeeper
 }
 
@@ -41,8 +44,8 @@ export class Log {
   readonly #reader: LogReader
   readonly #allocator: SegmentAllocator
   /**
-   * The first segment that was not passed on for removal, and the first one that is still needed. They can differ until
-   * `start`.
+   * The first segment that was not yet queued for removal. It can be lower than `#wantedFrom`, the first segment that
+   * the log needs, until `start` is called.
    */
   #firstSegment: number
   #wantedFrom: number
@@ -53,9 +56,9 @@ export class Log {
   #end: Position
   /** End of the last durable batch. The first write into a new segment may fail, so this is not always `#end`. */
   #durableEnd: Position
-  /** Whether the last batch is a mark. */
+  /** Whether the last batch is an empty one from `mark`, which proves that all earlier batches were durable. */
   #isMarked = false
-  /** Reused for every batch of the usual size. */
+  /** The buffer in which batches are encoded. It is reused for every batch of the usual size. */
   #scratch: Buffer = Buffer.allocUnsafeSlow(64 * 1024)
 
   private constructor(options: LogOptions, scanned: ScannedLog, file: DiskFile) {
@@ -85,7 +88,7 @@ export class Log {
   start(): void {
     this.#allocator.prepare()
     this.#isStarted = true
-    this.#removeUnwanted()
+    this.#retireCompactedSegments()
   }
 
   /** Index of the entry before the first one that can be read. */
@@ -93,11 +96,15 @@ export class Log {
     return this.#index.baseIndex
   }
 
-  /** Like `baseIndex`, but it moves only when the segments before that entry have been passed on for removal. */
+  /**
+   * Index through which the log is compacted. Unlike `baseIndex`, it moves only when the segments before that entry
+   * have been queued for removal.
+   */
   get releasedThrough(): number {
     return this.#releasedThrough
   }
 
+  /** Counts back from `index`, and returns the first entry that does not fit into `bytes`. 0 when all fit. */
   lastBeyond(index: number, bytes: number): number {
     return this.#index.lastBeyond(index, bytes)
   }
@@ -120,10 +127,10 @@ export class Log {
     const position = this.#index.position(through.index)
     assert(position !== null, `entry ${through.index} is not in the log`)
     this.#index.compact(through.index)
-    // Keep the segment with that entry, because it says where the log begins.
+    // Keep the segment with the last compacted entry, because that entry tells the next start where the log begins.
     this.#wantedFrom = position.segment
     this.#releasedThrough = through.index
-    this.#removeUnwanted()
+    this.#retireCompactedSegments()
   }
 
   /**
@@ -162,7 +169,7 @@ export class Log {
     this.#options.past?.restarted({ segment, index: base.index })
     this.#wantedFrom = segment
     this.#releasedThrough = base.index
-    this.#removeUnwanted()
+    this.#retireCompactedSegments()
   }
 
   /** Continues in a new segment, also after a crash. An erasure needs that, because only whole segments are removed. */
@@ -177,11 +184,11 @@ export class Log {
   async mark(): Promise<void> {
     if (this.#isMarked) return
     if (!this.#hasRoomHere) await this.#rollOver()
-    await this.#writeHere(Buffer.alloc(batchHeaderBytes), 0, 0)
+    await this.#writeInCurrentSegment(Buffer.alloc(batchHeaderBytes), 0, 0)
     this.#isMarked = true
   }
 
-  /** Whether the current segment has room for a mark. Only a batch larger than a segment leaves none. */
+  /** Whether the current segment has room for the empty batch of `mark`. Only an oversized batch leaves no room. */
   get #hasRoomHere(): boolean {
     return this.#end.offset + batchHeaderBytes <= this.#options.segmentBytes
   }
@@ -197,14 +204,14 @@ export class Log {
 
   /** Writes one batch and resolves with its position when it is durable. `bytes` begins with space for the header. */
   async #write(bytes: Buffer, records: number, firstIndex: number): Promise<Position> {
-    // Behind the last batch of a segment, there is always room for a mark.
+    // Always leave room after the last batch of a segment for the empty batch that `mark` writes.
     const full = this.#end.offset + bytes.length + batchHeaderBytes > this.#options.segmentBytes
     // A batch larger than a segment gets its own segment, which grows during the write.
     if (full && this.#end.offset > segmentHeaderBytes) await this.#rollOver()
-    return await this.#writeHere(bytes, records, firstIndex)
+    return await this.#writeInCurrentSegment(bytes, records, firstIndex)
   }
 
-  async #writeHere(bytes: Buffer, records: number, firstIndex: number): Promise<Position> {
+  async #writeInCurrentSegment(bytes: Buffer, records: number, firstIndex: number): Promise<Position> {
     const position = this.#end
     this.#isMarked = false
     sealBatch(bytes, { identity: this.#options.identity, position, mark: this.#durableEnd, records, firstIndex })
@@ -265,7 +272,7 @@ export class Log {
     return Buffer.from(batch.buffer, batch.byteOffset, batch.length + zeros).fill(0, batch.length)
   }
 
-  #removeUnwanted(): void {
+  #retireCompactedSegments(): void {
     if (!this.#isStarted) return
     const { space, past } = this.#options
     for (; this.#firstSegment < this.#wantedFrom; this.#firstSegment++) {

@@ -1,5 +1,5 @@
-// Decides which past segments stay (past-segments.ts). The oldest go first, and each change is durable before the next
-// one begins. So a crash leaves no gap.
+// Decides which past segments stay. These are compacted log files that `restore --until` may need (past-segments.ts).
+// The oldest are deleted first, and each change is durable before the next one begins. So a crash leaves no gap.
 
 import type { PastRule } from '../../node/ports.ts'
 import { type Disk, isDiskFull, unlessMissing, withFile } from '../disk/disk.ts'
@@ -9,11 +9,11 @@ import { recordTimesAt } from './record.ts'
 import { batchHeaderAt, batchHeaderBytes, type LogIdentity, segmentHeaderBytes, segmentName } from './segment.ts'
 
 /**
- * Past segments take no space while less than this share of the disk is free. Backups leave at least a tenth free, so
- * they never push out the segments after the newest backup.
+ * Share of the disk that must be free for a compacted segment to stay, by whether it lies before or after the newest
+ * backup. Backups leave at least a tenth free, so they never push out the segments after the newest backup.
  */
 const minFreeShare = { beforeBackup: 0.2, afterBackup: 0.05 }
-/** The first entry of a segment is looked for in this many bytes. Only empty batches can precede it. */
+/** Number of bytes at the start of a segment that are searched for its first entry. Only empty batches precede it. */
 const headBytes = 4096
 
 export interface PastOptions {
@@ -24,13 +24,13 @@ export interface PastOptions {
   readonly maxBytes: number
 }
 
-/** Where the log began again after a snapshot. No entry from before leads up to the later ones. */
+/** Where the log began again after it was replaced by a snapshot. A gap separates earlier entries from later ones. */
 export interface LogRestart {
   readonly segment: number
   readonly index: number
 }
 
-/** How a segment begins. A field is null when the segment does not say it. */
+/** A segment's size, and the index and time at which it begins. A field is null when the segment does not show it. */
 interface Head {
   readonly sizeBytes: number
   /** A log that begins with this segment holds all entries after this index. */
@@ -38,13 +38,17 @@ interface Head {
   readonly timestampMs: number | null
 }
 
+/** Keeps compacted log segments for `restore --until`, within limits of age, size and free disk space. */
 export class PastKeeper {
   readonly #options: PastOptions
   readonly #heads = new Map<number, Head>()
   #isEmpty: boolean
   #isWanted: boolean
   #oldestMs = 0
-  /** Log index of the newest backup. It is 0 until the node knows that backup, so every segment counts as newer. */
+  /**
+   * Log index of the newest backup. It is 0 until the node knows about its backups, so that every segment counts as
+   * newer than the backup.
+   */
   #backupIndex = 0
   #neededBytes = 0
   #lackedRoom: boolean
@@ -58,7 +62,7 @@ export class PastKeeper {
     this.#options = options
     this.#isEmpty = !names.some(isPastName)
     this.#lackedRoom = names.includes(noRoomName)
-    // Keep existing past segments until `follow` says whether they are wanted.
+    // Keep the existing compacted segments until `follow` says whether they are wanted.
     this.#isWanted = !this.#isEmpty
     this.#restart = restart ?? { segment: 0, index: 0 }
   }
@@ -72,7 +76,7 @@ export class PastKeeper {
     return this.#baseIndex === null ? null : Math.max(this.#baseIndex, this.#restart.index)
   }
 
-  /** Size of the past segments after the newest backup. */
+  /** Size of the compacted segments with entries after the newest backup, which `restore --until` needs most. */
   get neededBytes(): number {
     return this.#neededBytes
   }
@@ -82,6 +86,7 @@ export class PastKeeper {
     return this.#lackedRoom
   }
 
+  /** Records where the log began again after a snapshot. The segments before that gap are no longer worth keeping. */
   restarted(restart: LogRestart): void {
     this.#restart = restart
   }
@@ -100,7 +105,10 @@ export class PastKeeper {
     })
   }
 
-  /** Makes the first segment of the log a past one, or removes it. The call may be repeated after a failure. */
+  /**
+   * Renames the log's oldest segment so that it stays for `restore --until`, or removes it if it is unwanted or there
+   * is no room. The call may be repeated after a failure.
+   */
   retire(number: number, hasRoom: () => boolean): Promise<void> {
     const { disk, directory, maxBytes } = this.#options
     const name = segmentName(number)
@@ -130,6 +138,7 @@ export class PastKeeper {
     return this.#work
   }
 
+  /** Runs `work` after all earlier work has ended, so that changes of the files never overlap. */
   #inTurn(work: () => Promise<void>): Promise<void> {
     const done = this.#work.then(work)
     this.#work = done.catch(() => {})
@@ -137,8 +146,8 @@ export class PastKeeper {
   }
 
   /**
-   * Whether no gap lies between this segment and the current log. A segment in whose middle the log restarted does not
-   * count, because its head would hide the gap from the next run.
+   * Whether no gap lies between this segment and the current log. False if the log began again in the middle of this
+   * segment. The next run reads only the start of a segment, and would miss that gap.
    */
   async #leadsToLog(number: number): Promise<boolean> {
     const { segment, index } = this.#restart
@@ -173,7 +182,10 @@ export class PastKeeper {
     }
   }
 
-  /** Lists the directory each time, because an operator may delete past segments. */
+  /**
+   * Deletes the oldest compacted segments that exceed the limits of age, size or free space. Lists the directory each
+   * time, because an operator may delete such segments.
+   */
   async #trim(): Promise<void> {
     const { disk, directory, maxBytes } = this.#options
     const names = await disk.list(directory)
@@ -191,10 +203,10 @@ export class PastKeeper {
     this.#neededBytes = heads.slice(0, -1).reduce((sum, { sizeBytes }, at) => sum + (isNeeded(at) ? sizeBytes : 0), 0)
     for (const [at, number] of past.entries()) {
       const [head, next] = heads.slice(at, at + 2) as [Head, Head]
-      // A segment ends when the next one begins.
+      // A segment's age is taken from the first entry of the next segment, which was written when this one ended.
       const isRecent = (next.timestampMs ?? head.timestampMs ?? 0) >= this.#oldestMs
       const isWanted = isRecent && head.baseIndex !== null && bytes <= maxBytes
-      if (isWanted && (await this.#isFree(minFreeShare[isNeeded(at) ? 'afterBackup' : 'beforeBackup']))) return
+      if (isWanted && (await this.#hasFreeShare(minFreeShare[isNeeded(at) ? 'afterBackup' : 'beforeBackup']))) return
       this.#baseIndex = next.baseIndex
       this.#heads.delete(number)
       await this.#remove(pastSegmentName(number))
@@ -205,14 +217,15 @@ export class PastKeeper {
     this.#isEmpty = true
   }
 
-  async #isFree(share: number): Promise<boolean> {
+  async #hasFreeShare(share: number): Promise<boolean> {
     const { freeBytes, totalBytes } = await this.#options.disk.room(this.#options.directory)
     return freeBytes >= totalBytes * share
   }
 
+  /** Returns a segment's size, and the index and time at which it begins. */
   async #head(number: number, name: string): Promise<Head> {
     const head = this.#heads.get(number) ?? (await readHead(this.#options, number, name))
-    // A segment of the log may still grow.
+    // Cache the result only for a compacted segment, because a segment of the current log may still grow.
     if (isPastName(name)) this.#heads.set(number, head)
     return head
   }

@@ -1,5 +1,5 @@
-// Segments that the log no longer needs stay for a while as 0000000001.segment.past, for `restore --until`. A start
-// does not read them. Only those that lead up to the log without a gap count as its past.
+// Past segments: segments that the log no longer needs stay for a while as 0000000001.segment.past, for
+// `restore --until`. A start does not read them. A past segment counts only if no gap lies between it and the log.
 
 import { type ReadOnlyDisk, unlessMissing } from '../disk/disk.ts'
 import { segmentName, segmentNumber } from './segment.ts'

@@ -1,4 +1,4 @@
-// A large file whose content other nodes know too, so its errors only warn.
+// Reads and writes a large cache file. Other nodes know its content too, so a failure causes only a warning.
 //
 //   {"version":1,"incarnation":"…", further fields}<newline>   the body   CRC-32 of all before it
 
@@ -27,6 +27,7 @@ export interface CacheFormat {
 
 export type CacheFile = ReturnType<typeof cacheFile>
 
+/** Returns the functions that read, write and remove one cache file in the data directory. */
 export function cacheFile({ disk, directory, incarnation, warn }: CacheFileOptions, format: CacheFormat) {
   const path = `${directory}/${format.name}`
   return {

@@ -7,7 +7,7 @@ import { NumbersFile, readNumbers } from './numbers-file.ts'
 
 export const cursorName = 'delivery'
 
-/** `detached` is 1 after a run without APP_URL. */
+/** Names of the numbers in the cursor file. `detached` is 1 after a run without APP_URL. */
 const names = [
   'position',
   'acquiredTerm',
@@ -45,8 +45,8 @@ export class Cursor {
   }
 
   /**
-   * The term in which the application was told that this node leads. 0 if the application was never told so, or has
-   * since been told that leadership was lost.
+   * Loads and saves the term in which the application was told that this node leads. 0 if the application was never
+   * told so, or has since been told that leadership was lost.
    */
   readonly leadership = {
     load: (): number => this.#file.load().acquiredTerm,
@@ -59,13 +59,13 @@ export class Cursor {
     save: (hasHook: boolean): Promise<void> => this.#file.save({ positionHook: Number(hasHook) }),
   }
 
-  /** From this position on, the application is known to follow this cluster's history. 0: not known. */
+  /** The command index from which the application is known to follow this cluster's history. 0 when that is unknown. */
   readonly trust = {
     load: (): number => this.#file.load().trustedFrom,
     save: (trustedFrom: number): Promise<void> => this.#file.save({ trustedFrom }),
   }
 
-  /** See delivery/batches/suspects.ts. */
+  /** The range of commands that is suspected of making the application fail. See delivery/batches/suspects.ts. */
   readonly suspicion = {
     load: (): typeof noSuspicion | null => {
       const { first, last, stopsAt } = this.#file.load()
@@ -79,7 +79,7 @@ export class Cursor {
   }
 }
 
-/** Returns or throws what `open` and `load` would, but only reads. */
+/** Reads the saved delivery position without writing to the file. Throws the same errors as `Cursor.open`. */
 export async function readCursor(disk: ReadOnlyDisk, directory: string) {
   const { position = 0, trustedFrom = 0 } = (await readNumbers(disk, directory, format)) ?? {}
   return { position, trustedFrom }

@@ -1,4 +1,5 @@
-// How far the log was delivered to the listener. delivery/listener/place.ts describes the numbers.
+// The file that saves how far the log was delivered to the listener (APP_WEBHOOK_URL). delivery/listener/place.ts
+// describes its numbers.
 
 import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
 import { type Numbers, NumbersFile, readNumbers } from './numbers-file.ts'
@@ -24,7 +25,7 @@ export function openListenerFile(disk: Disk, directory: string): Promise<Numbers
 
 export type ListenerPlace = Numbers<(typeof names)[number]>
 
-/** Only reads. Null before the first delivery. */
+/** Reads how far the log was delivered to the listener, without writing. Null before the first delivery. */
 export async function readListenerPlace(disk: ReadOnlyDisk, directory: string): Promise<ListenerPlace | null> {
   const place = await readNumbers(disk, directory, format)
   return place?.index ? place : null

@@ -22,8 +22,8 @@ export const metafileName = 'metafile'
 export const metafileFormat: SlotFormat = { version: 2, slotBytes: 4 * 4096 }
 
 /**
- * Number of former runs that are kept. A peer that has seen none of them cannot tell whether they followed the last run
- * that it has seen.
+ * Number of earlier runs of the process whose ids are kept. A peer that has seen none of these runs cannot tell whether
+ * they followed the last run that it has seen.
  */
 const keptFormerRuns = 63
 
@@ -42,15 +42,15 @@ export interface Identity {
   /** The configuration before the first entry of the log. The same on every member, also on those that joined later. */
   readonly foundingConfiguration: Configuration
   /**
-   * Incarnations of the founding members, by id. A founding member that has not started yet recognises itself. Empty
-   * after a restore.
+   * Incarnations (data directory ids) of the founding members, by node id. A founding member that starts late
+   * recognises itself in this list. Empty after a restore.
    */
   readonly founders: Readonly<Record<NodeId, string>>
-  /** The same on every member of the cluster, and different for every other cluster. */
+  /** Identifies the cluster: the same on every member, and different for every other cluster. */
   readonly foundingDigest: string
   /**
-   * The log of the cluster begins after this entry. Both numbers are 0 in a cluster that 0.4 founded, and on nodes that
-   * joined one.
+   * The log of the cluster begins after this entry. Index and term are 0 in a cluster that release 0.4 founded, also on
+   * the nodes that joined it later.
    */
   readonly after: EntryId
   /** Index of the configuration that added this node, or 0 for a founding member. */
@@ -93,7 +93,8 @@ export class Metafile {
   }
 
   /**
-   * Resolves when the state is durable. One call at a time. A call that failed for lack of disk space may be repeated.
+   * Saves the term and the vote, and resolves when they are durable. Calls must not overlap. A call that failed for
+   * lack of disk space may be repeated.
    */
   async save(hardState: HardState): Promise<void> {
     const mine = this.#content.hardState
@@ -146,7 +147,9 @@ export class Metafile {
     return written
   }
 
-  /** Writes the second copy of term and vote, unless it exists (see SlotFile). Call it in an idle moment. */
+  /**
+   * Writes the second copy of term and vote, unless that copy exists (see SlotFile). Call this while the disk is idle.
+   */
   async double(): Promise<void> {
     if (!this.#isVoteDoubled) await this.#write({})
   }
@@ -180,21 +183,24 @@ export interface MetafileContent extends CommitState {
   readonly promisedMs: number | null
 }
 
-/** Returns or throws what `open` would, but only reads. */
+/** Reads the metafile without writing to it. Throws the same errors as `Metafile.open`. */
 export async function readMetafile(disk: ReadOnlyDisk, directory: string): Promise<MetafileContent> {
   const path = `${directory}/${metafileName}`
   return decode(path, await readSlotValue(disk, path, metafileFormat))
 }
 
-/** Releases before 0.7 write no CommitState, `bootId` or `stop`, but they keep those that they find. */
+/**
+ * The metafile's JSON on the disk. Releases before 0.7 write no CommitState, `bootId` or `stop`, but they keep these
+ * fields if they find them.
+ */
 interface Content extends Omit<Identity, 'after'>, HardState, Partial<CommitState> {
   readonly bootId?: string | null
   /**
-   * The log's last entry at an orderly stop. It names its run, because a later run of an older release may have
-   * shortened the log.
+   * The log's last entry at an orderly stop, and the number of the run that stopped. The entry counts only for that
+   * run, because a later run of an older release may have shortened the log.
    */
   readonly stop?: (EntryId & { readonly run: number }) | null
-  /** Missing when 0.4 wrote the file. */
+  /** The entry after which the cluster's log begins. Missing when release 0.4 wrote the file. */
   readonly after?: EntryId
   readonly run: Run | null
   /** Whether LEASE_READS was ever on. Release 0.4 needs this field, and wrote no `promisedMs`. */
@@ -246,7 +252,7 @@ function isContent(value: unknown): value is Content {
     typeof content.nodeId === 'string' &&
     typeof content.incarnation === 'string' &&
     isConfiguration(content.foundingConfiguration) &&
-    isTexts(content.founders) &&
+    hasOnlyStringValues(content.founders) &&
     typeof content.foundingDigest === 'string' &&
     (content.after === undefined || isEntryId(content.after)) &&
     isCount(content.joinedIndex, 0) &&
@@ -263,7 +269,7 @@ function isContent(value: unknown): value is Content {
   )
 }
 
-function isTexts(value: unknown): boolean {
+function hasOnlyStringValues(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.values(value).every((each) => typeof each === 'string')
 }
 

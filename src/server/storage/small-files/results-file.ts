@@ -40,6 +40,7 @@ export class ResultsFile {
     await this.#file.write({}, encode(results)).catch((error: unknown) => this.#file.warn('save', error))
   }
 
+  /** Reads the saved results into memory, and removes their file. */
   async #take(): Promise<void> {
     if (!(await this.#file.exists())) return
     const bytes = await this.#file.read()
@@ -48,7 +49,10 @@ export class ResultsFile {
   }
 }
 
-/** What a stopped node has saved. Only reads, and never rejects: without the file, results are only unknown. */
+/**
+ * Reads the results of commands that a stopped node has saved. Changes nothing, and returns an empty list if the file
+ * is missing or cannot be used.
+ */
 export async function readResults(disk: ReadOnlyDisk, directory: string, incarnation: string): Promise<KeptResult[]> {
   try {
     return decode(decodeCache(format, incarnation, await readWhole(disk, `${directory}/${resultsName}`)).body)

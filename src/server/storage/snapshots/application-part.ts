@@ -19,12 +19,17 @@ import { decodeRecordAt, maxRecordBytes, recordHeaderBytes } from '../log/record
 
 export interface ApplicationPart {
   readonly state: { readonly position: number; readonly body: AsyncIterable<Uint8Array> }
-  /** Where the state is from. No instance can load the `empty` state, with which a cluster is founded. */
+  /**
+   * Where the state comes from. `instance`: a running application. `empty`: the founding of the cluster, whose state no
+   * application can load. `none`: the snapshot has commands from a restore or recovery, but no state.
+   */
   readonly origin: 'instance' | 'empty' | 'none'
   readonly results: readonly KeptResult[]
   /** The member whose instance had this state. Missing before release 0.7. */
   readonly takenBy?: string | undefined
-  /** Set when kept commands follow the state, so that `state` alone is older than the snapshot. */
+  /**
+   * Set when commands from a restore or recovery follow the state, so that `state` alone is older than the snapshot.
+   */
   readonly later?: Later
   readonly kept?: KeptHead & {
     /** Byte offset of the kept commands within the application's part of the snapshot. */
@@ -63,7 +68,8 @@ const maxLineBytes = 1024 * 1024
 const newline = 0x0a
 
 /**
- * Callers must read the bytes to their end or call `return` of the iterator. Until then the state keeps its connection.
+ * Encodes the application's part of a snapshot. Callers must read the bytes to their end or call `return` of the
+ * iterator. Until then, the connection that supplies the state stays open.
  */
 export function encodePart({
   state,
@@ -153,8 +159,8 @@ export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<Appl
 }
 
 /**
- * Like `decodePart`, but resolves with undefined for an invalid part. That stops only the delivery, which reports the
- * reason.
+ * Like `decodePart`, but resolves with undefined when the application's part of the snapshot is invalid. An invalid
+ * part stops only the delivery of commands, which reports the reason itself.
  */
 export function tryDecodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null | undefined> {
   return decodePart(bytes).catch((error: unknown) => {
@@ -163,11 +169,13 @@ export function tryDecodePart(bytes: AsyncIterable<Uint8Array>): Promise<Applica
   })
 }
 
+/** Yields `first`, and then the remaining chunks. */
 async function* following(first: Uint8Array, chunks: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
   if (first.length > 0) yield first
   yield* { [Symbol.asyncIterator]: () => chunks }
 }
 
+/** Builds the application's part of a snapshot from its decoded head, and the stream of bytes after the head. */
 function partOf(
   { position, takenBy, later, kept, headBytes }: Head & { readonly headBytes: number },
   results: readonly KeptResult[],

@@ -1,5 +1,5 @@
-// Reads the kept commands from the first snapshot of a restored or recovered cluster. A read begins near its command,
-// so that a reader of all commands passes through the file once.
+// Reads the old cluster's commands that the first snapshot of a restored or recovered cluster keeps. Each read begins
+// at a remembered offset near its first command, so reading all commands passes through the file once.
 
 import type { KeptCommands } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
@@ -9,18 +9,22 @@ import type { OpenSnapshot } from './stored-snapshot.ts'
 
 export interface FirstSnapshot {
   readonly isStored: () => boolean
-  /** Resolves with null once the file is removed. */
+  /** Opens the snapshot. Resolves with null once its file is removed. */
   readonly open: () => Promise<OpenSnapshot | null>
 }
 
-/** Null when the snapshot keeps no commands, and either has the application's state or no part for it. */
+/**
+ * Returns a reader for the old cluster's commands in the first snapshot after a restore or recovery. Null when the
+ * snapshot has the application's state and no commands, or has no readable part for the application.
+ */
 export async function readKeptCommands(first: FirstSnapshot): Promise<KeptCommands | null> {
   const part = await using(first, (stored) => tryDecodePart(stored.application()))
   if (!part || (part.kept === undefined && part.origin === 'instance')) return null
-  // Release 0.8 recovered an application without snapshots like this: the empty state, and all commands in the log.
+  // Release 0.8 wrote no `kept` when it recovered an application without snapshots. It used the empty state, and left
+  // all commands in the log.
   const none = { from: 0, after: null, through: 0, sure: [], skipped: [], offset: 0 }
   const { from, after, through, sure, skipped, offset: firstOffset } = part.kept ?? none
-  /** Every command before `offset` has at most this index. */
+  /** Offsets at which a read can begin. Every command before `offset` has an index of at most `index`. */
   const marks = [{ index: 0, offset: firstOffset }]
 
   async function read(stored: OpenSnapshot, fromIndex: number, maxBytes: number): Promise<Entry[]> {
@@ -49,6 +53,7 @@ export async function readKeptCommands(first: FirstSnapshot): Promise<KeptComman
   }
 }
 
+/** Opens the snapshot, passes it to `use`, and closes it. Resolves with null when the snapshot is gone. */
 async function using<T>(first: FirstSnapshot, use: (stored: OpenSnapshot) => Promise<T>) {
   const stored = await first.open()
   return stored && (await use(stored).finally(() => stored.close()))

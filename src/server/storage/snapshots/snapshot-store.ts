@@ -1,6 +1,6 @@
-// The snapshots of a data directory. This class takes, receives and opens snapshots. Besides the newest one, it keeps
-// the one that the node holds, or otherwise the one before. A file gets the name of a snapshot only when it is verified
-// and durable. After that, its content never changes.
+// The snapshots of a data directory. This class takes, receives and opens snapshots. Besides the newest snapshot, it
+// keeps the one that `hold` has chosen, or otherwise the previous one. A file gets the name of a snapshot only when it
+// is verified and durable. After that, its content never changes.
 
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
@@ -27,7 +27,7 @@ const incomingPattern = /^received-\d+\.snapshot\.tmp$/
 
 export interface SnapshotStoreOptions extends IncomingOptions {
   readonly disk: Disk
-  /** The same disk, for reading old files. */
+  /** A second handle of the same disk, for reading stored snapshots. */
   readonly reading: Disk
   readonly directory: string
 }
@@ -59,7 +59,7 @@ export class SnapshotStore {
   #obsolete: Error | null = null
   /** Ends the wait for the next piece of the snapshot in progress. That wait may take hours. */
   #interrupt: ((reason: Error) => void) | null = null
-  /** Files are renamed one at a time. */
+  /** The latest rename of a snapshot file. The next rename waits for it, so that renames never overlap. */
   #naming: Promise<unknown> = Promise.resolve()
 
   constructor(options: SnapshotStoreOptions, recovered: RecoveredSnapshots) {
@@ -69,8 +69,8 @@ export class SnapshotStore {
   }
 
   /**
-   * See Storage.holdSnapshot. The first call also removes snapshots that a crash has left, because only then is the
-   * held snapshot known.
+   * Keeps the newest snapshot within these indexes until the next call, and returns its index, or null. The first call
+   * also removes snapshots that a crash has left, because only then is it known which snapshot must stay.
    */
   hold(within: { readonly from: number; readonly through: number } | null): number | null {
     const id = within && this.#stored.findLast(({ index }) => within.from <= index && index <= within.through)
@@ -165,7 +165,9 @@ export class SnapshotStore {
     return incoming
   }
 
-  /** Keeps the received snapshot for a save, until that save is done or a later one replaces it. */
+  /**
+   * Sets the received snapshot aside for `install`. It stays until it is installed, or a later snapshot replaces it.
+   */
   claim(lastIncluded: EntryId): void {
     const incoming = this.#incoming
     assert(
@@ -177,11 +179,12 @@ export class SnapshotStore {
     this.#abandonTaking("Cannot take a snapshot: the leader's snapshot has replaced the log")
   }
 
+  /** Whether a received snapshot that waits for `install` was taken after an erasure of deleted data. */
   get isErasureClaimed(): boolean {
     return this.#claimed.some(({ followsErasure }) => followsErasure)
   }
 
-  /** Removes the snapshots from before this entry, apart from the newest and the held one. */
+  /** Removes the snapshots from before this index, apart from the newest one and the one that `hold` has chosen. */
   async dropBefore(index: number): Promise<void> {
     this.#pruneTo(this.#stored.filter((id) => id.index >= index || id === this.#held?.id).length)
     const incoming = this.#incoming
@@ -190,7 +193,7 @@ export class SnapshotStore {
     await incoming.giveUp()
   }
 
-  /** Whether this file may be a snapshot from before this entry, complete or not. */
+  /** Whether the file `name` may hold a complete or partial snapshot from before this index. */
   mayPrecede(name: string, index: number): boolean {
     const incoming = this.#incoming
     if (isIncomingName(name)) return !incoming?.path.endsWith(`/${name}`) || incoming.file.lastIncluded.index < index
@@ -219,6 +222,7 @@ export class SnapshotStore {
     await this.#naming
   }
 
+  /** Aborts the snapshot that this node is taking, if there is one, with this error message. */
   #abandonTaking(reason: string): void {
     this.#obsolete = new Error(reason)
     this.#interrupt?.(this.#obsolete)
@@ -321,10 +325,14 @@ export class SnapshotStore {
     return naming
   }
 
+  /** Removes the oldest snapshots until two are left. */
   #prune(): void {
     this.#pruneTo(kept)
   }
 
+  /**
+   * Removes the oldest snapshots until `count` are left. Never removes the newest one, or the one `hold` has chosen.
+   */
   #pruneTo(count: number): void {
     if (this.#stored.length <= count) return
     const spare = this.#stored.slice(0, -1).filter((id) => id !== this.#held?.id)
@@ -354,6 +362,7 @@ export async function writeSnapshot(
   for (const chunk of encoder.end()) await writer.write(chunk)
 }
 
+/** Encodes one part of a snapshot, the store or the application's state, and writes it to the file. */
 async function copy(
   part: AsyncIterable<Uint8Array> | undefined,
   encode: (piece: Uint8Array) => Iterable<Uint8Array>,

@@ -30,7 +30,7 @@ export async function verifySnapshot(
 
 export type SnapshotHead = NonNullable<SnapshotVerifier['head']>
 
-/** Null when the file does not begin like a snapshot. Says nothing about the rest of the file. */
+/** Reads only the header of a snapshot file, and does not verify the rest. Null when the header is not valid. */
 export function readSnapshotHead(disk: ReadOnlyDisk, path: string): Promise<SnapshotHead | null> {
   return withFile(disk.open(path, 'read'), async (file) => {
     const verifier = new SnapshotVerifier(null)
@@ -58,7 +58,7 @@ async function verifyFile(file: Pick<ReadOnlyFile, 'read'>, cluster: string | nu
   }
 }
 
-/** Keeps the file open, so that it can be read to its end even after it was removed. */
+/** A snapshot whose file stays open, so that it can be read to its end even after it was removed. */
 export class OpenSnapshot implements StoredSnapshot {
   readonly file: SnapshotFile
   readonly metadata: SnapshotMetadata
@@ -91,7 +91,10 @@ export class OpenSnapshot implements StoredSnapshot {
     return this.#contents('store', this.#verified.storeOffset, this.#verified.applicationOffset)
   }
 
-  /** Begins at this offset within the part. Every chunk but the last is full, so the chunks before it are not read. */
+  /**
+   * Yields the application's part of the snapshot, from this byte offset on. Every chunk but the last is full, so the
+   * chunks before the offset can be skipped unread.
+   */
   async *application(offset = 0): AsyncGenerator<Uint8Array> {
     const from =
       this.#verified.applicationOffset + Math.floor(offset / maxChunkBytes) * (chunkHeadBytes + maxChunkBytes)
@@ -135,6 +138,7 @@ export class OpenSnapshot implements StoredSnapshot {
     return buffer
   }
 
+  /** Runs `decode`, and reports an invalid chunk as damage to the file at this offset. */
   #check<T>(offset: number, decode: () => T): T {
     try {
       return decode()

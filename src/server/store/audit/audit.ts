@@ -15,12 +15,18 @@ export const maxAuditLines = 1000
  * step.
  */
 export const maxSilenceMs = 90_000
-/** Actions that timers and applications repeat. Beyond `maxRoutineLines`, their audit lines are dropped first. */
+/**
+ * Actions that timers and applications repeat often. When the audit record is full and has more than `maxRoutineLines`
+ * of these, their oldest line is dropped first.
+ */
 const routineActions: readonly string[] = ['download-backup', 'set-schedule']
 const maxRoutineLines = 100
 /** The detail of these actions is the filter of the request, such as `state=failed search=ada@example.com`. */
 const filteredActions: readonly string[] = ['cancel-jobs', 'remove-jobs', 'retry-jobs', 'run-jobs']
-/** A filter of only states, numbers and times. Any other parameter, also a later one, counts as a user's text. */
+/**
+ * Matches a job filter that has only states, numbers and times. Any other parameter, including one that a later release
+ * adds, counts as a user's text.
+ */
 const filterWithoutText = /^(?:(?:state|waitsForMessage|hasFailureJob|minPriority|maxPriority|from|to)=\S*(?: |$))+$/
 const erasedFilter = 'The filter was erased'
 
@@ -31,13 +37,13 @@ export const AuditLine = object({
   count: orNull(isIndex),
   /** When the action began. */
   atMs: unixMs,
-  /** The last entry that has changed the line, and its cluster time. */
+  /** Index of the last entry that has changed this audit line. `clusterTimeMs` is the time of that entry. */
   index: isIndex,
   clusterTimeMs: isIndex,
 })
 export type AuditLine = ValueOf<typeof AuditLine>
 
-/** What one entry has changed. Null when it has changed nothing. */
+/** What one log entry has changed, for the audit line of its action. Null when the entry has changed nothing. */
 export type Effect = { readonly count: number | null; readonly detail?: string } | null
 
 export class Audit {
@@ -77,6 +83,7 @@ export class Audit {
     this.#keep(this.#lines.map((line) => (quotesText(line) ? { ...line, detail: erasedFilter } : line)))
   }
 
+  /** Whether a running action has made no progress for `maxSilenceMs`, so that a sweep must end it as interrupted. */
   isDue(clusterTimeMs: number): boolean {
     const [oldest] = this.#running
     return oldest !== undefined && isAbandoned(oldest, clusterTimeMs)
@@ -87,7 +94,7 @@ export class Audit {
       if (isAbandoned(line, now.clusterTimeMs)) this.record({ ...line, state: 'interrupted' }, null, now)
   }
 
-  /** Returns false when the line of a snapshot does not fit after the earlier ones. */
+  /** Adds an audit line from a snapshot. Returns false when the line is out of order, or is newer than the snapshot. */
   load(line: AuditLine, now: Now): boolean {
     const isInOrder = (this.#lines.at(-1)?.index ?? 0) <= line.index && line.index <= now.index
     if (!isInOrder || line.clusterTimeMs > now.clusterTimeMs) return false
@@ -95,6 +102,7 @@ export class Audit {
     return true
   }
 
+  /** Stores these audit lines. Above `maxAuditLines`, first drops the oldest line, or the oldest routine line. */
   #keep(lines: AuditLine[]): void {
     if (lines.length > maxAuditLines) {
       const routine = lines.filter(({ action }) => routineActions.includes(action))
@@ -116,7 +124,7 @@ function isAbandoned(line: AuditLine, clusterTimeMs: number): boolean {
   return clusterTimeMs - line.clusterTimeMs >= maxSilenceMs
 }
 
-/** Leaves out unknown fields, and gives the others one order. */
+/** Copies an audit line without unknown fields, and with the known fields in a fixed order. */
 function auditRow({ id, action, subject, detail, by, node, state, count, atMs, index, clusterTimeMs }: AuditLine) {
   return { id, action, subject, detail, by, node, state, count, atMs, index, clusterTimeMs }
 }

@@ -1,5 +1,5 @@
-// Which fields an add has, and which cluster version knows each of them. The lists follow from the table of options, so
-// that a new option is neither dropped from the log nor applied before its version.
+// The fields of the change that adds a job, and the cluster version that knows each field. The lists are derived from
+// the table of options, so that a new option is neither dropped from the log nor applied before its version.
 
 import { clusterVersions, since } from '../../../common/cluster-version.ts'
 import { addOptionRows, byName, jobSettingRows } from '../../../common/job-options.ts'
@@ -22,15 +22,20 @@ const fieldsSince: Readonly<Record<keyof Added, number>> = {
 }
 const settingsSince = byName(jobSettingRows, (row) => row.since)
 
-/** Compiles a test of whether an add has any other field than these. A new field therefore counts as another one. */
+/**
+ * Returns a function that tests whether an added job has any field besides `names`. A field that a later release
+ * introduces is thus detected automatically.
+ */
 export function compileHasMoreThan(...names: readonly (keyof Added)[]): (added: Added) => boolean {
   return compileHasAny(Object.keys(fieldsSince).filter((name) => !names.includes(name as keyof Added)))
 }
 
+/** Returns the field names whose cluster version passes the test. */
 function namesWhere(versions: Readonly<Record<string, number>>, test: (version: number) => boolean): readonly string[] {
   return Object.entries(versions).flatMap(([name, version]) => (test(version) ? [name] : []))
 }
 
+/** Returns functions that copy the fields of an added job that this cluster version knows, and detect its new ones. */
 function fieldsAt(version: number) {
   const isKnown = (own: number) => own <= version
   const isNew = (own: number) => own === version
@@ -67,5 +72,5 @@ export function versionOfAdd(added: Added | JobTarget): number {
   return (later.findLast(({ hasNew, hasNewSetting }) => hasNew(added) || hasNewSetting(settings)) ?? first).version
 }
 
-/** Copies what the job of a schedule takes, because a command may have any other fields. */
+/** Copies only the known fields of a schedule's job, because a command may carry any other fields. */
 export const copyTarget = compileCopy<JobTarget>(Object.keys(jobTarget))

@@ -26,8 +26,8 @@ export const BackupCommand = either(
   BackupReport,
   /** The member's backups were copied to another machine. */
   object({ op: oneOf('backup-copied'), member: name }),
-  /** See restore-pause.ts. */
+  /** Pauses all queues and schedules, for `restore --paused`. See restore-pause.ts. */
   object({ op: oneOf('pause-all') }),
-  /** Ends any pause of one schedule, or with null all pauses of a restore. */
+  /** Resumes the named schedule. With null, resumes all queues and schedules that `restore --paused` has paused. */
   object({ op: oneOf('resume'), schedule: orNull(isPlainName) }),
 )

@@ -21,7 +21,7 @@ export type RefusalCode =
   | 'unread-loop'
   /** A failed job cannot return while another job has its unique key. */
   | 'unique-in-use'
-  /** The token is not that of the running attempt. */
+  /** The given token does not belong to the job's running attempt, so the caller no longer owns the job. */
   | 'job-passed-on'
   /** The attempt was finished in the same way before. */
   | 'job-finished'

@@ -16,7 +16,7 @@ export const scheduleFields = {
   name: isPlainName,
   timing: Timing,
   missed: oneOf('run-once', 'skip'),
-  /** Null: the schedule proposes a command of the application. */
+  /** The job that the schedule adds. Null when the schedule proposes a command of the application instead. */
   job: orNull(JobTarget),
 }
 
@@ -26,6 +26,6 @@ export const ScheduleCommand = either(
   object({ op: oneOf('unschedule'), name: isPlainName }),
   /** The pause lasts until a `resume` names the schedule. */
   object({ op: oneOf('pause-schedule'), name: isPlainName }),
-  /** Adds the job of a schedule, unless `dueMs` is null. All due times through `throughMs` are dealt with. */
+  /** Advances a schedule past all its due times through `throughMs`. Adds its job for `dueMs`, unless that is null. */
   object({ op: oneOf('due'), name: isPlainName, dueMs: orNull(unixMs), throughMs: unixMs }),
 )

@@ -52,14 +52,17 @@ const laterOps: Partial<Record<TableCommand['op'], number>> = {
   note: since.audit,
 }
 
-/** The cluster version that a command needs. Below it, the command is as invalid as it is for an earlier release. */
+/**
+ * The cluster version that a command needs. Below that version, every node treats the command as invalid, as earlier
+ * releases do.
+ */
 export function versionOf({ op }: Pick<TableCommand, 'op'>): number {
   return laterOps[op] ?? since.tables
 }
 
 /**
- * Whether the command needs cluster version `since.jobTransactions`. Earlier releases take such a command as invalid,
- * so every node must until then.
+ * Whether the command needs cluster version `since.jobTransactions`. Earlier releases treat such a command as invalid,
+ * so every node must do the same below that version.
  */
 export function needsJobTransactions(command: TableCommand): boolean {
   if (command.op === 'remove-jobs') return command.state === 'blocked'

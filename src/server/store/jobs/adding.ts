@@ -103,7 +103,8 @@ export function addJob(
   const dueMs = Math.min(dueMsOf(added, now), now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
   const atMs = dueMs > now.timestampMs ? dueMs : (expiresFromMs(added, queue.settings, now) ?? dueMs)
   const state = atMs > now.timestampMs ? 'delayed' : 'waiting'
-  // `addedMsOf` reads the time of adding from an id of the store, or from the `atMs` of a named job that waits.
+  // Most jobs need not store when they were added. `addedMsOf` reads that time from a generated id, or from the `atMs`
+  // of a waiting job whose id the client chose.
   const needsTime = added.id !== undefined && (atMs !== now.timestampMs || !isNamed) && version >= since.jobDetails
   let details = noDetails
   if (needsTime || !isPlain(added)) {
@@ -160,14 +161,14 @@ function replace(queues: Queues, job: Job, { added, version, now }: { added: Add
   const latestMs = (addedMsOf(job) ?? timestampMs) + (added.maxDelayMs ?? Number.POSITIVE_INFINITY)
   const dueMs = Math.min(dueMsOf(added, now), latestMs)
   const { group = job.group, priority = job.priority } = version >= since.replacingOptions ? added : job
-  // In another group, a later job may be running.
+  // A job that changes its group gets a new sequence number, because a later job of the new group may be running.
   const sequence = group === job.group ? job.sequence : ++queues.sequence
   const edit = { json: added.json, group, priority, sequence, details: replacedDetails(job, added, version) }
   const fromMs = expiresFromMs({ ...added, settings: edit.details.settings }, settings, now)
   const getsSignal = (edit.details.meta?.signals ?? 0) > (job.details.meta?.signals ?? 0)
   if (job.state === 'blocked' || getsSignal) life.awaitSignals(job, { atMs: dueMs }, edit)
   else if (dueMs > timestampMs) life.reschedule(job, dueMs, edit)
-  // A job that is due already keeps the time since which it waits, unless its new data would then expire too early.
+  // A job that is already due keeps its original waiting time, unless its new data would then expire too early.
   else life.reschedule(job, fromMs ?? Math.min(job.atMs, timestampMs), edit)
 }
 
@@ -180,17 +181,18 @@ export function replacedDetails({ group, details }: Job, added: Added, version: 
     ...details,
     edits,
     name: given.name ?? details.name,
-    // The copy has a fixed order of fields. Otherwise a node that has loaded a snapshot would write another row.
+    // `copySettings` fixes the order of the fields. Otherwise a node that has loaded a snapshot would write this job
+    // differently into its next snapshot.
     settings: details.settings
       ? copySettings({ ...details.settings, ...Object.fromEntries(settings) })
       : given.settings,
-    // The jobs of a group keep their order.
+    // A job in a group cannot move to the front or back of the queue, because the jobs of a group keep their order.
     place: (added.group ?? group) === null ? (given.place ?? details.place) : undefined,
     meta: added.meta === undefined ? details.meta : replacedWith(details.meta, given.meta, version),
   }
 }
 
-/** Deletes jobs that already count as gone, but still have the new job's id or unique key. */
+/** Deletes jobs that readers already treat as deleted, but that still occupy the new job's id or unique key. */
 function deleteRemains({ jobs, life, isBeingDeleted }: Queue, { id, unique }: Added): void {
   const old = id === undefined ? undefined : jobs.getStored(id)
   if (old !== undefined) life.delete(old)
@@ -199,7 +201,10 @@ function deleteRemains({ jobs, life, isBeingDeleted }: Queue, { id, unique }: Ad
     if (job !== undefined && jobs.isDeleted(job)) life.delete(job)
 }
 
-/** Links the new job to its parent, and returns their family. Null if an earlier change has ended the parent. */
+/**
+ * Links a new child job to its parent, and returns the number of the parent's family of jobs. Null when the job has no
+ * parent, or an earlier change has ended the parent.
+ */
 function adopt(queues: Queues, added: Added, id: string): number | null {
   if (added.parent === undefined) return null
   const { queue: name, step, position } = added.parent

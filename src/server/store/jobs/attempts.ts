@@ -1,4 +1,4 @@
-// The start of an attempt, and what follows each of its ends.
+// Starts a job's attempts, and decides the job's next state after each way in which an attempt can end.
 
 import { since } from '../../../common/cluster-version.ts'
 import type { AskedHold, FinishJob } from '../commands/job-changes.ts'
@@ -27,7 +27,7 @@ interface Failure {
   readonly error: string | null
   readonly stack: string | undefined
   readonly step?: string | undefined
-  /** Whether the slot pauses after this failure, because the worker may be the cause. */
+  /** Whether the worker's slot takes no job for a while after this failure, because the worker may be the cause. */
   readonly pausesSlot: boolean
 }
 
@@ -38,8 +38,9 @@ export class Attempts {
   readonly #queue: OpenQueue
   readonly #store: StoreState
   /**
-   * The last start and the last end of an attempt. Jobs that start and end together share their `Runs`, with or without
-   * options. That saves 230 bytes for each kept result, and about 12 % of the memory of a node with many small jobs.
+   * Caches of the `Runs` objects from the last start and the last end of an attempt. Jobs that start and end together
+   * share these objects, with or without options. That saves 230 bytes for each kept result, and about 12 % of the
+   * memory of a node with many small jobs.
    */
   #started: { readonly before: Runs; readonly runs: Runs } | null = null
   #stopped: { readonly before: Runs; readonly index: number; readonly runs: Runs } | null = null
@@ -50,7 +51,7 @@ export class Attempts {
   }
 
   start(job: Job, session: string): void {
-    this.giveToWorker(this.#queue.life.start(job, this.#runsOfStart(job.runs, session)))
+    this.giveToWorker(this.#queue.life.start(job, this.#runsAfterStart(job.runs, session)))
     this.#store.sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
   }
 
@@ -86,8 +87,8 @@ export class Attempts {
   }
 
   /**
-   * Takes a running job from its worker, to free the slot for the one family that may still grow in a full store. See
-   * room.ts.
+   * Takes a running job from its worker, without spending an attempt. In a very full store, that frees the slot for the
+   * only job tree (a job and its descendants) that may still grow. See room.ts.
    */
   evict(job: Job): void {
     const lockMs = this.#queue.workers.lockMsOf(job.runs.session as string)
@@ -117,7 +118,10 @@ export class Attempts {
     this.#fail(job, this.stop(job, 'lost'), wasLost ? this.#backoffMs(job, job.runs.attempts - 1) : 0, details)
   }
 
-  /** Takes a running job from its worker. The caller gives the job its next state, with these runs. */
+  /**
+   * Takes a running job from its worker, and returns the job's updated record of attempts. The caller must give the job
+   * its next state with that record.
+   */
   stop(job: Job, outcome: Attempt['outcome'], { error, stack, step, pausesSlot }: Failure = noFailure): Runs {
     const { id, runs, atMs } = job
     const { attempts, token } = runs
@@ -125,7 +129,7 @@ export class Attempts {
     const { name, workers } = this.#queue
     const session = runs.session as string
     const { clusterTimeMs, timestampMs: endedMs } = now
-    // A cancelled job never starts again, so it needs no lock.
+    // `lockMs` (BullMQ's `lockDuration`) delays the job's next start. A cancelled job never starts again, so it gets 0.
     const lockMs = outcome === 'timed-out' || outcome === 'lost' ? workers.lockMsOf(session) : 0
     workers.stop(session, id, pausesSlot ? clusterTimeMs : null)
     if (isSuspect(job)) sessions.countSuspect(session, -1)
@@ -147,7 +151,7 @@ export class Attempts {
       startedMs: worker && atMs,
       stack,
     }
-    // Few attempts have a step, and a field would cost memory in every kept result.
+    // Add the field `step` only when it is set, because even an undefined field costs memory in every kept result.
     const ended = step === undefined ? attempt : { ...attempt, step }
     const history = runs.history.length === 0 ? [ended] : runs.history.slice(1 - maxHistory).concat(ended)
     const stopped = { attempts, session: null, token: 0, clusterTimeMs, history }
@@ -177,13 +181,15 @@ export class Attempts {
     if (isOpen || (lockMs > 0 && sessions.isOutOfReach(session))) this.#queue.jobs.setStopping(attempt, true)
   }
 
+  /** Like `stop`, but the attempt does not count towards the job's limit of attempts. */
   #stopUnspent(job: Job, outcome: Attempt['outcome']): Runs {
     return { ...this.stop(job, outcome), attempts: Math.max(job.runs.attempts - 1, 0) }
   }
 
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
-    // A nearly full store deletes a whole job a second later, so keeping that job's data takes no room for long.
+    // A nearly full store keeps a done job's data only with `wholeJobs`. The job is then deleted a second later, so its
+    // data takes no room for long.
     const keepsData =
       this.#store.version >= since.keptData && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
     totals.done++
@@ -218,6 +224,7 @@ export class Attempts {
     else this.#fail(job, runs, pauseMs, details)
   }
 
+  /** Suspends a workflow: it sleeps until its next wake-up time, or is blocked if it has no such time. */
   #suspend(job: Job, waiting: Details): void {
     const hasChildren = waiting.waits?.open.at(-1)?.kind === 'children'
     const details = hasChildren ? { ...waiting, family: this.#queue.familyOf(job) } : waiting
@@ -227,7 +234,8 @@ export class Attempts {
   }
 
   /**
-   * Postpones the job. Before `since.sharedDetails`, the details are copied, because snapshots of 0.5 show that copy.
+   * Postpones the job without spending an attempt. Before `since.sharedDetails`, the details are copied, because the
+   * snapshots of release 0.5 show that copy.
    */
   #snooze(job: Job, durationMs: number, details: Details): void {
     const kept = this.#store.version >= since.sharedDetails ? details : { ...details }
@@ -260,6 +268,7 @@ export class Attempts {
     else this.#tryAgain(job, runs, durationMs, { ...details, isAway: true })
   }
 
+  /** Blocks the job until its children have ended or its signals have arrived, without spending an attempt. */
   #block(job: Job, details: Details): void {
     const awaiting = hasSignals(details.meta) ? { forChildren: details.family !== undefined || undefined } : undefined
     const family =
@@ -293,11 +302,11 @@ export class Attempts {
   }
 
   /**
-   * Leaves the attempt that has just ended out of the history if the store is full. The store never refuses a failure
-   * or a wait, because an outage could then block all slots. So these must not take more room: ten snoozes would make
-   * a small job six times as large.
+   * Leaves the attempt that has just ended out of the job's history if the store is full. The store never refuses a
+   * failure or a wait, because an outage could then block all slots. So failures and waits must not take more room: ten
+   * snoozes would make a small job six times as large.
    *
-   * Lost attempts tell which job crashes its workers, so they may use the reserve, apart from the lead's part.
+   * A lost attempt shows which job crashes its workers, so it is recorded until the store is very full (`isTight`).
    */
   #withinRoom(job: Job, runs: Runs): Runs {
     const { isFull, isTight, version } = this.#store
@@ -320,7 +329,7 @@ export class Attempts {
     return Math.min(pauseMs + Math.floor((pauseMs * hash) / 1024), mostMs)
   }
 
-  #runsOfStart(before: Runs, session: string): Runs {
+  #runsAfterStart(before: Runs, session: string): Runs {
     const { index: token, clusterTimeMs } = this.#store.now
     const last = this.#started
     if (last?.before === before && last.runs.token === token && last.runs.session === session) return last.runs
