@@ -124,7 +124,7 @@ export interface OwnCodes {
    */
   'step-passed-by': true
   /**
-   * A handler with a `version` has skipped a step or wait that an earlier run called, or has made an invalid call. The
+   * A handler with a `version` has left the steps and waits that its job has saved, or has made an invalid call. The
    * job uses no attempt, and runs again every 30 seconds.
    *
    * Deploy a corrected handler. If the steps have changed, raise the version and keep the old steps for older jobs. If

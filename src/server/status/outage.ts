@@ -7,7 +7,7 @@ import type { StatusSchema } from './node.ts'
 /**
  * Problems that do not stop writes, even when they are critical. A full store still accepts deletes and commands. Each
  * side of a forked log works if it has a leader, and commands commit without a listener. Fixing these problems may need
- * restarts, which wait for `acceptsWrites`.
+ * restarts, after which `status --wait` waits for `acceptsWrites`.
  */
 export const allowWrites: readonly ProblemName[] = [
   'history-forked',

@@ -139,7 +139,7 @@ def is_caused_by_exit(error: BaseException) -> bool:
 
 
 def is_final(error: SidecarError) -> bool:
-    """Whether no repeat can change this refusal. The status 413 is checked too, because it may come from a proxy."""
+    """Whether the worker stops resending after this error. The status 413 counts too, because a proxy may send it."""
     return error.code in _FINAL_CODES or error.status == 413
 
 
