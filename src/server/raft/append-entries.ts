@@ -124,9 +124,9 @@ function conflictHint(s: RaftState, prev: EntryId): EntryId {
 }
 
 /**
- * Answers a leader of an older term with the current term, so that it steps down. Until then, the old leader ignores
- * the vote requests of candidates. The answer gives no lease guarantee and confirms no round, because the sender may
- * already lead the current term, with its own round numbers.
+ * Answers an AppendEntries of an older term with the current term, so that its sender steps down. Until then, that old
+ * leader ignores vote requests. The answer gives no lease guarantee and confirms no heartbeat round. The sender may
+ * meanwhile lead the current term, and would mistake the answer for one to its new heartbeats.
  */
 export function refuseStaleLeader(s: RaftState, message: AppendEntries): void {
   const nowhere: EntryId = { term: 0, index: 0 }

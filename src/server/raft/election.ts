@@ -29,6 +29,7 @@ import {
 } from './state.ts'
 import { writesOfElection } from './storage.ts'
 
+/** Tries to start a pre-vote once the election timeout has passed. A follower also reconsiders refused pre-votes. */
 export function tickElection(s: RaftState, role: Follower | Precandidate | Candidate): void {
   if (role.name === 'follower') answerAgain(s, role)
   if (s.nowMs < role.electionDeadlineMs) return
@@ -171,6 +172,7 @@ export function handleHardStateSaved(s: RaftState, tookMs: number): void {
   if (role.name === 'candidate') countVote(s, role, options.id, ownVote(s))
 }
 
+/** Records a voter's first answer. The candidate becomes leader if it has won, or follower if it cannot win. */
 function countVote(s: RaftState, role: Candidate, from: string, vote: Vote): void {
   if (!role.votes.has(from)) role.votes.set(from, vote)
   const result = tally(s, role.votes)
@@ -221,9 +223,9 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
     // only one that can win.
     if (voteGranted && s.role.deferredFor === null) deferFor(s, s.role, message.from)
   }
-  // This node's pre-vote lacks only one extra vote, and the sender has stopped waiting for this node's election. Ask
-  // the sender for a pre-vote again, so that it postpones its own election. Otherwise both nodes would win their
-  // pre-votes when the missing voter returns, and split the vote.
+  // This node's own pre-vote needs only one more voter (confirmation.ts), and the sender has stopped waiting for it.
+  // Request the sender's pre-vote again, because granting that request makes the sender postpone its own election.
+  // Otherwise both nodes would win their pre-votes when the missing voter returns, and split the vote.
   if (voteGranted && lacksOnlyExtraVote(s)) askPreVote(s, message.from)
   s.outbox.send.push({
     type: 'RequestPreVoteResponse',
@@ -235,8 +237,8 @@ export function handleRequestPreVote(s: RaftState, message: RequestPreVote): voi
     voteGranted,
     ...(s.unconfirmed !== null && { isUnconfirmed: true }),
   })
-  // The sender's log is behind, and the sender has now lost the leader too. It may have refused this node's pre-vote
-  // while it still heard that leader, so ask again.
+  // This node has refused the sender's pre-vote, but the request shows that the sender has lost the leader too. The
+  // sender may have refused this node's pre-vote while it still heard that leader, so ask again.
   if (!voteGranted && message.term > s.currentTerm && s.role.name === 'precandidate') {
     s.role.votes.delete(message.from)
     askPreVote(s, message.from)
@@ -259,8 +261,8 @@ function deferFor(s: RaftState, role: Follower, other: NodeId): void {
 }
 
 /**
- * Answers refused pre-votes again when the leader is lost and the lease guarantee has ended. Otherwise those nodes
- * would wait for their next election timeout.
+ * Reconsiders the pre-vote requests that this follower has refused, once its leader is lost and its lease guarantee has
+ * ended. Otherwise their senders would wait for their next election timeout.
  */
 function answerAgain(s: RaftState, role: Follower): void {
   if (role.refusedPreVotes.size === 0 || isBound(s) || hearsLeader(s)) return

@@ -13,8 +13,8 @@ export function handleInstallSnapshot(s: RaftState, message: InstallSnapshot): v
   followSender(s, message)
   const { snapshot, from } = message
   adoptSnapshot(s, snapshot)
-  // The response waits until the snapshot is saved, or the entries that made the snapshot unnecessary. It has round 0,
-  // so the leader does not count it as the answer to a heartbeat.
+  // The response waits for the save of the snapshot, or of the entries that made the snapshot unnecessary. It has round
+  // 0, so the leader does not count it as the answer to a heartbeat.
   s.outbox.sendAfterSave.push(success(s, from, 0, s.commitIndex, 0))
 }
 

@@ -54,15 +54,16 @@ export function becomeLeader(s: RaftState): void {
   const noop = { ...ownProposal('noop', new Uint8Array(0)), sequence: termId }
   // §8: append a no-op, because entries of earlier terms commit only together with an entry of the current term.
   const entries = appendToLog(s, role, [noop], s.log.lastTimes.timestampMs)
-  // Add the time since the last entry to the cluster time only after appending the no-op. The no-op must repeat the
-  // last entry's timestamp and cluster time, because readers of the log convert one into the other.
+  // Add the idle time since the last entry to the cluster time only after appending the no-op. The no-op must repeat
+  // both times of the last entry, because readers of the log convert between timestamps and cluster time.
   role.clusterTimeOffsetMs += quietMs
   trackMembers(s, role)
   tickLeader(s, role)
   for (const [to, follower] of role.progress) {
     // Most followers hold the same log, so the no-op does not wait for their first answer.
     sendEntries(s, role, to, follower, entries)
-    // Tell the follower promptly when the no-op commits, because it then knows which commands it must forward again.
+    // Tell the follower promptly when the no-op commits. Its proposals to earlier leaders that are uncommitted then can
+    // never commit, so it can forward them again.
     follower.awaitsCommitOf = noopIndex
   }
 }
@@ -84,6 +85,7 @@ export function leaderDueMs(s: RaftState, role: Leading): number {
   return Math.min(role.heartbeatDueMs, role.quorumConfirmedMs + options.electionTimeoutMinMs, slowDiskMs)
 }
 
+/** Does the leader's timed work: steps down without a quorum, manages leadership transfers, and sends heartbeats. */
 export function tickLeader(s: RaftState, role: Leading): void {
   const { electionTimeoutMaxMs, heartbeatIntervalMs } = s.options
   const silenceMs = quorumSilenceMs(s, role)
@@ -147,6 +149,7 @@ export function closeBatch(s: RaftState, role: Leading): void {
   replicate(s, role)
 }
 
+/** Returns why this node appends no proposals now. Null when it accepts them. */
 export function proposalRefusal({ role, storage, options }: RaftState): ProposalRefusal | null {
   if (role.name !== 'leader') return 'not-leader'
   // Report a leadership transfer before a full disk, because a voter with free space may be about to take over.

@@ -33,9 +33,9 @@ import type { Leading } from './role.ts'
 import { type RaftOptions, type RaftState, voters } from './state.ts'
 
 /**
- * Time until which a node must keep guarantees that it may have made before it started. The disk does not hold
- * guarantees, but only how long the longest one may have lasted, because ELECTION_TIMEOUT_MIN_MS may be lower now.
- * After a leadership transfer (TimeoutNow), the node votes immediately. A node without a term has guaranteed nothing.
+ * Returns until when a starting node must not vote, because of lease guarantees that it may have given before the
+ * start. The disk records only their longest duration, since ELECTION_TIMEOUT_MIN_MS may be lower now. The node still
+ * votes in a leadership transfer (TimeoutNow). A node without a term has guaranteed nothing.
  */
 export function boundFromStart(options: RaftOptions, configuration: IndexedConfiguration, nowMs: number): number {
   const { id, promisedMs, electionTimeoutMinMs, recovered } = options

@@ -10,6 +10,7 @@ interface InFlight {
   readonly sentMs: number
 }
 
+/** The leader's record of one follower: how much of the log it has, and which messages are in flight to it. */
 export class Progress {
   /** The follower's log is durable and equal to the leader's through this index. */
   matchIndex = 0
@@ -115,6 +116,7 @@ export class Progress {
     this.#probing = true
   }
 
+  /** Records that entries through `lastIndex` are in flight to the follower, and advances `nextIndex`. */
   entriesSent(lastIndex: number, bytes: number, nowMs: number): void {
     assert(this.state === 'replicate', 'Entries are sent to a follower only where the logs are known to agree')
     this.nextIndex = lastIndex + 1

@@ -66,6 +66,7 @@ import { handleTransferLeadership, interruptTransfer } from './transfer.ts'
 import { whyImpossible, whyImpossibleTerm } from './validation.ts'
 import type { HardState, Input, LostLeader, ProposalRefusal, Save, Work } from './work.ts'
 
+/** The Raft state machine of one node, without I/O. `step` takes inputs, and `takeWork` returns what to do. */
 export class Raft {
   readonly #s: RaftState
   #lastSaveId = 0
@@ -130,6 +131,7 @@ export class Raft {
     )
   }
 
+  /** Handles one input, such as a tick, a message or a proposal. `takeWork` returns the resulting work. */
   step(nowMs: number, input: Input): void {
     const s = this.#s
     this.#moveTo(nowMs)
@@ -248,6 +250,7 @@ export class Raft {
     }
   }
 
+  /** Returns the disk writes for all state that has not been handed out for saving yet, in order. */
   #takeSaves(): readonly Save[] {
     const { storage, nowMs } = this.#s
     const saves: Save[] = []
@@ -256,6 +259,7 @@ export class Raft {
     return saves
   }
 
+  /** Returns the next disk write: a changed term or vote, a snapshot to install, and entries. Null if there is none. */
   #takeSave(): Save | null {
     const s = this.#s
     const id = this.#lastSaveId + 1
@@ -268,6 +272,7 @@ export class Raft {
     return { id, hardState, snapshot, entries }
   }
 
+  /** Returns the term and vote if they changed since the last save began, and records them as being written. */
   #takeHardState(saveId: number): HardState | null {
     const { currentTerm, votedFor } = this.#s
     const issued = this.#lastIssuedHardState
@@ -306,6 +311,7 @@ export class Raft {
     else if (this.leader === null) tickElection(s, s.role)
   }
 
+  /** Validates a peer's message and checks its term, then passes it to the handler for its type. */
   #receive(message: Received): void {
     const s = this.#s
     assert(message.to === s.options.id, () => `A message to ${message.to} reached ${s.options.id}`)
@@ -432,6 +438,7 @@ export class Raft {
     return s.role.name === 'leader' ? maxCommitIndex(s, s.role) : s.commitIndex
   }
 
+  /** The highest commit index that this node knows, including the one saved before a restart. */
   get knownCommitIndex(): number {
     return knownCommitIndex(this.#s)
   }
@@ -472,10 +479,12 @@ export class Raft {
     return this.#s.role
   }
 
+  /** Why this node has its current role, as a clause for log messages and the status. */
   get roleReason(): string {
     return this.#s.roleReason
   }
 
+  /** The last leader that this node has lost, and why. Null until it has lost a leader. */
   get lostLeader(): LostLeader | null {
     return this.#s.lostLeader
   }
@@ -557,6 +566,7 @@ export class Raft {
   }
 }
 
+/** Returns why a newer term from this sender makes this node a follower, as a clause for log messages. */
 function describeWhyFollower({ role }: RaftState, from: NodeId): string {
   if (role.name !== 'leader' || role.transfer?.to !== from) return `${from} has the newer term`
   return `it transferred leadership to ${from}: ${role.transfer.reason}`
@@ -569,6 +579,6 @@ function whyReplaced(s: RaftState, message: Received): LostLeader['reason'] {
       ? s.role.transfer?.to === message.from
       : message.type === 'RequestVote' && message.leadershipTransfer
   if (isTransfer) return 'transferred'
-  // A member that fetches the log never hears the leader itself.
+  // A member that fetches the log from a follower never hears the leader, so it must not report the leader as silent.
   return hearsLeader(s) || message.type === 'CommittedEntries' ? 'replaced' : 'silent'
 }

@@ -13,13 +13,13 @@ export interface Follower {
   lastLeaderContactMs: number
   electionDeadlineMs: number
   /**
-   * Pre-votes that were refused because of the leader or a lease guarantee. They are answered again when the leader is
-   * lost and the guarantee has ended.
+   * Pre-vote requests that this follower has refused because it still heard a leader, or was bound by a lease
+   * guarantee. It answers them again when the leader is lost and the guarantee has ended.
    */
   refusedPreVotes: Map<NodeId, RequestPreVote>
   /** The node for which this node has deferred its own election since it last heard the leader. */
   deferredFor: NodeId | null
-  /** The leader has told that its log is durable through this index (early-commit.ts). */
+  /** The index through which the leader has reported its own log as durable (early-commit.ts). */
   toldIndex: number
 }
 
@@ -57,14 +57,14 @@ export interface Leading {
   /** Cluster time minus this node's monotonic time. It makes cluster time continue where the last leader stopped. */
   clusterTimeOffsetMs: number
   heartbeatDueMs: number
-  /** The latest confirmation round that was sent. */
+  /** Number of the latest heartbeat round that this leader has sent. A quorum's answers confirm that it still led. */
   round: number
   /**
    * The heartbeat rounds that began within the last election timeout, oldest first. Of rounds in quick succession, only
    * the first is listed. Its start time safely stands in for the others, because they began later.
    */
   readonly rounds: Round[]
-  /** A quorum has answered a round that was sent at this time or later. */
+  /** The send time of the latest heartbeat that a quorum has answered, or an earlier time. */
   quorumConfirmedMs: number
   /**
    * Whether the leader has given up its read lease for the rest of the term, by asking another node to take over.

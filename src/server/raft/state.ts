@@ -230,6 +230,7 @@ export function isSelfVoter(s: RaftState): boolean {
   return isVoter(s.log.configuration.configuration, s.options.id)
 }
 
+/** Returns the voters of the newest configuration in the log, committed or not. */
 export function voters(s: RaftState): NodeId[] {
   return voterIds(s.log.configuration.configuration)
 }

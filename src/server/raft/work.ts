@@ -53,7 +53,7 @@ export type Input =
       /** The follower that forwarded the proposals and waits for their commit. Absent for this node's own proposals. */
       readonly forwardedBy?: NodeId
     }
-  /** This save and every earlier one are durable. */
+  /** Reports that the disk write (`Save`) with this id and all earlier ones are durable. */
   | { readonly type: 'saved'; readonly id: number }
   /** Answers a `Load` with entries in order from `from`, or with none when they are gone. */
   | { readonly type: 'loaded'; readonly to: NodeId; readonly from: number; readonly entries: readonly Entry[] }
@@ -103,7 +103,10 @@ export interface HardState {
   readonly votedFor: NodeId | null
 }
 
-/** Saves must become durable in the order of their ids. Within a save, the order is hard state, snapshot, entries. */
+/**
+ * One write to disk. Saves must become durable in the order of their ids. Within a save, the order is hard state,
+ * snapshot, entries.
+ */
 export interface Save {
   /** Number of this save. Ids count up from 1, without gaps. */
   readonly id: number
@@ -183,7 +186,9 @@ export interface Recovered {
   readonly hardState: HardState
   /** The newest snapshot, or null. */
   readonly snapshot: SnapshotMetadata | null
-  /** The entry before the first one in the log, at or before the snapshot's last one. 0/0 for a complete log. */
+  /**
+   * The entry just before the log's first entry. It is never after the snapshot. Term and index 0 for a complete log.
+   */
   readonly base: EntryId
   /** Terms of the log after `base`, in ascending order. */
   readonly termRuns: readonly TermRun[]

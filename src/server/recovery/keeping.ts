@@ -20,7 +20,7 @@ export interface Keeping extends Pick<OldWrites, 'log' | 'lastIndex' | 'without'
   readonly start: Earlier
   /** The new cluster keeps the old cluster's commands after this index, which is at most the index of `start`. */
   readonly from: number
-  /** What the store knew at the index `from` about the last command and its skips, if a snapshot has that record. */
+  /** The store's record of the newest command and of recent skips at the index `from`, if a snapshot has it. */
   readonly atFrom?: ListenerRecord | undefined
 }
 
@@ -28,7 +28,7 @@ export interface Kept {
   readonly application: StoredSnapshot['application']
   /** Whether the snapshot holds enough to rebuild the whole state of an empty application that uses webhooks. */
   readonly hasState: boolean
-  /** `kept` counts the kept commands, and `skipped` those that are left out because they were skipped. */
+  /** How many of the old cluster's commands the new cluster keeps for delivery. Skipped commands are not counted. */
   readonly kept: number
   readonly skipped: number
   /** The range of applied indexes from which a listener can resume in the new cluster. Null when there is none. */
@@ -41,7 +41,8 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   const { store, copy, skips } = replayed
   const state = await stateOf(options, keeping)
   const from = Math.min(keeping.from, state?.index ?? keeping.from)
-  // If the kept commands begin at the first snapshot of an earlier restore, the commands in that snapshot come first.
+  // The old cluster may itself have been restored. Its first snapshot then holds still older commands, which come
+  // before the commands of its log.
   const source = [keeping.start, log.first].find((each) => each?.index === from)
   const earlier = async () => (source ? (await decodePart(source.application()))?.kept : undefined)
   const isSkipped = (index: number) => skips.has(index) || store.skips.skipOf(index) !== null
@@ -60,8 +61,8 @@ export async function keepCommands(options: ReplayOptions, keeping: Keeping, rep
   const isWritten = (command: Entry) => state === null || !isLeftOut(command)
   const found = { kept: 0, first: 0, through: 0, skipped: [] as number[] }
   const held = new Set(store.skips.held.map(({ index }) => index))
-  // A command is held back while its skip is undecided. If it is older than the log, it counts only if the loop below
-  // finds it. An earlier restore may have dropped a skipped command, but kept the record that holds it back.
+  // List the commands whose skip is undecided. Such a command from before the log counts only if the loop below finds
+  // it. An earlier restore may have dropped the command, but kept the record of its undecided skip.
   const undecided = [...held].filter((index) => index > log.baseIndex)
   for await (const command of commands('Counting the commands')) {
     if (command.index <= log.baseIndex && held.has(command.index)) undecided.push(command.index)
@@ -139,7 +140,10 @@ function commandBefore(from: number, { log, start, atFrom }: Keeping, { listener
   return lull !== undefined && lull.after <= from && from < (lull.nextCommand ?? 0) ? lull.after : null
 }
 
-/** The ranges of indexes that hold the same commands on every machine of the old cluster. */
+/**
+ * Returns the index ranges that hold the same commands on every machine of the old cluster. They leave out the end of
+ * the log, which may never have been committed.
+ */
 function rangesEqualOnAllMachines(
   before: KeptHead['sure'],
   { from, log, lastIndex, hasHooks }: Pick<Keeping, 'from' | 'log' | 'lastIndex'> & { readonly hasHooks: boolean },

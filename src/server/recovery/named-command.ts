@@ -41,7 +41,8 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
   if (name > newest) return false
   const example = await nextOldName(disk, directory, unixMs)
-  // The order of the names says which files an undo puts back, and which log a restore continues.
+  // Refuse a name that sorts before an existing `old-…` directory. The order of the names decides which files an undo
+  // puts back, and which log a restore continues.
   if (name < newest) throw refusal(`${directory} already has the later ${newest}`, example)
   const hasBegunCluster =
     names.includes(metafileName) && (await readMetafile(disk, directory)).identity.joinedIndex === 0

@@ -47,7 +47,7 @@ export interface RestoreOptions {
   }
   /** The new log begins after this index, and the first leader has a later term. */
   readonly after: EntryId
-  /** Entries that follow `after.index`. */
+  /** The first entries of the new log, which follow `after.index`. */
   readonly entries: readonly Entry[]
   /** How far commands were already delivered to this machine's application or listener. Default: unknown. */
   readonly delivered?: (Survivor['cursor'] & Pick<Survivor, 'place'>) | undefined
@@ -195,6 +195,7 @@ function isHarmless(name: string): boolean {
   return names.includes(name) || isLockName(name) || isOldDirectoryName(name)
 }
 
+/** Lists the names of the files in a directory. Empty when the directory does not exist. */
 async function namesIn(disk: ReadOnlyDisk, directory: string): Promise<string[]> {
   try {
     return await disk.list(directory)

@@ -37,6 +37,7 @@ export async function contentsOfAll(
   return all
 }
 
+/** Describes the node's files in one directory: their cluster and last entry, or that they are empty or unreadable. */
 async function contentsOf(disk: ReadOnlyDisk, path: string): Promise<NodeFiles> {
   try {
     const reading: Reading = { metafile: null, log: null }

@@ -61,7 +61,8 @@ export async function logDirectoryFor(disk: ReadOnlyDisk, directory: string, ind
     if (!(await disk.list(path)).includes(metafileName)) continue
     chosen = path
     const metafile = await metafileUnlessDamaged(disk, path)
-    // Stop at a damaged metafile too, which the caller reports. An older directory might hold an abandoned history.
+    // Stop at a damaged metafile too, which the caller reports. Searching on could choose an older directory, whose log
+    // the cluster has abandoned.
     if (metafile === null || (metafile.run !== null && metafile.identity.after.index <= index)) break
   }
   return chosen

@@ -111,6 +111,7 @@ function diagnoseWaits(families: Pick<Families, 'openAt'>, job: Job, waits: read
   return { reason: reasonsOfWaits[(waits[0] as Wait).kind], isStuck: false, why: named.join(' ') }
 }
 
+/** Returns a sentence that says what a suspended job waits for: children, a message, a sleep or a step's retry. */
 function waitSentence(families: Pick<Families, 'openAt'>, job: Job, wait: Wait): string {
   const { kind, name, untilMs } = wait
   const quoted = JSON.stringify(name)

@@ -57,6 +57,7 @@ export class Reporter implements Duty {
     for (const to of ids) transport.send({ type: 'MemberReport', from, to, term: raft.currentTerm, ...said })
   }
 
+  /** Sends this node's status report if its interval has passed, or if its role or its application's status changed. */
   #reportIfDue(nowMs: number): void {
     const { raft, members, isManaged, isLeaving, hasAnnouncedStop, options } = this.#core
     const role = members.find(({ id }) => id === raft.id)?.role
@@ -71,6 +72,7 @@ export class Reporter implements Duty {
     this.tell(options.transport.peers().flatMap(({ id, connected }) => (connected && !isSilentTo(id) ? [id] : [])))
   }
 
+  /** Relays status reports to and from the non-voters that fetch the log from this node, regularly and on changes. */
   #relayIfDue(nowMs: number): void {
     const { raft, members, voters, options } = this.#core
     const served = this.#relay.ids
@@ -93,6 +95,7 @@ export class Reporter implements Duty {
     )
   }
 
+  /** Sends these relayed status reports to each of the members. */
   #send(ids: readonly NodeId[], reports: readonly RelayedReport[]): void {
     const { id: from, transport } = this.#core.options
     for (const to of ids)

@@ -67,8 +67,8 @@ type Uses = CoreWith<
 /** Time that a newly connected member has to send its first report, before it counts as silent. */
 const firstReportMs = 5_000
 /**
- * How long the leader's report still lists a member that it has marked as lost. A node whose log lags longer reports
- * that lag itself.
+ * How long the leader's report still lists a member after marking it as lost (long silent). A node that has not
+ * received the mark by then reports that its own log lags.
  */
 const reportLostForMs = 60_000
 /**
@@ -190,6 +190,7 @@ export class Status implements Duty {
     }
   }
 
+  /** Records when this node gains or loses leadership, and checks which voters it still waits for after its start. */
   tick(nowMs: number): void {
     this.#core.brokenParts.run('status.log', () => this.#unmetVoters(nowMs))
     const isLeader = this.#core.raft.role.name === 'leader'
@@ -273,6 +274,7 @@ export class Status implements Duty {
     }
   }
 
+  /** Returns the members that keep the cluster version from rising: they are unreachable, or run an older release. */
   #upgradeWaitsFor(): NodeStatus['upgradeWaitsFor'] {
     const { raft, store, members, options } = this.#core
     if (store.version >= options.version) return []
@@ -280,12 +282,14 @@ export class Status implements Duty {
       const peer = this.#core.peer(id)
       const version = peer?.connected ? peer.version : null
       if (id === options.id || (version ?? 0) >= options.version) return []
-      // In a managed cluster, only the leader tries to reach all members.
+      // When the leader chooses the voters, only the leader tries to reach all members. So other nodes leave out a
+      // member to which they want no connection.
       if (version === null && raft.role.name !== 'leader' && !this.#neighbours.contacts.wants(id)) return []
       return [{ id: nodeName(id), reason: version === null ? 'unreachable' : 'older-release' }]
     })
   }
 
+  /** Builds the status report that this node sends to the other members. */
   #ownReport(nowMs: number): MemberReport {
     const { diskWatch, rivals, fetcher, storeDigests } = this.#neighbours
     const { raft, members, isLeaving, options } = this.#core
@@ -479,6 +483,7 @@ export class Status implements Duty {
     }
   }
 
+  /** Returns the replication progress for this node's report: of all members on a leader, otherwise at most its own. */
   #ownProgress(nowMs: number): readonly ReportedMember[] {
     const { raft } = this.#core
     const ids = raft.role.name === 'leader' ? this.#core.members.map(({ id }) => id) : [raft.id]

@@ -35,7 +35,8 @@ export function deliverySource(core: Core, parts: Parts): DeliverySource & Liste
       await storeApplier.loaded()
       if (core.state === 'stopped') return null
       const { storage } = core.options
-      // Without a snapshot hook, the commands from before a restore exist only in the cluster's first snapshot.
+      // Prefer the restored cluster's first snapshot if no snapshot holds application state. Only that first snapshot
+      // has the commands from before the restore.
       return (!storage.hasApplicationState && (await core.kept?.openSnapshot())) || (await storage.openSnapshot())
     },
     isSkipped: (index) => core.store.skips.skipOf(index) !== null || core.loadedKept?.skipped.has(index) === true,

@@ -14,6 +14,7 @@ import { ownChange } from '../writes/routing.ts'
 import type { Parts } from './parts.ts'
 import { Unrest } from './unrest.ts'
 
+/** Returns the node's background tasks (duties), in the order in which a tick runs them. */
 export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
   const { raft, brokenParts, options } = core
   const symptomKeeper = new SymptomKeeper(options, parts.symptoms)
@@ -56,12 +57,13 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     },
     parts.storeComparer,
     ...(options.delivery === null ? [] : [parts.resultComparer, parts.repairs]),
-    // The report includes what the duties above have found.
+    // The status report comes late in this list, so that it includes what the earlier background tasks have found.
     parts.reporter,
     parts.rivals,
   ]
 }
 
+/** Passes a tick to Raft, with the state of the disk and the log entries that compaction must keep. */
 function tickRaft(
   { raft, store, options }: Core,
   { snapshotTaker, relay, listeners, eraser }: Parts,

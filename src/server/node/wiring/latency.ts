@@ -45,8 +45,8 @@ export class Latency {
   isPatient(nowMs: number): boolean {
     const { proposals, reads, relay, jobs, sessions } = this.#parts
     if (this.#core.receiver !== null || sessions.needsNotices) return false
-    // A follower that relays the log to non-voters can wait too, because the leader's next tick announces the commit. A
-    // leader of release 0.7 plans no such tick.
+    // A follower that relays the log to non-voters may learn of a commit late only if the leader's next tick announces
+    // it. A leader of release 0.7 plans no such tick.
     if (relay.hasMembers && this.#core.store.version < since.patientSources) return false
     if (!this.#core.voters.includes(this.#core.options.id)) return false
     return jobs.watchers.isEmpty && !proposals.hasLookups && !reads.followsCommits(nowMs)

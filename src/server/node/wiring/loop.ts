@@ -1,6 +1,6 @@
-// The loop of a node: inputs → algorithm → (send ∥ save) → the readers of the log. Each turn of the event loop first
-// passes all inputs to the algorithm (`raft/`), and then does the resulting work once. So requests that arrive together
-// share one append, one save and one message. The loop also starts and stops the parts.
+// The main loop of a node. Each iteration passes all waiting inputs to Raft, and then sends, saves and applies the
+// results once. So requests that arrive together share one append, one save and one message. The loop also starts and
+// stops the node's components.
 
 import { withNames } from '../../raft/configuration.ts'
 import type { Work } from '../../raft/work.ts'
@@ -28,6 +28,7 @@ export class Loop implements Turns {
     this.#latency = new Latency(this.core, this.parts, this.ticks)
   }
 
+  /** The time for which the next tick is planned. */
   get nextTickMs(): number {
     return this.ticks.nextMs
   }
@@ -38,6 +39,7 @@ export class Loop implements Turns {
     this.core.schedule()
   }
 
+  /** Loads the store from the newest snapshot, then starts command delivery, peer connections and ticks. */
   async start(): Promise<void> {
     const { storage, transport, delivery, observer } = this.#options
     const { raft } = this.core
@@ -102,7 +104,7 @@ export class Loop implements Turns {
     }
   }
 
-  /** Tells the algorithm what this node wants: the work of its duties, its waiting writes, and its waiting reads. */
+  /** Runs this node's due background tasks, and passes its waiting writes and reads to Raft. */
   #passOwnInputs(nowMs: number): void {
     const { timekeeper, routing, timeRecorder, readers, reads } = this.parts
     timekeeper.silenceEarlierSessions(nowMs)

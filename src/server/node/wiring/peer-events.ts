@@ -12,6 +12,7 @@ import type { KnownConfigurations, Standing, TransportEvents } from '../ports.ts
 import type { Core } from '../shared/core.ts'
 import type { Parts } from './parts.ts'
 
+/** Handles what the peer transport reports: messages, handshakes, and connections that open or close. */
 export class PeerEvents implements TransportEvents {
   readonly #core: Core
   readonly #neighbours: Parts
@@ -21,10 +22,12 @@ export class PeerEvents implements TransportEvents {
     this.#neighbours = neighbours
   }
 
+  /** Handles a message from another node, unless this node has stopped. */
   received(message: PeerMessage): void {
     if (this.#core.state !== 'stopped') this.#core.guard(() => this.#handle(message))
   }
 
+  /** Passes a peer's message to the component that handles its type. */
   #handle(message: PeerMessage): void {
     const { routing, resultsOfOthers, proposals, skipping, membership, reports, installation, snapshots } =
       this.#neighbours
@@ -91,6 +94,7 @@ export class PeerEvents implements TransportEvents {
     }
   }
 
+  /** Queues a peer's Raft message for the algorithm, after the components that watch such messages have seen it. */
   #handleRaft(message: Message, nowMs: number): void {
     const { raft } = this.#core
     if (message.type === 'ReadIndexRequest' && !this.#neighbours.timekeeper.admitQuestion(message.from, nowMs)) return

@@ -39,11 +39,13 @@ export class Ticks {
     this.#timed = duties.filter((duty) => duty.dueMs !== undefined)
   }
 
+  /** Schedules the first tick. */
   start(nowMs: number): void {
     this.#lastMs = nowMs
     this.plan(nowMs)
   }
 
+  /** Cancels the timer of the next tick. */
   stop(): void {
     this.#cancelTimer()
   }
@@ -53,7 +55,7 @@ export class Ticks {
     return this.nextMs <= nowMs + this.intervalMs
   }
 
-  /** Makes `plan` schedule the next tick as early as possible. */
+  /** Asks for the next tick as early as possible. The next call of `plan` sets the timer. */
   hurry(): void {
     this.#isHurried = true
   }
@@ -84,7 +86,7 @@ export class Ticks {
     }
   }
 
-  /** Sets the timer for the next tick, and never moves it later. Call this at the end of each turn. */
+  /** Sets the timer for the next tick, and never moves it later. Call this after each iteration of the node's loop. */
   plan(nowMs: number): void {
     if (this.isNear(nowMs)) return
     const soonestMs = nowMs + this.intervalMs - ((nowMs - this.#lastMs) % this.intervalMs)
@@ -101,6 +103,7 @@ export class Ticks {
     })
   }
 
+  /** Returns when the next tick is needed: the earliest deadline of a background task, or a fallback time. */
   #earliestDueMs(nowMs: number): number {
     const { raft, options } = this.#core
     const { heartbeatIntervalMs, electionTimeoutMinMs } = options.raft

@@ -23,10 +23,12 @@ export class Unrest implements Duty {
     this.#core = core
   }
 
+  /** Asks for a tick now while the node is busy or the cluster changes, and for an election timeout afterwards. */
   dueMs(nowMs: number): number {
     return nowMs < this.#untilMs || this.#isBusy || this.#isChanging ? nowMs : never
   }
 
+  /** Extends the period of frequent ticks under load or change, and remembers the state to compare at the next tick. */
   tick(nowMs: number): void {
     const { raft, store, options } = this.#core
     if (this.#isBusy || this.#isChanging) this.#untilMs = nowMs + options.raft.electionTimeoutMinMs
@@ -39,7 +41,10 @@ export class Unrest implements Duty {
     return this.#core.raft.commitIndex - this.#commitIndex >= maxEntries
   }
 
-  /** Whether the node starts, stops or has no leader, or the term, members or application record have just changed. */
+  /**
+   * Whether this node starts, stops or has no leader. Also true if the term, the members, or the store's record of
+   * application versions and instances have changed since the last tick.
+   */
   get #isChanging(): boolean {
     const { raft, store, state, isLeaving, hasAnnouncedStop } = this.#core
     const seen = this.#seen

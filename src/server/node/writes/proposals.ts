@@ -1,6 +1,6 @@
-// What happens to the proposals of this node's clients, from their arrival to their answer. An entry belongs to the
-// proposal with the same origin and sequence. A proposal with a repeated key gets the answer of the first entry with
-// that key.
+// Tracks the writes that this node's clients propose, from arrival to answer. A log entry is matched to its proposal by
+// process id (`origin`) and `sequence`. A proposal that repeats an idempotency key gets the answer of the first entry
+// with that key.
 
 import type { ProposalError, ProposalErrorCode } from '../../base/errors.ts'
 import type { Entry, EntryId, Proposal } from '../../raft/entry.ts'
@@ -28,11 +28,12 @@ const snapshotSentence = 'the command may be among the entries that a snapshot h
 const connectionSentence = 'the command may be in the log, because the connection to the leader was lost'
 
 /**
- * With more pending proposals than this, tick at every interval. That is cheaper than searching for the earliest
- * deadline after each turn.
+ * With more pending proposals than this, the node ticks as often as it can. That is cheaper than searching for the
+ * earliest deadline after each iteration of its loop.
  */
 const maxSearched = 32
 
+/** Tracks the writes proposed on this node until each is answered with a result, a refusal or a timeout. */
 export class Proposals implements Duty {
   readonly runsOn = 'every node'
   /** The last time at which a command timed out because the application left a request unanswered. */
@@ -51,10 +52,12 @@ export class Proposals implements Duty {
     this.#outcomes = new Outcomes(this.#pending)
   }
 
+  /** Number of proposals that wait for their answer. */
   get size(): number {
     return this.#pending.size
   }
 
+  /** Number of proposals that wait to be sent to the leader, or to be appended if this node leads. */
   get queuedCount(): number {
     return this.#pending.queuedCount
   }
@@ -183,8 +186,8 @@ export class Proposals implements Duty {
 
   /**
    * Handles the leader's answer that a proposal's idempotency key is already in use. `first` is the entry with that
-   * key, which this node must still compare, or null when the leader refuses the key. `isCurrent` means that no later
-   * term is known, so the leader's log contains everything that is committed here.
+   * key, or null when the leader refuses the key. This node must still check that `first` holds the same command.
+   * `isCurrent` means that no later term is known, so the leader's log contains everything that is committed here.
    */
   repeated(sequence: number, term: number, first: EntryId | null, isCurrent: boolean, nowMs: number): void {
     const pending = this.#sentIn(sequence, term)
@@ -192,7 +195,8 @@ export class Proposals implements Duty {
     const { key } = pending
     const { store } = this.#core
     const isGone = isCurrent && first !== null && first.index <= store.appliedIndex && !firstWithKey(key, first, store)
-    // Without the record of the first command, this node cannot tell whether it was the same command.
+    // The store has no record of the first command with this idempotency key. So this node cannot tell whether the
+    // proposal repeats that command, and the outcome is unknown.
     if ((first === null || isGone) && key !== null && store.isNumbered(key)) {
       const sentence = `Cannot propose under the key ${key}: a later request has retired its number, or it belongs to another command. An earlier copy may have taken effect, so check that before you use a new key`
       this.#outcomes.fail(pending, 'idempotency-key-reused', 'unknown', sentence)
@@ -338,6 +342,10 @@ export class Proposals implements Duty {
     )
   }
 
+  /**
+   * Looks up a proposal's outcome, from the first entry with its idempotency key or from saved results. Answers the
+   * proposal if the outcome is known.
+   */
   #lookUp(pending: Pending, nowMs: number): void {
     const { stage } = pending
     if (stage.state === 'repeating') {
@@ -358,12 +366,13 @@ export class Proposals implements Duty {
     if (pending.wait !== 'committed') this.#answerIfResultKnown(pending, command)
   }
 
+  /** Answers a committed proposal if its result is known, skipped or lost. Otherwise the proposal keeps waiting. */
   #answerIfResultKnown(pending: Pending, command: CommittedCommand): void {
     const { store, options } = this.#core
     const isUndelivered = pending.wait === 'delivered' && command.index > (options.listener?.acknowledgedIndex ?? 0)
     if (isUndelivered && store.skips.skipOf(command.index) === null) return
     const known = knownResult(pending, command, store, options.delivery)
-    // The gate is closed while the application has diverged, and its saved results may be wrong. Wait for another
+    // While the application is out of service for having diverged, its saved results may be wrong. Wait for another
     // member's result instead (see `learned`).
     if (known.type === 'known' && pending.kind !== 'store' && this.#core.gate.isClosed) return
     if (known.type === 'known') this.#outcomes.answerResult(pending, command, known.result)
@@ -373,6 +382,7 @@ export class Proposals implements Duty {
 
   // Timeouts and shutdown
 
+  /** Returns when the proposals next need a tick, usually at their earliest timeout. */
   dueMs(nowMs: number): number {
     const { size, queuedCount } = this.#pending
     if (size === 0) return never
@@ -461,6 +471,7 @@ export class Proposals implements Duty {
   }
 }
 
+/** Returns the error message for a proposal whose idempotency key belongs to another command. */
 function describeReusedKey({ key, id }: KeyedCommand): string {
   return `Cannot propose under the key ${key}: it belongs to another command, at index ${id.index}. Use a new key`
 }

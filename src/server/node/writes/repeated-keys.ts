@@ -97,8 +97,8 @@ export class RepeatedKeys {
   #firstOf(key: string, proposal: Proposal): EntryId | null | undefined {
     const { store } = this.#core
     const committed = store.find(key)
-    // For a numbered key (client id and request number), the proposing node compares the commands itself. A refusal
-    // would not tell that node whether the command differs, or the client has only finished with that number.
+    // If the idempotency key holds a client id and request number, let the proposing node compare the commands. A
+    // refusal would not tell that node whether the command differs, or the client has only finished with that number.
     if (committed !== null && store.version >= since.comparedMeanings && store.isNumbered(key)) return committed.id
     if (committed !== null) return store.isSame(proposal, committed) ? committed.id : null
     if (store.isRetired(key)) return null
@@ -108,8 +108,8 @@ export class RepeatedKeys {
     // entry, and committed this very proposal.
     if (store.version >= since.comparedRepeats) return uncommitted.id
     const { kind, payload } = uncommitted.proposal
-    // At this older cluster version, commands whose key has a client id and request number are never compared, because
-    // a retry may be encoded differently.
+    // Before `since.comparedRepeats`, the leader compares the commands' bytes. It does not if the idempotency key holds
+    // a client id and request number, because such a retry may be encoded differently.
     const commandOf = (bytes: Uint8Array) => (kind === 'store' ? unsigned(bytes) : bytes)
     const isSame = store.isNumbered(key) || Buffer.compare(commandOf(payload), commandOf(proposal.payload)) === 0
     return kind === proposal.kind && isSame ? uncommitted.id : null

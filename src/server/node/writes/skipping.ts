@@ -1,6 +1,6 @@
-// Skips a command that applications reject. First the command is held, so that no more applications receive it. Then
-// each member reports whether its application has already applied it. Only then is the command skipped or released. So
-// the applications on healthy nodes keep equal states. Listeners report too, but only a strict skip depends on them.
+// Skips a command that applications reject. First its delivery is paused on all nodes. Then each member reports whether
+// its application has already applied it. Only then is the command skipped, or its delivery resumed. So the
+// applications on healthy nodes keep equal states. Listeners report too, but only `skip --strict` depends on them.
 
 import { ProposalError, SkipError } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
@@ -176,6 +176,7 @@ export class Skipping {
     return new Map(members.map((member) => [nodeName(member), states.get(member) ?? 'unknown']))
   }
 
+  /** Returns whether this node's application has applied the command at this index, as far as this node can tell. */
   async #ownState(index: number): Promise<CommandState> {
     const { options, receiver } = this.#core
     const { delivery, storage } = options
@@ -185,12 +186,14 @@ export class Skipping {
     // A command in the newest snapshot counts as applied, because a restarted application may be restored from it.
     await this.#neighbours.snapshotTaker.finished()
     const snapshotIndex = storage.hasApplicationState ? (storage.newestSnapshot?.lastIncluded.index ?? 0) : 0
-    // A restored cluster's first snapshot may hold commands of the old cluster that its state does not include yet.
+    // In a restored cluster's first snapshot, the application's state may be older than the snapshot's index. The old
+    // cluster's later commands are stored beside that state, and do not count as applied.
     const { kept, beginning } = this.#core
     const stateIndex = kept !== null && snapshotIndex === beginning.index ? (kept.statePosition ?? 0) : snapshotIndex
     return index <= stateIndex ? 'applied' : state
   }
 
+  /** Proposes an operation of the store, and resolves once the store has applied it. */
   #propose(command: Exclude<StoreCommand, { readonly op: 'set' }>, timeoutMs: number): Promise<AppliedCommand> {
     const payload = encodeStoreCommand(command)
     return this.#neighbours.routing.propose({ kind: 'store', payload }, 'applied', timeoutMs)

@@ -1,5 +1,5 @@
-// Finds the last unskipped command before a command that is being skipped. A listener still reports that earlier
-// command as its position. The store records the position, because a backup has no log in which to look it up.
+// Finds the last unskipped command before a command that is being skipped. A listener keeps reporting that earlier
+// command as its last applied one. The store records its index, because a backup has no log in which to look it up.
 
 import { since } from '../../../common/cluster-version.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'

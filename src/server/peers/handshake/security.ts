@@ -64,13 +64,14 @@ type OnSecure = (result: TLSSocket | Error) => void
 /** TLS options for one way of dialling a node. Null means a connection without TLS. */
 type Way = ConnectionOptions | null
 
+/** Holds this node's TLS credentials, and secures the peer connections that it accepts or dials. */
 export class Security {
   readonly #cluster: string
   readonly #allowsPlain: boolean
   #server: Server | null = null
   /** The TLS options with which to dial a peer, in the order in which they are tried. */
   #ways: readonly Way[] = [null]
-  /** Callers whose handshake is in progress, by address and port. */
+  /** Callbacks of incoming connections whose TLS handshake is in progress, by remote address and port. */
   readonly #handshakes = new Map<string, OnSecure>()
 
   constructor(cluster: string, { credentials, allowsPlain }: SecurityOptions) {
@@ -265,6 +266,7 @@ function doubtAbout(caller: TLSSocket): Error | null {
   return new Error(`it has no valid certificate (${caller.authorizationError})`)
 }
 
+/** Returns the TLS options for accepting peers, and the options for dialling them in the order to try. */
 function tlsOptionsFor(
   credentials: Credentials,
   cluster: string,
@@ -277,7 +279,8 @@ function tlsOptionsFor(
     return {
       // Node 26 would reject every caller without a certificate, also one with the secret. So `doubtAbout` decides.
       server: { ...certificate.server, ...secret.server, ciphers, maxVersion: 'TLSv1.3', rejectUnauthorized: false },
-      // Dial with the secret first. Wrong certificates then cut off only the first node whose secret is removed.
+      // Dial with the secret first. If the certificates are wrong during a switch to them, only the first node whose
+      // secret is removed loses its connections.
       clients: [...secret.clients, ...certificate.clients],
     }
   }

@@ -6,6 +6,7 @@ import type { PeerSettings } from '../settings.ts'
 import type { LinkChannel } from './channel.ts'
 import { apiCode, type LinkEnd } from './link.ts'
 
+/** Logs the state of this node's outgoing connection to one peer, once for each change. */
 export class DiallerJournal {
   readonly #id: NodeId
   readonly #channel: LinkChannel
@@ -37,6 +38,7 @@ export class DiallerJournal {
     journal.forget(`${this.#subject}, queue`)
   }
 
+  /** Logs that the peer cannot be dialled, because its address is not host:port. */
   invalidAddress(address: string): void {
     const sentence = `Cannot dial ${this.#id}: its address '${address}' is not host:port; correct it in the membership`
     this.#warn(address, 'address', sentence)
@@ -63,12 +65,14 @@ export class DiallerJournal {
     return sentence
   }
 
+  /** Logs that messages to the peer are dropped, because it reads them too slowly. */
   queueFull(address: string): void {
     const { maxQueueBytes, dropsPastQueue } = this.#settings.limits[this.#channel]
     const sentence = `${this.#id} reads ${this.#bulk}messages too slowly: more than ${maxQueueBytes} bytes wait, the ${dropsPastQueue} are dropped`
     this.#settings.journal.warn(`${this.#subject}, queue`, 'full', this.#fields(address), sentence)
   }
 
+  /** Logs a warning about this connection, unless the state and the address are the same as last time. */
   #warn(address: string, state: string, sentence: string): void {
     this.#settings.journal.warn(this.#subject, `${state} ${address}`, this.#fields(address), sentence)
   }
@@ -79,6 +83,7 @@ export class DiallerJournal {
   }
 }
 
+/** Returns the log message for a connection that either end has refused, or whose other end is not a node. */
 function refusalSentence(peer: string, { cause, code, sentence }: LinkEnd): string {
   if (cause === 'refusedByPeer' && code === departedCode) return `${peer} says: ${sentence}`
   if (cause === 'refusedByPeer') return `Connection refused by ${peer} (${code}), it says: ${sentence}`

@@ -84,6 +84,7 @@ const ping = frame(packHeader([controlTypes.ping]))
 /** The ping that says that only the peer needs this connection. Earlier releases ignore the extra field. */
 const pingOfCallBack = frame(packHeader([controlTypes.ping, false]))
 
+/** Keeps one outgoing connection to one peer open, and dials again when it ends or stalls. */
 export class Dialler {
   readonly #id: NodeId
   readonly #channel: LinkChannel
@@ -93,7 +94,9 @@ export class Dialler {
   readonly #journal: DiallerJournal
   readonly #opener: Opener
   #address: string
-  /** Another address, at which the peer says it can be dialled. Attempts alternate between the two. */
+  /**
+   * A second address that the peer has announced for itself. Connection attempts alternate between it and `#address`.
+   */
   #announced: string | null = null
   #isAnnouncedNext = false
   /** The established connection. */
@@ -200,6 +203,7 @@ export class Dialler {
     if (isDialling && this.#events.isWanted()) this.dial()
   }
 
+  /** Sends a message to the peer, in several frames if needed. Without a connection, the message is dropped. */
   send(message: PeerMessage): void {
     const { maxFrameBytes } = this.#limits
     if (this.#writer === null) return
@@ -260,6 +264,7 @@ export class Dialler {
     })
   }
 
+  /** Schedules a connection attempt after this delay, in place of any that was scheduled before. */
   #attemptAfter(delayMs: number): void {
     if (this.#next !== null) clearTimeout(this.#next)
     this.#next = setTimeout(() => {
@@ -268,6 +273,7 @@ export class Dialler {
     }, delayMs).unref()
   }
 
+  /** Cancels the scheduled connection attempt, and closes the attempts in progress. */
   #cancelAttempts(): void {
     if (this.#next !== null) clearTimeout(this.#next)
     this.#next = null
@@ -276,6 +282,7 @@ export class Dialler {
     for (const link of attempts) link.closeGracefully()
   }
 
+  /** Closes the current connection, and the stalled connections that it has replaced. */
   #closeLinks(): void {
     this.#writer?.flush()
     this.#writer?.stop()
@@ -303,6 +310,9 @@ export class Dialler {
     return judgeAnswer(this.#settings.identity, greeting.hello, this.#id, this.#channel)
   }
 
+  /**
+   * Refuses a peer that shares its name with another process, or whose log has forked. Otherwise checks for lost data.
+   */
   async #checkPeer(link: Link, address: string, hello: Hello): Promise<void> {
     const isNamesake = await this.#events.isNamesake(hello.standing.run, address)
     if (link.ended) return
@@ -313,6 +323,7 @@ export class Dialler {
     else await this.#checkLostData(link, address, hello)
   }
 
+  /** Refuses a peer that has lost data. Otherwise makes this link the established connection. */
   async #checkLostData(link: Link, address: string, hello: Hello): Promise<void> {
     const lostData = await link.awaitCheck(this.#events.judge(hello))
     if (link.ended) return
@@ -358,6 +369,7 @@ export class Dialler {
     this.#cancelAttempts()
   }
 
+  /** Checks the current connection regularly: pings a silent peer, and dials again if the connection has stalled. */
   #tick(link: Link, silentMs: number): void {
     if (link !== this.#link) return
     if (this.#awaitsAnswer) this.#unansweredTicks++
@@ -415,8 +427,8 @@ export class Dialler {
 
   /** Handles a connection that ended without a refusal: logs the loss, and schedules another attempt. */
   #lost(link: Link, address: string, end: LinkEnd): void {
-    // Log the end of a connection, or a failed attempt at the known address, only if no other connection exists.
-    // `isWanted` keeps the bulk connection from also logging a peer that is gone.
+    // Log the loss only if no other connection exists, and do not log a failed attempt at the peer's second address.
+    // `isWanted` keeps the bulk connection from repeating the log line about a peer that is gone.
     const isNews = link.wasEstablished || address === this.#address
     if (isNews && this.#link === null && this.#events.isWanted()) this.#journal.lost(address, link.wasEstablished, end)
     if (isCredentialError(end.code)) this.#events.refused(`${this.#id} at ${address} is not trusted: ${end.sentence}`)

@@ -42,9 +42,13 @@ const closeTimeoutMs = 500
 /** Code of a link whose other end has answered like a web server. */
 export const apiCode = 'api'
 const apiAdvice = 'use the port for peers, which is in MEMBERS or PEER_LISTEN of that node'
-/** The other end has answered a TLS handshake with other bytes. A node without TLS closes the connection instead. */
+/**
+ * Matches OpenSSL's errors for a TLS handshake that got an answer other than TLS. A node without TLS does not cause
+ * them, because it closes the connection instead.
+ */
 const answersWithoutTls = /wrong version number|packet length too long/i
 
+/** One connection with a peer, dialled or accepted: its greeting, its frames and its timeouts. */
 export class Link {
   readonly socket: Socket
   readonly #settings: PeerSettings
@@ -165,10 +169,12 @@ export class Link {
     this.#destroyLater()
   }
 
+  /** Ends the link for this reason, and destroys the socket immediately. */
   end(end: LinkEnd): void {
     if (this.#finish(end)) this.socket.destroy()
   }
 
+  /** Ends the link for this reason, and closes the socket after sending this frame. */
   #sendLastFrame(frame: Frame, end: LinkEnd): void {
     if (!this.#finish(end)) return
     this.socket.end(frameBytes(frame))
@@ -185,6 +191,7 @@ export class Link {
     return true
   }
 
+  /** Destroys the socket after `closeTimeoutMs`, in case it has not closed in an orderly way by then. */
   #destroyLater(): void {
     this.#deadline = setTimeout(() => this.socket.destroy(), closeTimeoutMs)
   }
@@ -196,6 +203,7 @@ export class Link {
     if (this.#end !== null) this.#handlers.closed(this.#end)
   }
 
+  /** Parses received bytes into frames. Ends the link if the bytes break the peer protocol. */
   #read(chunk: Buffer): void {
     if (this.#phase === 'established') this.#hasHeard = true
     try {
@@ -223,6 +231,7 @@ export class Link {
     this.#handlers.greeted(greeting)
   }
 
+  /** Measures how long the peer has been silent, and ends the link at the limit. */
   #tick(elapsedMs: number): void {
     this.#silentMs = this.#hasHeard ? 0 : this.#silentMs + elapsedMs
     this.#hasHeard = false

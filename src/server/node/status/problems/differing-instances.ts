@@ -69,6 +69,7 @@ export function differingInstances(status: NodeStatus, { findings, repairs }: Ma
     )
 }
 
+/** Warns about applications whose state digest (checksum) at one entry has changed after a replay. */
 function changedDigestProblems({ members }: NodeStatus): readonly FoundProblem[] {
   const changed = members.flatMap(({ id: member, report }) => {
     const index = report?.instance?.digestDiffersAt
@@ -81,6 +82,7 @@ function changedDigestProblems({ members }: NodeStatus): readonly FoundProblem[]
   })
 }
 
+/** Warns when a bug has stopped this node from comparing its application's results. */
 function failedComparisonProblems({ members }: NodeStatus): readonly FoundProblem[] {
   if (members.find(({ self }) => self)?.report?.instance?.comparison !== 'failed') return []
   const what = "This node no longer compares its application's results, because of a bug. Commands are still delivered."
@@ -120,7 +122,7 @@ function bySource(
   }))
 }
 
-/** Merges the items into one problem, which describes the first member and names some others. There may be 200. */
+/** Merges items about many members into one problem, which describes the first member and names some others. */
 function together<Item extends { readonly member: string }>(
   items: readonly Item[],
   problemOf: (first: Item) => FoundProblem,
@@ -133,8 +135,8 @@ function together<Item extends { readonly member: string }>(
 }
 
 /**
- * Returns advice on repairing a diverged instance. The repair comes before any restart, because the replay after a
- * restart may replace the state that clients have seen.
+ * Returns advice on repairing a diverged application instance. The advice puts the repair before any restart, because
+ * the replay after a restart may replace the state that clients have seen.
  */
 function howToRepair({ member, by, isOutvoted }: FindingStatus): string {
   const first = by === 'results' ? `${showAnswers} ` : ''
@@ -144,19 +146,23 @@ function howToRepair({ member, by, isOutvoted }: FindingStatus): string {
   return `${first}If the majority is right, run \`raft-sidecar repair ${member}\`, which saves that state to a file and replaces it. If the majority runs a changed rule without a new version, repair those instances with \`--from ${member}\` instead. ${last}`
 }
 
+/** Returns the problem text for an application that has applied a command which an operator skipped. */
 function describeSkip(member: string): string {
   return `The application of ${member} has applied a command that was skipped. Its state may differ, and its results are not compared.`
 }
 
+/** Returns advice on repairing an application that has applied a command which an operator skipped. */
 function howToUndoSkip(member: string): string {
   return `Run \`raft-sidecar repair ${member} --from NODE\`, where NODE has skipped the command. If the command has changed nothing, run \`raft-sidecar repair ${member} --accept\`.`
 }
 
+/** Returns the problem text for an application that gave a command a different result on a replay. */
 function describeReplayDifference({ member, index, isStopped }: PastOfMember): string {
   const what = `On a replay, the application of ${member} answered command ${index} differently than before.`
   return isStopped ? `${what} So it gets no more commands.` : what
 }
 
+/** Returns advice for an application that gave a command a different result on a replay. */
 function howToResume({ member }: PastOfMember): string {
   return `Its rules have probably changed without a new version. ${showAnswers} Restart it with the earlier code. If its state is in a database, then also run \`raft-sidecar repair ${member}\`. Run \`raft-sidecar repair --accept\` only if nothing but the wording of results has changed, because the new code then decides acknowledged commands again.`
 }

@@ -41,6 +41,9 @@ export function failingCalls({ members }: NodeStatus, known: readonly FoundProbl
   ]
 }
 
+/**
+ * Returns a warning about a member's failing calls. Null when none fail, or when a problem in `known` explains them.
+ */
 function unexplainedFailuresOf(
   { id, self, report }: MemberStatus,
   known: readonly FoundProblem[],
@@ -52,7 +55,8 @@ function unexplainedFailuresOf(
   )
   const failing = Object.entries(kinds).flatMap(([kind, { words, causes }]) => {
     const lastError = report.failing?.[kind as CallKind]
-    // A stuck listener has its own problem. Its call errors name commands behind the failing one, and would mislead.
+    // A stuck listener is reported separately, so leave out the calls that depend on it. Their errors name commands
+    // after the failing command, and would mislead.
     if (report.listener?.isStuck && kind !== 'writes' && kind !== 'reads') return []
     return lastError === undefined || own.some(({ name }) => causes.includes(name)) ? [] : [{ words, lastError }]
   })

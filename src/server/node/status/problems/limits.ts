@@ -22,8 +22,8 @@ interface Limit {
   readonly unit: string
   readonly remedy: string
   /**
-   * Returns the current usage, or undefined when the limit does not apply or its usage is unknown. The result may
-   * replace `holder` with a more exact subject, such as one job.
+   * Returns the current usage, or undefined when the limit does not apply or its usage is unknown. A `holder` in the
+   * result names what uses the limit, such as one job, and replaces the default subject of the warning.
    */
   readonly read: (status: NodeStatus, api?: ApiUsage) => (Usage & { readonly holder?: string }) | undefined
 }
@@ -146,7 +146,7 @@ export const watchedLimits: readonly Limit[] = [
   },
 ]
 
-/** Returns a function that reads the size of the largest job meta, in entries or in bytes. */
+/** Returns a function that reads the size of the largest `meta` (saved state) of any job, in entries or in bytes. */
 function ofJob(kind: 'entries' | 'bytes', max: number): Limit['read'] {
   return ({ store }) => {
     if (store.largestMeta === undefined) return undefined

@@ -58,7 +58,8 @@ function takenBy({ takenIndex, position }: ListenerStatus): number {
  */
 function withCause(problem: FoundProblem, listener: ListenerStatus, status: NodeStatus): FoundProblem {
   const { stopsAt, blocked, unansweredMs } = listener
-  // Advise about a full worker pool only if the listener is still slow. A quick failure has another cause.
+  // Say that the application's worker pool may be full only if the listener is still slow. A quick failure has another
+  // cause.
   const isStarving = listener.isStarving && (blocked === null || (unansweredMs ?? 0) >= slowAnswerMs)
   const advice = (more: string | null) =>
     [problem.next, isStarving && fullListenerPool, more].filter(Boolean).join(' ') || null
@@ -77,6 +78,7 @@ function withCause(problem: FoundProblem, listener: ListenerStatus, status: Node
   return { ...problem, what: `${what}.`, next: advice(`${look} ${skip}`) }
 }
 
+/** Returns a warning when a listener gets no commands, answers late or lags. Otherwise returns null. */
 function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeStatus): FoundProblem | null {
   const { blocked, isHealthy, unansweredMs, lagMs, deliveredIndex } = listener
   const { clusterVersion, upgradeWaitsFor, commitIndex, leader } = status
@@ -93,7 +95,7 @@ function deliveryProblem(whose: string, listener: ListenerStatus, status: NodeSt
   }
   if (unansweredMs !== null && unansweredMs >= maxLagMs)
     return { ...warning('listener-failing', `${whose} does not answer. ${kept}`, null), ageMs: unansweredMs }
-  // The check above for a long unanswered request misses a full worker pool in the application, because each timeout
+  // Timed-out commands reveal a full worker pool in the application. `unansweredMs` does not, because each timeout
   // frees a worker briefly.
   if (listener.isStarving)
     return warning('listener-failing', `${whose} has answered so late that requests timed out.`, null)

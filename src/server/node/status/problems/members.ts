@@ -102,6 +102,7 @@ function lost({ members, departures }: NodeStatus, absent: readonly MemberStatus
   return ofAll(ids, warning('member-lost', what, next))
 }
 
+/** Warns that the log no longer keeps commands for the listeners of these nodes, which were dropped as unreachable. */
 function departedListeners(ids: readonly string[]): readonly FoundProblem[] {
   const isOne = ids.length === 1
   const what = `${some(ids)} ${isOne ? 'was lost, and has' : 'were lost, and have'} left the list of members. The log no longer keeps the commands for ${isOne ? 'its listener' : 'their listeners'}.`
@@ -193,7 +194,8 @@ function problemsOf(status: NodeStatus, member: MemberStatus): readonly FoundPro
 function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: MemberStatus): FoundProblem {
   const { id } = member
   const check = `On its machine, run \`systemctl status 'raft-sidecar@*'\`.`
-  // When the leader chooses the voters, a non-voter connects to few of them. So it only repeats the leader's report.
+  // When the leader chooses the voters, a non-voter connects to few of them. So a non-voter only repeats the leader's
+  // report, and gives no advice about its own network.
   if (role === 'learner' && maxVoters !== null)
     return warning('member-unreachable', `The voter ${id} does not answer. ${toleranceOf(members)}`, check)
   const witness = members.find(

@@ -4,11 +4,11 @@ import type { DiskStatus, NodeStatus } from '../../contract.ts'
 import { isNearlyFull } from '../../disk/disk-watch.ts'
 import { critical, type FoundProblem, list, plural, sentence, warning } from '../../shared/problem.ts'
 
-/** A healthy disk makes a write durable in a few milliseconds, and an old one in 20. */
+/** A disk counts as slow when a durable write takes longer than this. Even an old disk needs only about 20 ms. */
 const maxSyncMs = 100
 /**
- * A store that lags by more than this cannot replace a node that stops, because the cluster would wait for it. A
- * healthy store lags by milliseconds.
+ * A node whose store lags by more than this counts as catching up: the cluster would wait for it if another node
+ * stopped. A healthy store lags by milliseconds.
  */
 const maxStoreLagMs = 3_000
 const whereToFree = 'If backups are on that disk, move the older ones to another. `df -h` shows the disks.'
@@ -95,6 +95,7 @@ export function logProblems(status: NodeStatus): readonly FoundProblem[] {
   return problems
 }
 
+/** Returns a clause that says how much of the log or snapshot this node still lacks. Empty when none or unknown. */
 function describeMissingData(own: NodeStatus['members'][number] | undefined): string {
   const { snapshotPercent = null, lag = null, matchIndex = null } = own ?? {}
   if (snapshotPercent !== null) return `: it has ${snapshotPercent} % of the snapshot that it needs`

@@ -169,11 +169,13 @@ function oneProblem(
   return [{ ...problem, what: `${problem.what} ${alsoFor(list(names))}` }]
 }
 
+/** Builds the warning that the jobs of a queue have waited for over a minute. `next` is the advice. */
 function longWaitWarning(name: ProblemName, queue: string, cause: string, next: string): FoundProblem {
   const what = `Jobs in the queue ${queue} have waited for over a minute, because ${cause}.`
   return { ...warning(name, what, next), ageMs: stuckAfterMs }
 }
 
+/** Builds the warning that a queue refuses new jobs, because it has reached one of its limits. */
 function fullQueue(queue: QueueStatus): FoundProblem {
   const { name, fullAt } = queue
   const [refused, flag] =
@@ -187,6 +189,7 @@ function fullQueue(queue: QueueStatus): FoundProblem {
   )
 }
 
+/** Builds the warning that jobs wait because a failing job blocks their group. */
 function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem {
   const cause = 'a failing job blocks their group'
   if (isStuck && waitReason === 'group-failing')
@@ -194,6 +197,7 @@ function blockedGroup({ name, isStuck, waitReason }: QueueStatus): FoundProblem 
   return warning('group-blocked', `Jobs wait in the queue ${name}, because ${cause}.`, failingAdvice(name))
 }
 
+/** Builds the warning that a queue has failed jobs, with advice on retrying them. */
 function failedJobs(queue: QueueStatus, isAfterRestore: boolean): FoundProblem {
   const { name, ignoredFailures } = queue
   const ignored = ignoredFailures === undefined ? '' : `, and ${ignoredFailures} more whose parent has ended`
@@ -219,6 +223,7 @@ function heldJobs({ name, held }: QueueStatus): FoundProblem {
   return warning('jobs-held', `${which} ${cause}.`, next)
 }
 
+/** Builds the warning that a job of this queue keeps failing, and is still being retried. */
 function failingJobs({ name }: QueueStatus): FoundProblem {
   return warning(
     'jobs-failing',
@@ -227,6 +232,7 @@ function failingJobs({ name }: QueueStatus): FoundProblem {
   )
 }
 
+/** Returns advice on how to see the error of a job that keeps failing, and how to retry that job now. */
 function failingAdvice(queue: string): string {
   return `To see its error, run \`raft-sidecar jobs ${queue} --state delayed\`. To try it now, run \`raft-sidecar run-now ${queue} ID\`.`
 }

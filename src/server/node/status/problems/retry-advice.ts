@@ -3,8 +3,8 @@
 import type { QueueStatus } from '../../contract.ts'
 
 /**
- * Returns advice on how to retry a queue's failed jobs. It never suggests a retry by id, which could rerun a child
- * whose failure the parent has already handled. Retrying a child does not resume its failed parent.
+ * Returns advice on how to retry a queue's failed jobs. It never suggests a retry by id, which could rerun a child job
+ * whose failure the parent has already handled. Such a retry would not resume a failed parent either.
  */
 export function retryAdvice({ name, failedChildrenOf: parents, failureJobs }: QueueStatus): string {
   if (failureJobs === 'of-children')

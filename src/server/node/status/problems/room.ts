@@ -32,6 +32,7 @@ interface Part {
   readonly remedy: string
 }
 
+/** Whether the store has so little room left below its size limit that the status reports it as full. */
 export function isFull({ sizeBytes, maxBytes }: StoreStatus): boolean {
   if (maxBytes === null) return false
   return maxBytes - sizeBytes < Math.min(Math.max(maxBytes / 100, leftoverBytes.least), leftoverBytes.most)
@@ -92,6 +93,7 @@ function waitSentences({ queues, lead }: StoreStatus): string {
   ].join('')
 }
 
+/** Returns what a job is doing, as words for a message, such as "waits for its children". */
 function describeJobActivity({ state, dueInMs }: NonNullable<StoreStatus['lead']>): string {
   if (state === 'blocked') return 'waits for its children'
   if (dueInMs === null) return state === 'running' ? 'runs' : 'waits for its start'
@@ -107,7 +109,7 @@ function largestParts({ sizeBytes, bytes, queues, pausedByRestore }: StoreStatus
     const holders = queues.filter((queue) => queue.bytes[kind] > 0).sort((a, b) => b.bytes[kind] - a.bytes[kind])
     const [first, ...others] = holders
     if (first === undefined) return []
-    // Many small queues may fill the store together.
+    // Report all queues together, because many small queues may fill the store.
     const where = others.length === 0 ? first.name : `${holders.length} queues, most in ${first.name}`
     const sum = holders.reduce((total, queue) => total + queue.bytes[kind], 0)
     const what = keptParts[kind] ?? `${kind} jobs`
