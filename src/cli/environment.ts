@@ -63,6 +63,7 @@ export interface CliEnvironment {
   readonly version: string
 }
 
+/** Returns the real environment of the command line: this process's streams and settings. */
 export function terminalEnvironment(askNodes: AskNodes): CliEnvironment {
   // Ignore errors of standard error, such as a closed pipe. The exit code still says what happened.
   process.stderr.on('error', () => {})

@@ -66,6 +66,7 @@ export function failureReportOf(error: unknown, place: SidecarPlace): FailureRep
   return { exitCode, code, message, outcome: null, committed: null }
 }
 
+/** Returns the exit code, error code and message for an error that does not come from a call to the sidecar. */
 function localFailure(error: unknown): readonly [exitCode: number, code: string, message: string] {
   if (error instanceof CliFailure) return [error.exitCode, error.code, error.message]
   if (error instanceof FatalError) return [error.exitCode, errorCodesByExitCode[error.exitCode], error.message]

@@ -8,6 +8,7 @@ import type { CliEnvironment } from './environment.ts'
 import { parseCount, parseName } from './input.ts'
 import { type Builders, examples } from './job-and-lock-program.ts'
 
+/** Declares the commands that list, follow and repair jobs, such as `jobs` and `retry`. */
 export function addFindingCommands({ command, timed, call }: Builders, { confirm, stderr }: CliEnvironment): void {
   /** Declares a command that changes one job, or all jobs that match its filters. */
   const repairing = (name: string, description: string) =>

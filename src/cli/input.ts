@@ -144,7 +144,7 @@ export const parseSnoozeMs = duration(
   'Give a number with ms, s, m, h or d, such as 10m; at most 365d.',
 )
 export const parseIndex = wholeNumber(1, 'Give the index of an entry, from 1 on.')
-/** An index after which to begin. 0 begins with the first entry. */
+/** Parses the log index after which a command's output begins. 0 means from the first entry. */
 export const parseAfter = wholeNumber(0, 'Give the index of an entry, or 0.')
 export const parseCount = wholeNumber(1, 'Give a number from 1 on.')
 export const parseSlots = wholeNumber(1, 'Give a number from 1 to 10000.', 10_000)
@@ -161,6 +161,7 @@ export function parseIndexes(text: string, earlier: readonly number[] = []): rea
   return [...earlier, ...text.split(',').map((each) => parseIndex(each.trim()))]
 }
 
+/** Parses the value of a queue's limit: a whole number from 1 on, or `none`. */
 export function parseLimit(text: string): number | 'none' {
   return text === 'none' ? text : wholeNumber(1, 'Give a number from 1 on, or none.')(text)
 }
@@ -199,6 +200,7 @@ export function parseWebhookPath(text: string): string {
   return text
 }
 
+/** Accepts any name or id that is not empty. An empty one usually comes from an unset shell variable. */
 export function parseName(text: string): string {
   if (text === '') throw new InvalidArgumentError('It is empty: check the variables of your script.')
   return text

@@ -43,6 +43,7 @@ export function examples(...lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  raft-sidecar ${line}`).join('\n')}`
 }
 
+/** Declares the commands that add, process, show and edit jobs, and those that manage queues. */
 export function addJobCommands({ command, timed, call }: Builders, environment: CliEnvironment): void {
   withJobFlags(timed('enqueue', 'add a job to a queue, or many, and print the id of each', 30), optionRows)
     .argument('<queue>', 'name of the queue', parseName)

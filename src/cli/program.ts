@@ -84,7 +84,7 @@ interface ClusterOptions {
   readonly instance?: string | null
 }
 
-/** `argv` has the form of process.argv. Resolves with the exit code, and never rejects. */
+/** Runs the command in `argv`, which has the form of process.argv. Resolves with the exit code, and never rejects. */
 export async function runCommandLine(argv: readonly string[], environment: CliEnvironment): Promise<number> {
   let exitCode: number = cliExitCodes.ok
   const program = createProgram(environment, (code) => {
@@ -100,7 +100,7 @@ export async function runCommandLine(argv: readonly string[], environment: CliEn
   }
 }
 
-/** Calls `done` with the exit code of the command. */
+/** Builds the Commander program with all commands. A command that has run passes its exit code to `done`. */
 export function createProgram(environment: CliEnvironment, done: (exitCode: number) => void): Command {
   const program = new Command('raft-sidecar')
     .description('A Raft node in a small process beside each instance of an application.')

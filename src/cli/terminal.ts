@@ -17,7 +17,10 @@ export function printable(text: string): string {
   return text.replace(/[^\P{Cc}\n]/gu, '\u{fffd}').replace(/\p{Bidi_Control}/gu, escaped)
 }
 
-/** Escapes control characters, so that a user's text cannot imitate another row. A longer text loses its middle. */
+/**
+ * Escapes control characters, so that a user's text cannot imitate another row of a table. A text beyond `maxLength`
+ * loses its middle.
+ */
 export function oneLine(text: string, maxLength = Number.POSITIVE_INFINITY): string {
   const short = text.length > maxLength ? `${text.slice(0, maxLength / 2)}…${text.slice(-maxLength / 2)}` : text
   return short.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (character) =>

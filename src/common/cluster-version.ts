@@ -15,7 +15,7 @@ export const since = {
   jobs: 6,
   /** A client can use idempotency keys that consist of its id and a request number. */
   numberedKeys: 6,
-  /** The store keeps the timestamp of the last entry. */
+  /** The store keeps the timestamp of the last log entry that it has applied. */
   storeTimestamp: 6,
   /** The log sets the most bytes that the store may hold. */
   storeLimit: 6,
@@ -35,14 +35,17 @@ export const since = {
   retryInBackoff: 8,
 
   // Version 9, release 0.5.0.
-  /** A job has a name, meta, settings of its own, and the time of its adding. */
+  /** A job has a name, a map of metadata (`meta`), its own settings, and the time at which it was added. */
   jobDetails: 9,
   /**
    * A transaction can have conditions on a job, and can start, change, snooze and block it. It can also get a queue's
    * next job number, and publish an event.
    */
   jobTransactions: 9,
-  /** A job's finish can change its meta, move it to the front or back, name a failed step, and delete jobs. */
+  /**
+   * The write that ends an attempt can also change the job's meta, name a failed step, and delete jobs. It can move the
+   * job to the front or back of its queue.
+   */
   finishOptions: 9,
   /** A job can have a unique key, and an add can replace the job that has this key. */
   uniqueJobs: 9,
@@ -65,11 +68,14 @@ export const since = {
    * allowing a duplicate.
    */
   keptIds: 9,
-  /** The newest done jobs keep their data. */
+  /** The newest jobs that have succeeded keep their input data, up to the queue's setting `keepData`. */
   keptData: 9,
   /** A queue counts the failed jobs that it has dropped. */
   droppedFailures: 9,
-  /** Snapshots have rows for children, stopping attempts, kept ids, kept data and groups. */
+  /**
+   * Snapshots also hold child jobs, groups, attempts that are still stopping, and the ids and data that are kept of
+   * ended jobs.
+   */
   laterJobRows: 9,
   /** A fault of the worker does not use up an attempt of the job, and a retry prefers another worker. */
   fairBlame: 9,
@@ -82,8 +88,8 @@ export const since = {
   /** A worker's session that has gone silent gets no new jobs. */
   silentSessions: 9,
   /**
-   * Running jobs may use a reserve of extra room above the limit of a full store. While the store is full, their failed
-   * attempts are left out of their history.
+   * Running jobs may exceed the size limit of a full store by a reserve, so that they can finish. While the store is
+   * full, a job's history leaves out failed attempts that are retried.
    */
   reserve: 9,
   /** The log records that the leader's disk is full. */
@@ -101,7 +107,7 @@ export const since = {
   cronSteps: 9,
   /** A schedule that is set again does not run a second time for a due time that has already run. */
   pastScheduleTimes: 9,
-  /** The members compare their stores. */
+  /** The members regularly compare checksums of their stores (jobs, keys and locks), to find one that differs. */
   storeComparison: 9,
   /** The log records each backup. */
   backupReports: 9,
@@ -111,22 +117,26 @@ export const since = {
   audit: 9,
 
   // Version 10, release 0.6.0.
-  /** The application's rules have versions. The application's instances are compared, and can be repaired. */
+  /**
+   * The application declares a version of its logic. Its instances are compared, and one that differs can be repaired.
+   */
   instances: 10,
   /**
-   * Workflows: the end of an attempt can name its step and its waits, and an update can keep a job's saved steps.
-   * Taking a job can lock the job.
+   * Workflows: the end of an attempt can name its step and its waits, and an update can keep a job's saved steps. A
+   * worker's request for jobs can carry its `lockDuration` (see `jobLocks`).
    */
   workflows: 10,
   /** A job can receive messages. */
   messages: 10,
   /** A failed step fails its job at once, and a retry by hand runs that step again. */
   failedSteps: 10,
-  /** A parent keeps the outcome of a child that is retried or deleted. */
+  /** A parent job keeps the outcome that it has read of a child job, even if the child is later retried or deleted. */
   fixedOutcomes: 10,
   /** A job that begins to sleep becomes blocked if it still awaits signals, which are `awaits:NAME` in its meta. */
   signalsInSleep: 10,
-  /** A snoozed job keeps its `details` object instead of getting a copy, a difference that snapshots show. */
+  /**
+   * A snoozed job keeps its `details` object. Earlier versions copy that object, which changes the bytes of snapshots.
+   */
   sharedDetails: 10,
   /** An add with `replace` also changes the options of the existing job, not only its data and due time. */
   replacingOptions: 10,
@@ -151,15 +161,15 @@ export const since = {
   /** The search for a free job number jumps over long runs of numbers that clients have chosen as ids. */
   leapingNumbers: 10,
   /**
-   * A nearly full store starts no new jobs, and lets only one job and its descendants grow. It adds no attempts to the
-   * histories of jobs.
+   * A store that is a sixteenth over its size limit holds back new jobs. From an eighth on, only one job and its
+   * descendants may still grow, so that they can finish. A full store leaves attempts out of the jobs' histories.
    */
   roomRules: 10,
   /** The size of the store includes data that outlasts a job, such as the start times of its group. */
   countedRemains: 10,
 
   // Version 11, release 0.7.0.
-  /** Every node keeps the log that the listener of any member may lack. */
+  /** Every node keeps the log entries that any member's listener may not have received yet. */
   listeners: 11,
   /**
    * A vote can say that the voter's disk may have lost writes, for example after a boot. Two nodes use this as soon as
@@ -167,13 +177,13 @@ export const since = {
    */
   unconfirmedVotes: 11,
   /**
-   * The log records when an instance of the application is restored from another member. If that member's instance is
-   * recorded as diverged, the restored instance is too.
+   * The log records when an instance of the application is restored from another member's snapshot. If that member's
+   * instance is recorded as diverged, the restored instance counts as diverged too.
    */
   inheritedFindings: 11,
   /**
-   * Entries and snapshots carry random ids of their sender's recent terms, which reveal a forked log. Both ends of the
-   * connection must support that.
+   * Raft messages with entries or snapshots carry a random id for each recent term of the sender. The ids reveal logs
+   * that have diverged although their terms match. Both ends of the connection must support that.
    */
   histories: 11,
   /** One wait can list several messages. Of two messages, the one that is earlier in the log wins. */
@@ -197,7 +207,7 @@ export const since = {
    * needs.
    */
   lulls: 12,
-  /** An entry makes every member remove deleted data from its files. */
+  /** An operator can order an erasure: a log entry that makes every member remove deleted data from its files. */
   erasures: 12,
   /**
    * With regular backups, compacted log segments stay on disk for `restore --until`. The store records which backups
@@ -210,7 +220,10 @@ export const since = {
   freedOutboxes: 12,
   /** A failed job records whether `onFailure` has added a job for it. */
   failureMarks: 12,
-  /** The leader tells how much of its log is durable, and a follower commits what is durable on both. */
+  /**
+   * The leader tells followers how much of its log is on disk. A follower can then commit entries that are on both
+   * disks, without waiting for the leader's commit index.
+   */
   earlyCommit: 12,
   /**
    * A follower that relays the log to non-voters can also do without immediate notice of commits. The leader sends the
@@ -246,7 +259,7 @@ export const since = {
   skippedEnds: 13,
   /** The store records when each member has last copied its backups to another machine. */
   backupCopies: 13,
-  /** An erasure removes the texts of filters from the audit record. */
+  /** Erasing deleted data also removes the texts of operators' job filters from the audit record. */
   erasedFilters: 13,
   /** An operator can pause one schedule. */
   pausedSchedules: 13,
@@ -258,8 +271,8 @@ export const since = {
   /** One retry of a workflow runs the failed children of several steps again, not only those of one step. */
   otherFailedSteps: 13,
   /**
-   * A message that has ended a wait stays unread until the handler's next run saves a step, returns, throws or waits
-   * again.
+   * A message that has ended a workflow's wait still counts as unread until the handler has acted on it. That is when
+   * its next run saves a step, returns, throws or waits again.
    */
   unseenMessages: 13,
 } as const

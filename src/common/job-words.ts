@@ -23,7 +23,8 @@ interface Runs {
 }
 
 /**
- * Returns the index in `history` of the run that put the job on hold, or -1. The store records that run as a snooze.
+ * Returns the index in `history` of the attempt that has held (paused) the workflow, or -1. The store records that
+ * attempt as a snooze.
  */
 export function heldRunOf({ held, history }: Runs): number {
   return held && history.at(-1)?.outcome === 'snoozed' ? history.length - 1 : -1

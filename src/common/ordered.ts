@@ -1,6 +1,5 @@
 // A sorted set. The values are in sorted chunks, because an insertion into one array of a million values would move
-// half of them. The order depends only on the values, so a store that was loaded from a snapshot continues like the
-// others.
+// half of them. The order depends only on the values, so it is the same on a node that has loaded them from a snapshot.
 
 import { pushAll } from './lists.ts'
 
@@ -39,6 +38,7 @@ export class Ordered<Value extends Place, Place = Value> {
     return this.#size
   }
 
+  /** The function that orders the set's sort keys. */
   get compare(): (a: Place, b: Place) => number {
     return this.#compare
   }
@@ -72,7 +72,7 @@ export class Ordered<Value extends Place, Place = Value> {
     else this.#changeable(at)[within] = value
   }
 
-  /** Removes the value at this place, if there is one. */
+  /** Removes the value with the sort key `place`, if there is one. */
   remove(place: Place): void {
     if (this.first === place) {
       this.#removeFirst()
@@ -110,7 +110,10 @@ export class Ordered<Value extends Place, Place = Value> {
     if (at < this.#isShared.length) this.#isShared.splice(at, 1)
   }
 
-  /** Joins this chunk and the next one if both are small. Otherwise each value could end up in a chunk of its own. */
+  /**
+   * Joins the chunk at `at` and the next chunk if both are small, and returns whether it did. Without this, removals
+   * could leave each value in a chunk of its own.
+   */
   #merge(at: number): boolean {
     if (at < 0) return false
     const chunk = this.#chunks[at]
@@ -146,7 +149,7 @@ export class Ordered<Value extends Place, Place = Value> {
     return chunk?.[firstFrom(chunk, place, this.#compare)]
   }
 
-  /** The number of values before this place. It adds up the chunks, which takes microseconds for a million values. */
+  /** Counts the values that sort before the key `place`. That takes microseconds for a million values. */
   countBefore(place: Place): number {
     const at = this.#chunkOf(place)
     let count = firstFrom(this.#chunks[at] ?? [], place, this.#compare)
@@ -185,7 +188,7 @@ export class Ordered<Value extends Place, Place = Value> {
     return undefined
   }
 
-  /** The values from this place on. The set must not change during the iteration. */
+  /** Yields the values from the sort key `place` on. The set must not change during the iteration. */
   *from(place: Place): Generator<Value, void, undefined> {
     let at = this.#chunkOf(place)
     let within = firstFrom(this.#chunks[at] ?? [], place, this.#compare)
@@ -195,7 +198,7 @@ export class Ordered<Value extends Place, Place = Value> {
     }
   }
 
-  /** The values before this place, the last one first. The set must not change during the iteration. */
+  /** Yields the values before the sort key `place`, backwards. The set must not change during the iteration. */
   *before(place: Place): Generator<Value, void, undefined> {
     let at = this.#chunkOf(place)
     let within = firstFrom(this.#chunks[at] ?? [], place, this.#compare)
@@ -251,6 +254,7 @@ export class Ordered<Value extends Place, Place = Value> {
   }
 }
 
+/** The result of `Ordered.copy`: iterates over chunks that the set no longer changes. */
 class OrderedCopy<Value> implements Iterable<Value> {
   readonly chunks: readonly (readonly Value[])[]
 
@@ -263,7 +267,7 @@ class OrderedCopy<Value> implements Iterable<Value> {
   }
 }
 
-/** Position of the first value of a sorted array that is not before this place. */
+/** Returns the index of the first value in a sorted array that is at or after the sort key `place`. */
 export function firstFrom<Place>(
   values: readonly Place[],
   place: Place,

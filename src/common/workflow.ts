@@ -20,13 +20,13 @@ export const prefixes = {
    * with these names.
    */
   anyEnd: 'any!',
-  /** Prefix for the note that a later run of the handler has not called a saved step. */
+  /** Prefix for the mark on a saved step that a later run of the handler did not call. It prevents a second warning. */
   passed: 'pass!',
   /** Prefix for the count and hash of a step's child jobs, which the worker saves before it adds them. */
   childList: 'kids#',
   /** The children of a step have ended, and their outcomes are fixed. */
   childrenEnd: 'kids!',
-  /** The workflow version to which the job is bound. This prefix is the entry's whole name. */
+  /** Name of the meta entry with the workflow version to which the job is bound. Nothing follows this prefix. */
   pin: 'path!',
   /** A message that was sent to the job. Unlike the other records, it stays when the job gets new data. */
   message: 'sent!',
@@ -54,13 +54,13 @@ interface Numbered {
 
 interface OfStep extends Numbered {
   /**
-   * Set if every later run of the same code calls this step too. A run that leaves the step out has therefore changed
-   * its path. Go and Python have weaker marks for goroutines and threads: see go/sure_calls.go and _jobs/branches.py.
+   * Set if every later run of the same handler must call this step too. A run that leaves the step out shows that the
+   * handler has changed. For steps in goroutines and threads, see go/sure_calls.go and _jobs/branches.py.
    */
   readonly sure?: true
   /**
-   * Only the Go client of release 0.9 or later sets this field. That client's `Together` waits for all branches
-   * before it returns a failure. See go/earlier_together.go.
+   * Marks a step saved by the Go client of release 0.9 or later, whose `Together` waits for all branches before it
+   * returns a failure. Jobs with unmarked steps may need the earlier behaviour: see go/earlier_together.go.
    */
   readonly joins?: true
 }
@@ -85,8 +85,8 @@ export interface Records {
   readonly anyEnd: Numbered & { readonly message?: string }
   readonly passed: object
   /**
-   * The children that a step has announced. `list` is a tag for the client's language, followed by a hash of the
-   * children.
+   * The count and hash of a step's child jobs, saved before they are added, so that later runs notice a changed list.
+   * `list` is a tag for the client's language, followed by the hash.
    */
   readonly childList: Omit<OfStep, 'n'> & { readonly count: number; readonly list: string }
   readonly childrenEnd: Numbered
@@ -95,7 +95,10 @@ export interface Records {
    * are listed here because, unlike a step's record, a wait's record has no field `sure` to say so.
    */
   readonly pin: { readonly version: number; readonly waits?: readonly string[] }
-  /** A message that was sent to the job. The store may add `wasRead` or `movedToOnUnread`: see store/jobs/inbox.ts. */
+  /**
+   * A message that was sent to the job. The store may add fields that say whether the workflow has received the
+   * message, or it was passed to the `onUnread` queue: see store/jobs/inbox.ts.
+   */
   readonly message: { readonly sentMs: number; readonly value: unknown }
 }
 

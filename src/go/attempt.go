@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// The deadline of a handler's context and the timeout in the cluster normally come within this time of each other.
+// timeoutLag is the longest usual gap between the deadline of a handler's context and the cluster's timeout of the same
+// attempt.
 const timeoutLag = time.Second
 
 // attemptKey identifies one attempt of a job. Token distinguishes it from the job's other attempts.
@@ -18,6 +19,7 @@ type attemptKey struct {
 	Token     int64
 }
 
+// attemptState says whether an attempt's outcome is still open, is being sent, or is no longer needed.
 type attemptState int
 
 const (
@@ -33,18 +35,19 @@ const (
 	attemptOver
 )
 
+// attempt is one run of a job's handler, from the job's arrival until its outcome has reached the cluster.
 type attempt struct {
 	all *workers
 	key attemptKey
 	job *RawJob
 	// givenData is the data of the job before Around could replace it.
 	givenData []byte
-	// openWaits has the job's unfinished waits. It is nil before cluster version 10, and for a job without meta and
-	// children.
+	// openWaits has the workflow's unfinished waits, such as sleeps. It is nil if the sidecar has sent no list: before
+	// cluster version 10, or for a job that has neither meta nor children.
 	openWaits []wait
 	// isLast says that this is the job's last attempt. The sidecar says so only for a job with meta.
 	isLast bool
-	// pin is the job's saved workflow version record, as it was at the start of the attempt.
+	// pin is the record of the workflow version to which the job was bound when the attempt began.
 	pin     pin
 	version int
 	// runEnd is when the attempt exceeds the queue's maxRun. It is zero if the sidecar has not sent that time.
@@ -70,7 +73,8 @@ func (a *attempt) drop(state attemptState, reason *Error) {
 	if a.state == attemptCancelled || a.state == attemptOver {
 		return
 	}
-	// The error of a context that times out should be DeadlineExceeded, and not Canceled.
+	// If the job has timed out and its context is about to expire, do not abort the context. The handler then sees
+	// DeadlineExceeded instead of Canceled.
 	isLeftToDeadline := reason.has(ErrJobTimedOut) && a.endsWithin(timeoutLag)
 	if a.state == attemptOpen && a.ctx != nil && !isLeftToDeadline {
 		a.ctx.abort(reason)
@@ -168,8 +172,9 @@ func (a *attempt) send(result *outcome) (isOver bool) {
 		}
 		switch {
 		case err.has(ErrJobFinished, ErrJobPassedOn) && result.kind == outcomeDone && result.changes.finishesOtherJob:
-			// The outcome also finishes another job, and the refusal may be about that job. So send a failure instead.
-			// If the refusal was about this job, the failure is refused too.
+			// The outcome also finishes another job, and the cluster may have refused it because of that job. So report
+			// this attempt as failed instead. If the refusal was about this attempt's own job, that report is refused
+			// too.
 			result = result.replacement(err)
 		case err == nil || err.has(ErrJobFinished): // An earlier copy has arrived.
 			if result.kind == outcomeDone && result.changes.addsOwnID {

@@ -26,7 +26,7 @@ type batch struct {
 	errors     map[int]*Error
 	isDone     []bool
 	hasResults bool
-	// wasAccepted says that the lines may have taken effect, according to an HTTP error answer to the whole request.
+	// wasAccepted says that the whole request once got an HTTP error that did not rule out that its lines took effect.
 	wasAccepted bool
 }
 
@@ -50,6 +50,8 @@ func (b *batch) send(ctx context.Context, c *caller, deadline time.Time) *Error 
 	return err
 }
 
+// attempt sends the batch once, and records each line's result. It returns the error of the whole request, or the first
+// transient error of a line, or nil.
 func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Error {
 	var results []json.RawMessage
 	asked := *b.request
@@ -73,8 +75,8 @@ func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Er
 			continue
 		}
 		err := problemOfLine(result)
-		// Only a success, a skip or a lasting error after the commit is final. A refused line may still take effect
-		// when the request is repeated for another line.
+		// A line is done if it succeeded, was skipped, or was committed with a permanent error. A refused line is not
+		// done: it may still take effect when the whole batch is sent again for another line.
 		if err == nil || err.Code == ErrCommandSkipped || err.Outcome == Committed && !err.isTransient() {
 			b.isDone[at] = true
 			delete(b.errors, at)
@@ -92,8 +94,8 @@ func (b *batch) attempt(ctx context.Context, c *caller, limit time.Duration) *Er
 	return transient
 }
 
-// refused records an error of the whole request for every unfinished line. It returns that error, or nil to stop the
-// repeats because of givesUpWhenBusy.
+// refused records an error of the whole request for every unfinished line, and returns that error. With
+// givesUpWhenBusy, it returns nil for a 429 that had no effect, which stops the retries.
 func (b *batch) refused(err *Error) *Error {
 	// An invalid request was invalid in earlier attempts, too. So attempts whose answer was lost had no effect, and
 	// their Unknown outcomes are forgotten.

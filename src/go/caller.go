@@ -78,14 +78,14 @@ func (c *caller) isClosed() bool {
 	return c.exchanges == nil
 }
 
-// reportOutage reports only once until the sidecar answers again, however many calls wait.
+// reportOutage reports that the sidecar cannot be reached, only once per outage, however many calls fail.
 func (c *caller) reportOutage(err *Error) {
 	if !c.isOutageReported.Swap(true) {
 		go c.report(err, nil)
 	}
 }
 
-// call repeats a request that changes nothing when it arrives twice, and reads its answer.
+// call sends a request with retries, and parses the response into answer. The request must be safe to send twice.
 func (c *caller) call(ctx context.Context, r *request, answer any) *Error {
 	text, err := c.callUntil(ctx, c.deadlineOf(ctx), r)
 	if err != nil {
@@ -224,6 +224,8 @@ func (c *caller) open(ctx context.Context, r *request, query string, limit time.
 	return nil, nil, problem
 }
 
+// send builds the HTTP request and sends it once. Unless it is urgent, it first waits for a free connection to the
+// node.
 func (x *exchange) send(ctx context.Context, r *request, query string) (*http.Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -274,7 +276,8 @@ func (x *exchange) send(ctx context.Context, r *request, query string) (*http.Re
 		set(name, value)
 	}
 	if !x.node.isOwn {
-		// Another transport may send the request without saying that it has a connection.
+		// A transport of the user may not report when it has connected. So assume that the request was sent, unless the
+		// dial has failed.
 		defer func() {
 			if dial := (*net.OpError)(nil); !errors.As(err, &dial) || dial.Op != "dial" {
 				x.isConnected.Store(true)
@@ -300,8 +303,8 @@ func (c *caller) end(x *exchange, response *http.Response) {
 	delete(c.exchanges, x)
 }
 
-// failure is the error for an exchange without an answer. The error of a dial does not prove that nothing was sent,
-// because net/http repeats a request with an idempotency key on a new connection.
+// failure returns the error for a request that got no answer. A write's outcome is Unknown if any connection was made.
+// Even a failed dial may follow a sent request, because net/http retries a request with an idempotency key.
 func (c *caller) failure(x *exchange, r *request, cause error) *Error {
 	outcome := outcomeIf(r.proposes(), NotApplied)
 	if x.isConnected.Load() {

@@ -18,9 +18,8 @@ const (
 	// entry.
 	partsAtOnce = 7
 	listTag     = "go2:"
-	// unsortedListTag is the prefix of a hash of children from release 0.8 or earlier, which depends on the order of
-	// JSON keys. Those releases do not compare a hash with the prefix listTag, because they take it for another
-	// language's.
+	// unsortedListTag marks a hash of child jobs that release 0.8 or earlier has saved, which depends on the order of
+	// JSON keys. Those releases take the newer listTag for another language's tag, and so do not compare that hash.
 	unsortedListTag = "go:"
 )
 
@@ -84,8 +83,8 @@ func Children[Result any](ctx context.Context, name string, jobs []AddJob) (resu
 		}
 	}
 	if len(failure.Failed) > 0 {
-		// Note that a retry may undo this failure. With a Version, no retry does so once a later call relies on the
-		// failure. So later calls still count as sure: every run makes them.
+		// Record that a retry of the job may delete this step's failure. With a Version, a retry keeps the failure once
+		// a later step relies on it. So every run still reaches the later steps.
 		own.noteUndoable(name)
 		return results, failure
 	}
@@ -100,8 +99,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	if problem != nil {
 		return nil, problem.after("Cannot add " + what + ": ").asMistake()
 	}
-	// A changed list only fails the attempt or, with a Version, holds the job. A worker of another deployment may still
-	// make the right list.
+	// A list of children that differs from the saved one does not fail the job for good, because another worker's code
+	// may make the right list. It fails the attempt or, with a Version, holds (pauses) the job.
 	advice := "Make the list from the job's data or from a step. If a release has changed it, raise the worker's `Version`"
 	otherList := func(earlier string) error {
 		return c.mistaken(c.noteUnsaved(step, invalid("Cannot wait for %s: an earlier attempt had %s. %s", what, earlier, advice)))
@@ -145,8 +144,8 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	}
 	isKnown, isOpen := map[int]bool{}, len(found) < count
 	for _, child := range found {
-		// A worker of release 0.5 saved no record of the list. Only a child's position then shows that this run's list
-		// is too short.
+		// An existing child beyond the end of this run's list shows that the list has shrunk. For a job begun by
+		// release 0.5, which saved no count of the children, that is the only sign.
 		if child.Position >= count {
 			return nil, otherList(fmt.Sprint("more than these ", count))
 		}
@@ -205,6 +204,7 @@ func isSameList(saved, own string, jobs []AddJob) bool {
 	return saved == own || !strings.HasPrefix(saved, listTag)
 }
 
+// hashOf returns a hash of the child jobs' queues, names and data, in order. textOf encodes the data.
 func hashOf(jobs []AddJob, textOf func(any) ([]byte, *Error)) (string, *Error) {
 	hash := sha256.New()
 	for _, job := range jobs {
@@ -230,6 +230,7 @@ func withSortedKeys(data any) ([]byte, *Error) {
 	return encode(plain)
 }
 
+// addChildren adds the step's child jobs in transactions, except those whose position is in isKnown.
 func (a *attempt) addChildren(step string, jobs []AddJob, isKnown map[int]bool, trace trace) error {
 	var adds changeList
 	var positions []int

@@ -11,6 +11,7 @@ import (
 var unknownFieldText = regexp.MustCompile(`unknown field "(\w*)` +
 	"|`(waits/\\d+/messages)`: it schema is false|does not offer the query parameter `(\\w+)`")
 
+// reasonInText derives an error's Reason and Field from its message, for a node of release 0.8 or earlier.
 func reasonInText(problem *Error) (reason, field string) {
 	if problem.has("not-found") && problem.Message == "There is nothing at this path." {
 		return "unknown-path", ""

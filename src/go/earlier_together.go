@@ -13,9 +13,9 @@ import (
 	"strings"
 )
 
-// pastOf returns the highest sequence number among the saved outcomes of these calls. A step that this run has saved
-// counts as the latest. hasNew says that one of the steps has the field `joins`, which releases from 0.9 on write.
-// hasOld says that one of the steps lacks that field.
+// pastOf returns the highest sequence number among the saved outcomes of these steps and waits. A step that this run
+// has saved counts as the latest. hasNew says that release 0.9 or later saved one of the steps, as the field `joins`
+// shows. hasOld says that an earlier release saved one.
 func (a *attempt) pastOf(calls []callKey) (latest int64, hasNew, hasOld bool) {
 	for _, call := range calls {
 		hasRecord := false
@@ -67,8 +67,8 @@ func (a *attempt) hasPassed(failed *scope, branches []*scope) bool {
 		countsWaits = countsWaits || hasOld && !hasNew
 	}
 	for _, one := range ahead {
-		// Sequence number 0 means an open wait, a step's failed tries or a list of children. These never come from
-		// within another step, so they count whatever their order.
+		// Look for a call that was made after the branch failed. Number 0 marks an open wait, a step's failed tries or
+		// a list of children. Their order is unknown, but they count, because they cannot come from a nested step.
 		if (one.number == 0 || one.number > latest) && (countsWaits || !one.isWait) {
 			return true
 		}
@@ -82,8 +82,8 @@ type entryAhead struct {
 	isWait bool
 }
 
-// entriesAhead returns the saved records and open waits whose calls this run has not made yet. It leaves out records
-// with Sure, Forked or Joins set, which do not show that an earlier release continued past a failure.
+// entriesAhead returns the saved records and open waits that this run of the handler has not reached yet. They may show
+// that an earlier release continued past a failure. Records marked Sure, Forked or Joins do not, and are left out.
 func (a *attempt) entriesAhead() (ahead []entryAhead) {
 	isAhead := func(name string) bool {
 		name = strings.TrimSuffix(strings.TrimSuffix(name, "~step"), "~sleep")

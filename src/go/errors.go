@@ -124,7 +124,7 @@ func (e bothErrors) Error() string        { return e.first.Error() }
 func (e bothErrors) Unwrap() error        { return e.second }
 func (e bothErrors) Is(target error) bool { return errors.Is(e.first, target) }
 
-// with returns a changed copy, because several calls may share one error.
+// with returns a copy of the error after applying change to it. Several calls may share the original.
 func (e Error) with(change func(*Error)) *Error {
 	change(&e)
 	return &e
@@ -161,6 +161,7 @@ func (e *Error) isFromProxy() bool {
 // isAway says whether the sidecar cannot be reached, either directly or through a proxy.
 func (e *Error) isAway() bool { return e.Code == ErrUnreachable || e.isFromProxy() }
 
+// isInvalid says whether the sidecar has refused the request's command or a parameter as invalid.
 func (e *Error) isInvalid() bool { return e.has("invalid-command", "invalid-parameter") }
 
 // isOfNode says whether the error is specific to one node, so that the request may succeed on another node.

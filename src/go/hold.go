@@ -1,4 +1,5 @@
-// A hold pauses a job that this release of the handler cannot run safely. It is a snooze, so it spends no attempt.
+// Holding a job pauses it when this release of the handler cannot run it safely. The job is snoozed, so it spends no
+// attempt.
 
 package raftsidecar
 
@@ -97,8 +98,8 @@ func (c *stepCall) mistaken(err error) error {
 	return a.endError()
 }
 
-// spoilWork marks the step whose function made this call. That step's result is then not saved, even if the function
-// ignores the call's error. The caller holds the steps' mutex.
+// spoilWork marks the enclosing step as having made an invalid call. That step's result is then not saved, even if its
+// function ignores the call's error. The caller holds the steps' mutex.
 func (c *stepCall) spoilWork() {
 	if c.work != nil {
 		c.work.isSpoiled = true

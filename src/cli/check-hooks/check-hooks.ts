@@ -83,15 +83,15 @@ async function examineListener(options: Options, { begin, found }: Progress): Pr
 }
 
 /**
- * Sends a listener its first commands, and returns it as the subject of the checks. A further command after a gap shows
- * whether the listener saves its position: only such a listener refuses that command.
+ * Sends a listener its first commands, and returns the `Subject` that the checks test. Then it leaves a command out, to
+ * learn whether the listener saves its position. Only such a listener refuses the command after the gap.
  */
 async function startListener(route: ListenerRoute, log: SampleLog): Promise<Subject> {
   const plain = new Subject(route, log, { position: null, ...undescribed })
   const batch = log.append(3)
   const outcome = await plain.deliver(batch)
-  // Stop despite --allow-reset. Every listener check needs that option, so it does not prove that the user knows of the
-  // listener's data.
+  // Stop if the listener holds data, even with --allow-reset. `--listener` always needs that option, so the user may
+  // have given it without knowing of this data.
   if (outcome.type === 'elsewhere' && outcome.position > 0)
     throw usageError(
       `${route.url} is at position ${outcome.position}, so it holds data, and the checks have stopped. Start a new instance with an empty database`,
@@ -127,6 +127,7 @@ async function start(hooks: HookCaller, options: Options, found: (finding: Check
   return new Subject(hooks, new SampleLog(position ?? 0, options.commands, machine?.version ?? null), introduction)
 }
 
+/** Reads the position of the second application instance under test. Throws if its state must not be overwritten. */
 async function startPeer(hooks: HookCaller, subject: Subject, options: Options): Promise<PeerSubject> {
   try {
     const introduction = await hooks.describe()
@@ -139,6 +140,7 @@ async function startPeer(hooks: HookCaller, subject: Subject, options: Options):
   }
 }
 
+/** Throws a usage error if the application may hold data, unless --allow-reset is given. */
 function refuseExistingData(url: string, position: number | null, { allowReset }: Options): void {
   if (position === 0 || allowReset) return
   const why = position === null ? 'does not report its position, so it may hold data' : `is at position ${position}`

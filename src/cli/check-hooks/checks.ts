@@ -32,8 +32,8 @@ export const allChecks: readonly Check[] = [
 const ofMachine: ReadonlySet<Check> = new Set([...versions, ...digests, ...exactResults])
 
 /**
- * Returns the checks for this application. Versions, digests and exact results are checked only if its answer to GET
- * /position has the field `machine`.
+ * Returns the checks for this application. Versions, digests and exact results are checked only for a state machine: an
+ * application whose answer to GET /position has the field `machine`.
  */
 export function checksFor({ machine }: Description): readonly Check[] {
   return machine === null ? allChecks.filter((check) => !ofMachine.has(check)) : allChecks

@@ -49,7 +49,7 @@ export interface FetchedSnapshot {
 export interface OpenedSnapshot {
   readonly position: number
   readonly headers: IncomingMessage['headers']
-  /** Reads the snapshot's body, without the end marker that the header `raft-end` asks for. */
+  /** Reads the snapshot's body, without the marker that the application may append to prove that the body is whole. */
   read(): Promise<Buffer>
 }
 
@@ -115,11 +115,12 @@ export class HookCaller {
     return judged(() => judgeDigestAnswer(answer))
   }
 
+  /** Classifies an answer of /apply, such as applied or rejected, by the sidecar's own rules. */
   judgeApply(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
     return judgeApplyAnswer(answer, commands, Date.now())
   }
 
-  /** Signs `body` and posts it to /apply. `commands` only determine the id of the request. */
+  /** Signs `body` and posts it to /apply. `commands` are not sent, and only determine the request's signed id. */
   applyBody(body: Buffer, commands: readonly Entry[]): Promise<HookAnswer> {
     return this.applyAs(this.signed(this.applyId(commands), body), body)
   }
@@ -170,6 +171,7 @@ export class HookCaller {
     return judgeRestoreAnswer(await this.putSnapshot(snapshot, version), true, Date.now())
   }
 
+  /** Sends a whole snapshot to the restore hook, and returns the raw HTTP answer. */
   async putSnapshot({ position, body }: FetchedSnapshot, version: number | null): Promise<HookAnswer> {
     const exchange = this.beginRestore({ position, version })
     await exchange.write(body)
@@ -261,6 +263,10 @@ export class HookCaller {
   }
 }
 
+/**
+ * Removes the marker `end`, which proves that a snapshot is whole. `repeated` is the answer's header `raft-end`. Throws
+ * Failure unless the answer has both the marker and that header, or neither.
+ */
 function stripEndMarker(body: Buffer, end: string, repeated: unknown): Buffer {
   const hasEnd = body.subarray(-end.length).toString() === end
   if (repeated === undefined && !hasEnd) return body

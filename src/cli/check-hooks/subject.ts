@@ -1,4 +1,4 @@
-// The application that is checked: its hooks, the log whose commands it gets, and its first result for each command.
+// The application that `check-hooks` tests, with the commands that it gets and its first result for each command.
 
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
@@ -28,7 +28,7 @@ export class Subject {
   readonly hooks: HookCaller
   readonly log: SampleLog
   readonly tellsPosition: boolean
-  /** What the application said about itself at the start of the run. */
+  /** The application's self-description, from its first answer to GET /position. */
   readonly description: Description
   /** The JSON text of the first result of each command, by its index. */
   readonly results = new Map<number, string>()
@@ -47,7 +47,7 @@ export class Subject {
     this.description = description
   }
 
-  /** Sends the next commands after the position of the application. Returns their results. */
+  /** Delivers the commands in batches, and returns their results. They must follow the application's position. */
   async take(commands: readonly Entry[]): Promise<readonly unknown[]> {
     const results: unknown[] = []
     for (let from = 0; from < commands.length; from += batchCommands) {
@@ -110,6 +110,7 @@ export class Subject {
     )
   }
 
+  /** Reads the application's position and the hash of its snapshot, so that a check can detect a change. */
   async state(): Promise<State> {
     const position = await this.position()
     return { position, digest: (await this.snapshotsAreRepeatable()) ? await this.#digest() : null }
@@ -153,7 +154,10 @@ export class Subject {
     )
   }
 
-  /** Sends commands again after an earlier snapshot was restored. The results must be the same as the first time. */
+  /**
+   * Sends commands again after an earlier snapshot was restored, and throws Failure if a result differs from the first
+   * time. `why` begins the error message.
+   */
   async retake(commands: readonly Entry[], why: string): Promise<void> {
     const other = this.differentResult(commands, await this.take(commands))
     if (other === null) return
@@ -206,6 +210,7 @@ export class Subject {
     return once !== (await this.#digest())
   }
 
+  /** Fetches a snapshot and returns its SHA-256 hash. Null if the application offers no snapshots. */
   async #digest(): Promise<string | null> {
     const snapshot = await this.hooks.snapshot()
     return snapshot === null ? null : createHash('sha256').update(snapshot.body).digest('hex')
@@ -231,6 +236,7 @@ export function range(commands: readonly Entry[]): string {
   return from === to ? String(from) : `${from} to ${to}`
 }
 
+/** Explains why the application has not applied a batch. `after` is the position that it should have had. */
 function whyNotApplied(
   outcome: Exclude<ApplyOutcome, { readonly type: 'applied' }>,
   after: number,

@@ -1,6 +1,6 @@
-// Manages the directory of `snapshot --keep`, and decides which backups to delete. Backups that share a file system
-// with the node's data leave it free space. Elsewhere, a backup is deleted only after a newer one is saved. File names
-// give the age, because after `reset --undo` the backups of the abandoned cluster have the highest indexes.
+// Manages the directory of `snapshot --keep`, and decides which backups to delete. On the node's own file system, old
+// backups may be deleted first to make room. Elsewhere, a backup is deleted only after a newer one is saved. Age comes
+// from file names, not log indexes: after `reset --undo`, the abandoned cluster's backups have the highest indexes.
 
 import type { Stats } from 'node:fs'
 import { lstat, readdir, rm } from 'node:fs/promises'
@@ -18,7 +18,7 @@ const dated = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z(\.unconfirmed)?\.snapshot
 /** A `.part` file that is unchanged for this long is abandoned: a live download fails after a minute without data. */
 const abandonedMs = 5 * 60_000
 /**
- * Share of the disk that backups leave free: `wanted` if possible, and always `least`. With less than `wanted` free,
+ * Share of the disk that backups leave free: `wanted` if possible, and at least `least`. With less than `wanted` free,
  * the node deletes old log segments that it keeps only for restores.
  */
 const freeShare = { wanted: 0.2, least: 0.1 }
@@ -62,6 +62,7 @@ export class BackupDirectory {
     return { path, force: true, part: `${this.file}.part` }
   }
 
+  /** Deletes the `.part` files that killed downloads have left. */
   async deleteAbandoned(): Promise<void> {
     for (const { path, kind, stats } of await this.#others())
       if (kind === 'part' && Date.now() - stats.mtimeMs > abandonedMs) await rm(path, { force: true })
@@ -69,7 +70,7 @@ export class BackupDirectory {
 
   /**
    * Deletes the oldest backups until the new backup and the node's next snapshot fit. Acts only if the directory shares
-   * a file system with the node's data. If deleting cannot make room, deletes nothing and throws. `sizeBytes` is the
+   * a file system with the node's data. Throws, and deletes nothing, if there cannot be enough room. `sizeBytes` is the
    * new backup's size, by default that of the newest file.
    */
   async makeRoom(sizeBytes?: number, { mayDelete = true } = {}): Promise<void> {
@@ -137,8 +138,8 @@ export class BackupDirectory {
     const hasDeleted = this.#hasRotated || this.deletedForRoom > 0
     const others = (await this.#others().catch(() => [])).filter(({ kind }) => kind === 'confirmed')
     let oldestIndex = Number.POSITIVE_INFINITY
-    // Use the lowest index of all files, not that of the oldest file. That file may be from a cluster that
-    // `reset --undo` has abandoned, and its high index would make all later backups look deleted.
+    // Find the lowest log index of all backups. The oldest file may be from a cluster that `reset --undo` has
+    // abandoned. Reporting its high index would make the cluster take all later backups for deleted.
     for (const path of [...others.map((other) => other.path), this.file]) {
       const head = await readSnapshotHead(nodeDisk, path).catch(() => null)
       if (head !== null) oldestIndex = Math.min(oldestIndex, head.metadata.lastIncluded.index)

@@ -18,6 +18,7 @@ export interface BackupTarget {
   readonly part?: string
 }
 
+/** Downloads a backup into a temporary file, verifies it, and renames it to `path`. Throws if it is invalid. */
 export async function saveBackup(backup: Backup, { path, force, part = `${path}.part` }: BackupTarget): Promise<void> {
   let problem: string | null
   // A backup that fails the check is kept under this name. It may be the best copy that exists, and a later release may
@@ -77,6 +78,7 @@ async function rowProblem(path: string): Promise<string | null> {
   }
 }
 
+/** Throws unless a backup may be saved at `path`: nothing is there, or `force` allows replacing the file. */
 export async function refuseExisting(path: string, force: boolean): Promise<void> {
   // A backup cannot go to standard output, because its checksums are verified only at the end of the download.
   if (path === '' || path === '-') throw usageError('A backup needs a file: give its name')

@@ -23,6 +23,7 @@ export const defaultMaxAge = '26h'
 
 type Saved = Printed & { readonly json: Omit<Backup, 'body' | 'filename'> & { readonly file: string } }
 
+/** Runs `raft-sidecar snapshot`: takes a snapshot, saves a backup to `file`, or reports a failed or copied backup. */
 export async function snapshot(client: Client, file: string | undefined, options: SnapshotFlags): Promise<Printed> {
   const { force = false, keep, failed, maxAge = keep === undefined ? undefined : defaultMaxAge } = options
   const regular = maxAge === undefined ? {} : { maxAge }
@@ -52,8 +53,8 @@ export async function snapshot(client: Client, file: string | undefined, options
     throw error
   }
   const { index, sizeBytes, warning, unconfirmedAfter } = saved.json
-  // With `--keep`, a backup that no majority has confirmed still exits with 0. After a failure, systemd would skip the
-  // next step, which copies the backups to another machine.
+  // With `--keep`, exit with 0 even if no majority has confirmed the backup. Otherwise systemd would skip its next
+  // step, which copies the backups to another machine.
   if (unconfirmedAfter !== null) return keep === undefined ? { ...saved, exitCode: cliExitCodes.unknownOutcome } : saved
   const problem = await report(client, {
     saved: { index, sizeBytes, isComplete: warning === null },
@@ -94,6 +95,7 @@ async function downloadBackup(client: Client, path: string, force: boolean): Pro
   return givesWay ? { ...saved, text: `${saved.text}\n${path} was not replaced` } : saved
 }
 
+/** Writes a backup to its file, and returns the command's output. */
 async function save(backup: Backup, target: BackupTarget): Promise<Saved> {
   await saveBackup(backup, target)
   const { index, term, sizeBytes, warning, unconfirmedAfter } = backup
@@ -132,6 +134,7 @@ function describe({ index, term, sizeBytes }: Snapshot): string {
   return `snapshot through entry ${index} of term ${term}, ${sizeBytes} bytes`
 }
 
+/** Appends the snapshot's warning, if any, to the text. */
 function withWarning(text: string, { warning }: Snapshot): string {
   return warning === null ? text : `${text}\n${warning}`
 }

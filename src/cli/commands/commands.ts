@@ -59,13 +59,13 @@ export interface StatusOptions {
 const statusEveryMs = 500
 const defaultWaitMs = 60_000
 /**
- * Timeout of the barrier with which a readiness check waits for the application, or the listener, to catch up. A ready
- * node's application lags less than this.
+ * How long `status --wait` lets a barrier request wait for the application or listener to apply all committed commands.
+ * On a ready node, the application lags less than this.
  */
 const barrierMs = 10_000
 /** `status --wait` says why it waits only after this time, because most waits are shorter. */
 const quietMs = 3_000
-/** The node gives this advice while it catches up. A user of `status --wait` has already followed it. */
+/** Advice that a node gives while it catches up. `status --wait` hides it, because its user has followed it. */
 const waitAdvice = 'To wait for it, run `raft-sidecar status --wait`.'
 
 /**
@@ -110,7 +110,7 @@ export async function* showStatus(
   }
 }
 
-/** What a user needs to know while `status --wait` waits. */
+/** Callbacks with which `status --wait` reports its progress, and learns when to give up. */
 export interface Waiting {
   /** Says why the node is not ready. Called again when the reason changes. */
   tell(reason: string): void
@@ -151,8 +151,8 @@ function whyNotReady(client: Client, advice: string): Promise<string | null> {
 
 /**
  * Returns why the application is not ready, or null. A node notices the restart of an idle application up to a second
- * late. A barrier makes the node check immediately, and waits for the replay. The replay may show that the application
- * differs, so readiness is checked again.
+ * late. So this sends a barrier request, which makes the node notice now, and waits until old commands are replayed.
+ * The replay may give wrong results, so readiness is checked again afterwards.
  */
 async function whyApplicationIsNotReady(client: Client, advice: string): Promise<string | null> {
   if ((await client.status()).application === null) return null
@@ -182,6 +182,7 @@ async function whyNotDelivered(client: Client, leftMs: number, startMs: number):
   }
 }
 
+/** Runs `raft-sidecar why`: prints every problem in full, with its evidence. */
 export async function showWhy(client: Client): Promise<Printed> {
   const status = await client.status()
   const exitCode = isCritical(status) ? cliExitCodes.refused : cliExitCodes.ok
@@ -198,6 +199,7 @@ export async function showLeader(client: Client): Promise<Printed> {
   return { json: leader, text: leaderLine(leader) }
 }
 
+/** Runs `raft-sidecar transfer`: hands leadership to another node, and prints the new leader. */
 export async function transfer(client: Client, to: string | undefined, { timeout }: TimeoutOption): Promise<Printed> {
   const leader = await client.transfer(to, { timeoutMs: timeout })
   return { json: leader, text: leaderLine(leader) }
@@ -219,7 +221,7 @@ export async function skip(client: Client, index: number, options: SkipFlags): P
   return { json: skipped, text: [heading, ...columns(states), ...repair].join('\n') }
 }
 
-/** Yields changes until the user interrupts it. */
+/** Yields a line for each change of the keys that begin with `prefix`, until the user interrupts the command. */
 export async function* watchKeys(client: Client, prefix: string): AsyncGenerator<Printed> {
   for await (const event of client.kv.watch(prefix)) yield { json: event, text: keyEventLine(event) }
 }

@@ -4,6 +4,7 @@ import { type Command, Option } from 'commander'
 import { type JobFilter, SidecarError } from '../../js/client/client.ts'
 import { given, parseDurationMs, parseName } from '../input.ts'
 
+/** Adds the options that filter jobs, such as --name and --group, to a command. */
 export function withFilters(command: Command): Command {
   const option = (flags: string, help: string, parse = parseName) => new Option(flags, help).argParser(parse)
   return command

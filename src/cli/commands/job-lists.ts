@@ -68,6 +68,7 @@ export async function* listJobs(client: Client, name: string, options: ListOptio
   yield* table(firstOf(found, limit), `The queue ${name} has no ${jobs}${hint}`, cells, 'WAITS')
 }
 
+/** Runs `raft-sidecar retry`: retries the job `id` of the queue `name`, or all its jobs that match the filters. */
 export async function retry(client: Client, name: string, id: string | undefined, options: RetryOptions) {
   requireOneChoice(id, options, '--all')
   const queue = client.queue(name)
@@ -115,7 +116,7 @@ async function retryOne(queue: Queue, id: string, { timeout, json, confirm, stde
   return answer
 }
 
-/** Explains what to do instead of a retry, for a job that is held or delayed. Null for any other job. */
+/** Returns advice on what to do instead of a retry, for a delayed job or a held (paused) workflow. Otherwise null. */
 function insteadOfRetry(job: JobInfo): string | null {
   const command = `\`raft-sidecar run-now ${job.queue} ID\``
   if (job.held)
@@ -152,6 +153,7 @@ async function agreedRetries(
   throw new CliFailure(cliExitCodes.refused, 'not-confirmed', message)
 }
 
+/** Runs `raft-sidecar run-now`: ends the delay of the job `id`, or of all jobs that match the filters. */
 export async function runNow(
   client: Client,
   name: string,
@@ -194,6 +196,7 @@ async function agreedFilter(queue: Queue, filter: JobFilter, confirm: CliEnviron
   throw new CliFailure(cliExitCodes.refused, 'not-confirmed', message)
 }
 
+/** Runs `raft-sidecar cancel`: cancels the job `id`, or all jobs that match the filters. Ended jobs are deleted. */
 export async function cancel(client: Client, name: string, id: string | undefined, options: FilterOptions) {
   requireOneChoice(id, options, '--state')
   const { state } = options

@@ -67,6 +67,7 @@ export async function editJob(
   return { json: { queue, id }, text: `Changed the job ${oneLine(id)} of ${queue}${clearedStepsText(before)}` }
 }
 
+/** Returns the warning that names the finished steps which run again after an edit, or an empty text. */
 function clearedStepsText(before: JobResponse | null): string {
   const steps = before?.timeline?.filter(({ kind, state }) => kind === 'step' && state === 'done') ?? []
   if (steps.length === 0) return ''
@@ -128,6 +129,7 @@ function clippedTableLines(rows: readonly (readonly string[])[]): readonly strin
   return columns(rows.map((row) => row.map((cell) => oneLine(cell, maxValueLength)))).map((line) => line.trimEnd())
 }
 
+/** Formats one attempt from a job's history: its times, outcome and worker, and then its error. */
 function attemptLines(
   { startedAt, endedAt, outcome, worker, error, stack }: JobResponse['history'][number],
   isHeld: boolean,

@@ -65,6 +65,7 @@ function overdueWaitsOf({ queue, id, waits = [], messages: sent = [] }: JobInfo,
   })
 }
 
+/** Yields a table of the message waits whose deadlines have passed. Yields nothing if there are none. */
 async function* overdueTable(waits: readonly OverdueWait[], heading: string): AsyncGenerator<Printed> {
   if (waits.length === 0) return
   yield { text: `\n${heading}` }
@@ -91,6 +92,7 @@ async function* withTimeouts(
 
 type Call = { readonly timeoutMs: TimeoutOption['timeout'] }
 
+/** Yields the queues and schedules that `restore --paused` has paused, and that are not yet resumed. */
 async function* pausedByRestore(client: Client, call: Call) {
   for (const { name, isPausedByRestore, waiting, delayed, running, blocked = 0 } of await client.queues(call))
     if (isPausedByRestore) yield { kind: 'queue', name, jobs: waiting + delayed + running + blocked }

@@ -36,7 +36,7 @@ export async function showSafeToStop(client: Client): Promise<Printed> {
   const status = await client.status()
   const verdict = judgeStop(status)
   const { safeToStop } = verdict
-  // Most stops are the first half of a restart, so also name the problems that could break the next start.
+  // A stopped node is usually started again, so also name the problems that could break its next start.
   const noStart = status.problems.filter(
     ({ name }) =>
       name === 'token-file-unusable' ||
@@ -64,8 +64,8 @@ function judgeCredentials({ problems }: Status): Verdict | null {
 }
 
 /**
- * Returns a "no" if this node has the last working instance of the application, and otherwise null. A member whose
- * instance is set aside, stopped or outdated still votes, but its clients get no answers.
+ * Returns the verdict "unsafe to stop" if this node has the application's last working instance, and otherwise null. A
+ * member whose instance is quarantined, stopped or outdated still votes, but its clients get no answers.
  */
 function judgeInstances(status: Status): Verdict | null {
   const impaired = status.members.flatMap((member) => {

@@ -24,6 +24,7 @@ interface ScheduleOptions
   readonly resume?: true
 }
 
+/** Runs `raft-sidecar schedule`: pauses, resumes or sets a schedule, as the options say. */
 export function changeSchedule(client: Client, name: string, options: ScheduleOptions): Promise<Printed> {
   if (options.pause) return pauseSchedule(client, name, options)
   if (options.resume) return resumeSchedule(client, name, options)

@@ -47,8 +47,8 @@ export function statusScreen(status: Status, nowMs: number): string {
   const belowWith = (indexes: Facts) => ['', ...members, '', ...columns([...nodeFacts(status), ...indexes, ...rest])]
   // Four lines are reserved: two above the problems, one that points to `why`, and the prompt of the shell.
   const roomAbove = (lines: readonly string[]) => screen.lines - lines.length - 4
-  // The `whole` variant includes the log indexes. The `short` one is used if queues, many members or a long problem
-  // need those lines. `why` always shows the indexes.
+  // The text below the problems has two variants, and only `whole` shows the log indexes. `short` leaves room for
+  // queues, many members or a long problem. The command `why` always shows the indexes.
   const whole = belowWith(logFacts(status))
   const isCrowded = queues.length > 0 || status.members.length + instances.length > fewMembers
   const short = belowWith(isCrowded ? [] : [['Application', applicationOf(status)]])
@@ -79,7 +79,7 @@ export function statusScreen(status: Status, nowMs: number): string {
   ])
 }
 
-/** Every problem in full, and what this node knows about itself. `evidence` follows the problems. */
+/** Returns the text of `raft-sidecar why`: every problem in full, the lines of `evidence`, and the node's details. */
 export function whyScreen(status: Status, nowMs: number, evidence: readonly string[] = []): string {
   const problems = status.problems.flatMap((problem) => [
     '',
@@ -127,6 +127,7 @@ export function isCritical({ acceptsWrites, problems }: Status): boolean {
   return !acceptsWrites || isIncomplete || problems.some(({ severity }) => severity === 'critical')
 }
 
+/** Returns the first line of the status, which says whether the cluster accepts writes. */
 function headline(status: Status): string {
   const { cluster, id, problems, store } = status
   const outage = outageOf(status)

@@ -12,7 +12,10 @@ const verbs = { message: 'waits for', sleep: 'sleeps in', backoff: 'retries', ch
 const headings = { step: 'Step', sleep: 'Sleep', message: 'Wait', children: 'Children' }
 const maxWaitsShown = 2
 
-/** Describes what a job waits for, such as `waits for paid, 2 days left`, or that it is held. Otherwise null. */
+/**
+ * Describes what a job waits for, such as `waits for paid, 2 days left`, or that it is held (paused because its
+ * workflow cannot continue). Null if the job runs, or waits for nothing.
+ */
 export function waitsText({ waits = [], state, held }: JobResponse, nowMs: number): string | null {
   if (held && state !== 'running')
     return held.forNewerWorker ? 'held for a newer worker' : `held${held.step === undefined ? '' : ` at ${held.step}`}`
@@ -21,6 +24,7 @@ export function waitsText({ waits = [], state, held }: JobResponse, nowMs: numbe
   return [...shown, ...(waits.length > maxWaitsShown ? [`${waits.length - maxWaitsShown} more`] : [])].join('; ')
 }
 
+/** Describes one wait of a workflow, such as `waits for paid, 2 days left`. */
 export function waitText({ kind, name, until, messages = [name] }: Wait, nowMs: number): string {
   return `${verbs[kind]} ${messages.join(' or ')}${until === null ? '' : `, ${timeLeft(Date.parse(until) - nowMs)}`}`
 }
@@ -48,8 +52,8 @@ export function jobErrorText({
 }
 
 /**
- * Returns the wait that ends when the delayed job becomes due. Undefined if the delay has another cause, such as a
- * snooze.
+ * Returns the workflow's wait, such as a sleep, whose deadline is the due time of this delayed job. Undefined if the
+ * job is not delayed, or the delay has another cause, such as a snooze.
  */
 export function nextWait({ state, at, waits }: JobResponse): Wait | undefined {
   return state === 'delayed' && waits?.[0]?.until === at ? waits[0] : undefined
@@ -90,6 +94,7 @@ function heldStepOf({ held, state }: JobResponse): string | undefined {
   return state === 'running' ? undefined : held?.step
 }
 
+/** Describes the outcome of a step or wait for its timeline row, such as its result, error or deadline. */
 function outcomeText(job: JobResponse, item: TimelineItem) {
   const { kind, name, state, until, attempts = 1, error, children, message, messages, passedBy } = item
   const { result } = Object(job.meta?.[prefixes.success + name])

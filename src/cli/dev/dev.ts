@@ -39,14 +39,14 @@ interface Run {
   readonly log: CombinedLog
   /** Aborts when the user ends `dev`, or when a node has failed. The application and the nodes then stop. */
   readonly stop: AbortController
-  /** Aborts at the second Ctrl-C. */
+  /** Aborts at the second Ctrl-C, which kills the application without waiting for its jobs. */
   readonly hurrying: AbortSignal
   readonly edits: MachineEdits
 }
 
 /**
- * Runs `raft-sidecar dev`, and resolves with its exit code. If all application processes end on their own, the first
- * failed one gives the code.
+ * Runs `raft-sidecar dev`, and resolves with its exit code. If all application processes end on their own, that is the
+ * exit code of the first process that failed.
  */
 export async function dev(command: readonly string[], options: DevOptions, environment: CliEnvironment) {
   const failure = command[0] === undefined ? null : programFailure(command[0])

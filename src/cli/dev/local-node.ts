@@ -20,7 +20,10 @@ const startMs = 5000
 
 export class LocalNode {
   readonly id: string
-  /** Called when the application answers an old command differently. Returns whether `dev` has dealt with that. */
+  /**
+   * Called when the application's result for a replayed command differs from its earlier result. Returns true if `dev`
+   * has handled that, so the node's log line is not printed.
+   */
   onChangedReplay = (): boolean => false
   readonly #place: PlannedNode
   readonly #log: CombinedLog
@@ -29,7 +32,7 @@ export class LocalNode {
   #program: GuardedProgram | null = null
   /** Whether the node has logged that it has started. Before that, another program may be answering at its port. */
   #isListening = false
-  /** Warnings about an application that does not listen yet, by the activity that they concern. */
+  /** Delayed warnings that the application refuses connections, keyed by their log event's name without its suffix. */
   readonly #heldBack = new Map<string, string>()
 
   constructor(place: PlannedNode, log: CombinedLog, isVerbose: boolean) {
@@ -40,7 +43,10 @@ export class LocalNode {
     this.#client = createClient({ url: place.url, retryUnreachable: false, onError: () => {} })
   }
 
-  /** Runs until the signal aborts, and rejects when the node fails. `cwd` must not hold a file `.env`. */
+  /**
+   * Runs the node's process, and restarts it after each kill, until the signal aborts. Rejects if the node fails. `cwd`
+   * must not hold a file `.env`.
+   */
   async run(guard: Guard, cwd: string, signal: AbortSignal): Promise<void> {
     const env = childEnvironment(this.#place.settings)
     // Stop the node with SIGKILL, which loses no data. A handover of leadership is useless, because all nodes stop.

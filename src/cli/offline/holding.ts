@@ -15,7 +15,10 @@ export interface Replacement extends HeldDirectory {
   readonly oldName: string
   /** Path of the subdirectory that keeps the replaced files, or null if there are no files to keep. */
   readonly oldDirectory: string | null
-  /** The command to record, so that a repeat with the same `--keep-as` is recognised. Null without `--keep-as`. */
+  /**
+   * The command to record beside the replaced files, so that running it again with the same `--keep-as` changes
+   * nothing. Null without `--keep-as`.
+   */
   readonly named: Pick<ReplacingOptions, 'command' | 'choice'> | null
 }
 
@@ -29,7 +32,8 @@ export async function holding<T>(directory: string, use: (held: HeldDirectory) =
     if (lost !== null) throw lost
   }
   try {
-    // If this process is killed, the service must still be able to read the lock.
+    // Give a lock file that root has created to the directory's owner. Otherwise the node could not read the lock after
+    // this process is killed.
     await giveToOwner(directory)
     return await use({ disk: { ...nodeDisk, removeDirectory: rmdir }, directory, mayGoOn })
   } catch (error) {
@@ -49,8 +53,8 @@ export interface ReplacingOptions {
 }
 
 /**
- * Locks the data directory, rolls back any interrupted command, and calls `use` to replace the files. A repeat with the
- * same `--keep-as` skips `use`.
+ * Locks the data directory, rolls back any interrupted command, and calls `use` to replace the directory's files. `use`
+ * is not called if the same command has already run with this `--keep-as`.
  */
 export function replacing(
   directory: string,

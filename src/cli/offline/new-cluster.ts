@@ -18,7 +18,7 @@ import { holding, type Replacement } from './holding.ts'
 export interface Target extends Pick<NewCluster, 'isPaused' | 'others' | 'segmentBytes' | 'sources'> {
   readonly directory: string
   readonly identity: Omit<NewCluster['identity'], 'incarnation'>
-  /** How the directory's current files are replaced and kept. Null means that the directory must be unused. */
+  /** Where the data directory's current files are moved. Null means that the directory must not hold a node's files. */
   readonly replacement: Replacement | null
 }
 

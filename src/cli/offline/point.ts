@@ -9,6 +9,7 @@ const timeForm =
 /** Matches UTC or an offset, which a zone name may follow, as Go prints it. A name alone, such as CST, is ambiguous. */
 const zoneForm = /^(?:Z|UTC|GMT|(?:UTC|GMT)? ?([-+])(\d\d?)(?::?(\d\d))?(?: (?![AP]M)[A-Z]{3,5})?)$/i
 
+/** Parses the value of `restore --until`: a log index, or a time with its date and zone. */
 export function parsePoint(given: string): Point {
   const text = given.trim()
   const wrong = (why: string) =>

@@ -26,7 +26,7 @@ export interface RecoverOptions {
   readonly replace?: boolean
   /** Name of the subdirectory into which `replace` moves the current files. */
   readonly keepAs?: string
-  /** Indexes of log entries that the new cluster leaves out, because applying them makes the store throw. */
+  /** Indexes of log entries that the new cluster leaves out, such as an entry that crashes the store. */
   readonly without?: readonly number[]
   readonly askNodes: AskNodes
   /** Prints a sentence before anything is changed. */
@@ -41,6 +41,7 @@ export interface RecoverOptions {
 /** Segment size of the new log: the default of SEGMENT_BYTES. The node may use another size for later segments. */
 const segmentBytes = 16 * 1024 * 1024
 
+/** Runs `raft-sidecar recover`: begins a new cluster from the data directory `from`, in `to` or in place. */
 export async function recover(from: string, to: string | undefined, options: RecoverOptions): Promise<Printed> {
   if ((to === undefined) !== (options.replace === true))
     throw usageError('Give either a new data directory or --replace')
@@ -67,6 +68,7 @@ interface Directories {
   readonly replacement: Replacement | null
 }
 
+/** Writes the data of a new one-member cluster into `target`, from the surviving member's directory `source`. */
 async function recoverTo({ source, target, replacement }: Directories, options: RecoverOptions): Promise<Printed> {
   const survivor = await openSurvivor(nodeDisk, source)
   try {
@@ -115,6 +117,7 @@ ${nextSteps(name, after)}`
   }
 }
 
+/** Returns the warnings of `recover`, such as about missing log entries or a diverged application state. */
 function warningsOf({ missing }: Survivor, plan: RecoveryPlan, without: readonly number[]): readonly string[] {
   const { outvoted, identity, hasListenerGap, positions } = plan
   const state = outvoted?.isSetAside ? 'was set aside, because it differed' : 'differed'

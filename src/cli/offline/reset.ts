@@ -31,6 +31,7 @@ export function settingsOf(environment: CliEnvironment, instance: string | null)
   }
 }
 
+/** Runs `raft-sidecar reset`: moves the node's files into a subdirectory, so that it joins its cluster as empty. */
 export function reset(
   { nodeId: name, dataDir, members, join }: DirectoryConfig,
   keepAs: string | undefined,
@@ -50,8 +51,8 @@ export function reset(
 }
 
 /**
- * Puts replaced files back from the old directory that `wanted` names. Null means the files from before the last
- * command.
+ * Runs `reset --undo`: puts back the files that a restore, recovery or reset has moved into the subdirectory `wanted`.
+ * Null means the files from before the last such command.
  */
 export function undo({ nodeId: name, dataDir }: DirectoryConfig, wanted: string | null, warn: Warn): Promise<Printed> {
   return replacing(dataDir, { command: 'reset', warn }, async (replacement) => {
@@ -80,12 +81,13 @@ export function undo({ nodeId: name, dataDir }: DirectoryConfig, wanted: string 
 }
 
 /**
- * The warning about fencing tokens. Every undo prints it, because an emptied node cannot tell whether another machine
- * has begun a new cluster.
+ * Warning that `reset --undo` can lower the fencing tokens of locks. Every undo prints it, because an emptied node
+ * cannot tell whether another machine has begun a new cluster.
  */
 const lowerTokens = `Undoing a restore or a recovery lowers fencing tokens, so a database that has seen higher ones refuses every holder.
 To keep them rising, run \`recover\` on the node with the newest log before any node starts. The others then join after \`reset\`.`
 
+/** Runs `reset --list`: describes the node's current files, and each subdirectory of replaced files. */
 export async function listOld({ nodeId: name, dataDir }: DirectoryConfig): Promise<Printed> {
   const holder = await holderOf(dataDir).catch(() => null)
   const directories = await contentsOfAll(nodeDisk, dataDir, { isRunning: holder !== null })

@@ -23,7 +23,7 @@ export interface RestoreSettings extends UntilSettings {
   readonly force?: boolean
   /** Whether the queues and schedules of the backup wait for `resume`. */
   readonly paused?: boolean
-  /** Whether the data directory may hold a node, whose files are then kept in an old directory. */
+  /** Whether the restore may replace a node's files in the data directory. They are kept in a subdirectory. */
   readonly replace?: boolean
   /** Name of the old directory into which `replace` moves the current files. */
   readonly keepAs?: string | undefined
@@ -41,8 +41,8 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
     const plan = await readPlan(path, settings, settings.replace ? dataDir : null)
     return await restoreWith({ ...config, peerAddress }, { plan, replacement }, settings).finally(() => plan.close())
   }
-  // A dry run does not lock the directory, because its node may be running. The exception is after an interrupted
-  // command: no node runs then, and that command must be rolled back first.
+  // A dry run does not lock the directory, because its node may be running. But if an earlier command was interrupted
+  // while it replaced the files, no node runs, and the lock is needed to roll that command back.
   const isHeld = settings.replace && (!settings.dryRun || existsSync(`${dataDir}/${replacingName}`))
   const choice = settings.until === undefined ? basename(path) : `--until ${settings.until}`
   const named = { ...settings, command: 'restore', choice } as const

@@ -29,6 +29,7 @@ export async function saveState({ path, verified }: CheckedBackup, target: strin
   }
 }
 
+/** Writes a file that must not exist yet, and that only its owner may read. Deletes the file if the write fails. */
 async function writeNew(path: string, bytes: AsyncIterable<Uint8Array>): Promise<void> {
   const file = await open(path, 'wx', 0o600)
   try {

@@ -27,8 +27,8 @@ export interface UntilSettings {
 
 export type ReadPlan = (RestorePlan | UntilPlan) & {
   /**
-   * Whether the restore reads another log than the node's current one, such as a log in an `old-…` directory. Writes
-   * that only the current files have are then lost too.
+   * Whether `restore --until` reads a log other than the node's current one, such as one in an `old-…` directory. The
+   * restore then also loses the writes that only the node's current files have.
    */
   readonly losesCurrent?: boolean
 }
@@ -87,6 +87,7 @@ async function filesOf(path: string): Promise<readonly string[]> {
   return files.filter(({ name }) => !name.endsWith('.part')).map(({ name }) => join(path, name))
 }
 
+/** Returns the text that tells the operator which writes a restore keeps, and which it loses. */
 export function describePlan(plan: ReadPlan): string {
   const { backup, last, hasListeners, positions } = plan
   const ofListeners = hasListeners ? [whereListenersContinue(positions)] : []

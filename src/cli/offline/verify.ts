@@ -51,6 +51,7 @@ export async function verify(file: string, { state }: { readonly state?: string 
   return { json, text: [`${file} is intact, and this release can restore it.`, ...facts, ...table].join('\n') }
 }
 
+/** Returns a queue's name, whether it is paused, and its number of jobs in each state. */
 function describeQueue({ name, settings, jobs }: Queue) {
   const counts = jobStates.map((state) => [state, jobs.byState[state].size] as const)
   return { name, paused: settings.paused, jobs: Object.fromEntries(counts) }

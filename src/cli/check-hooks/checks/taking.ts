@@ -11,8 +11,8 @@ import { last, type Subject } from '../subject.ts'
 
 const largestBatch = 1000
 /**
- * Limit on the sample commands that are sent again with unusual strings in them. Each string of a sample costs several
- * requests, and a file may have thousands of samples.
+ * Most sample commands that the checks send again with unusual strings in them. Each string of a sample costs several
+ * requests, and the user may give thousands of samples.
  */
 const maxVariedSamples = 50
 
@@ -131,7 +131,7 @@ export function largeBatch(sizeMiB: number): Check {
 
 interface Foreign extends LoggedFields {
   readonly what: string
-  /** Advice to print if the application does not accept this command. It replaces the default advice. */
+  /** Advice to print, instead of the default advice, if the application does not accept this unexpected command. */
   readonly remedy?: string
 }
 
@@ -143,8 +143,8 @@ const remedies = {
 }
 
 /**
- * Yields unexpected JSON, and then the samples with odd strings. Each sample is built just before it is sent, so that
- * it gets a unique number.
+ * Yields commands that may break an application: unexpected JSON, and then the sample commands with unusual strings.
+ * Each sample is built just before it is sent, so that its placeholder gets a unique number.
  */
 function* oddCommands({ log }: Subject, samples: readonly string[]): Iterable<Foreign> {
   for (const text of oddities) yield { kind: 'json', payload: Buffer.from(text), what: 'unexpected JSON' }

@@ -30,6 +30,7 @@ export interface Row extends Item {
   readonly value: unknown
 }
 
+/** Returns the rows of a job's timeline: one for each step, wait and unread message. */
 export function rowsOf(job: ShownJob, nowMs: number): readonly Row[] {
   const sent = new Map(job.messages?.map(({ name, sentAt }) => [name, sentAt]))
   return itemsOf(job).map((item) => {
@@ -97,6 +98,7 @@ function heldStepOf({ held, state }: ShownJob): string | undefined {
   return state === 'running' ? undefined : held?.step
 }
 
+/** Returns the start and end of an item's bar in the timeline. An unfinished item ends at `openEndMs`. */
 function spanOf({ startedAt, endedAt }: Item, openEndMs: number): Row['span'] {
   const from = startedAt ?? endedAt
   if (from === null) return null
@@ -105,6 +107,7 @@ function spanOf({ startedAt, endedAt }: Item, openEndMs: number): Row['span'] {
   return { fromMs, toMs: Math.max(fromMs, endedAt === null ? openEndMs : Date.parse(endedAt)) }
 }
 
+/** Returns the value of `message`, or otherwise the saved result of the step, from the job's meta. */
 function savedValueOf({ meta }: ShownJob, { kind, name }: Item, message: string | undefined): unknown {
   const entries = Object(meta)
   if (message !== undefined) return Object(entries[prefixes.message + message]).value
