@@ -81,7 +81,7 @@ import { addLocks } from './sessions/locks.ts'
 import { addSessions } from './sessions/sessions.ts'
 import { addTransactions } from './store/transactions.ts'
 
-/** When both compilers are given, Fastify does not load its own. */
+/** Schema compilers for Fastify. With both of them given, Fastify does not load its default compilers. */
 const compilersFactory = {
   // Fastify passes an object, although its types say that it passes the schema.
   buildValidator: () => createQueryValidator as never,
@@ -273,7 +273,8 @@ function createListener(
   const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const problem = problemOf(error, request) ?? internalProblem(request.method)
     errors.answered(request, problem, error)
-    // An answer that has begun can only be broken off. Its client then knows no outcome.
+    // Once the headers are sent, no error response is possible. So close the connection, which leaves the client with
+    // an unknown outcome.
     if (reply.raw.headersSent) reply.hijack().raw.destroy()
     else sendProblem(reply, problem)
   }

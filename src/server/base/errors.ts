@@ -108,9 +108,9 @@ export class TransferError extends CodedError<'not-leader' | 'unknown-member' | 
  * Reasons why a change of the members fails.
  * `no-quorum`: the leader does not hear a majority of the voters that would remain.
  * `still-reachable`: the leader hears the member that would be replaced.
- * `cannot-join`: the new node does not answer, or does not fit.
+ * `cannot-join`: the new node does not answer, or cannot be added, for example because its disk is too small.
  * `not-caught-up`: the learner lacks too much of the log.
- * `commit-timeout`: the members may still be changed.
+ * `commit-timeout`: the change was not committed in time, but may still take effect.
  */
 export const membershipErrorCodes = [
   'change-in-progress',
@@ -138,10 +138,7 @@ export class MembershipError extends CodedError<MembershipErrorCode> {
   }
 }
 
-/**
- * A snapshot that could not be taken. Source: the node. `snapshot-failed`: no snapshot
- * could be taken now, but a retry may succeed.
- */
+/** The node could not take a snapshot. After the code `snapshot-failed`, a retry may succeed. */
 export class SnapshotError extends CodedError<'snapshot-failed' | 'storage-full' | 'shutting-down' | 'set-aside'> {
   override readonly name = 'SnapshotError'
 }

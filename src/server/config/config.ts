@@ -78,8 +78,8 @@ export function loadConfig(env: Environment = process.env, workingDirectory = pr
 }
 
 /**
- * Settings for commands that create a data directory, and that first ask the other nodes. They may lack what only a
- * running node needs.
+ * Settings for CLI commands that contact the other nodes and then create a data directory. Settings that only a running
+ * node needs are left out.
  */
 export type DirectoryConfig = Pick<
   Config,
@@ -118,6 +118,7 @@ export function givenStoreBytes(): number | null {
   return parseSizeBytes(readEnvironment(process.env, process.cwd(), new SettingProblems()).MAX_STORE_BYTES ?? '')
 }
 
+/** Reads and validates each setting, but not their combinations. Throws FatalError if any setting is invalid. */
 function readConfig(env: Environment, workingDirectory: string, problems: SettingProblems, storeBytes = GiB): Config {
   const environment = readEnvironment(env, workingDirectory, problems)
   const read = readSettings(settings, environment, workingDirectory, problems)
@@ -170,13 +171,13 @@ function parse(
     /** Members to found the cluster with at the first start. Null when the node was not a founding member. */
     members,
     /**
-     * Nodes that the first start asks for the cluster to join. Null with `members`, and when the data directory must
-     * name the cluster.
+     * Addresses of the nodes through which this node joins a cluster at its first start. Null without JOIN: the cluster
+     * then comes from `members` or from the data directory.
      */
     join: readJoin(given, problems),
     zone: given.ZONE?.toLowerCase() ?? null,
     leaveOnStop: given.LEAVE_ON_STOP === 'true',
-    /** Where other nodes can dial this one. Null: the address that its connections come from. */
+    /** Address at which other nodes reach this node. Null: they use the source address of its connections. */
     peerAddress: own?.peerAddress ?? listensAt,
     peerListen: peerListen ?? nowhere,
     /** Null when the links between peers are not protected. */
@@ -235,6 +236,7 @@ function readMembersSetting(given: Settings, problems: SettingProblems): readonl
   return null
 }
 
+/** Parses the addresses in JOIN. Returns null if JOIN is not set or is invalid. */
 function readJoin({ JOIN: join, MEMBERS: members }: Settings, problems: SettingProblems): readonly Address[] | null {
   if (join === undefined) return null
   if (members !== undefined)

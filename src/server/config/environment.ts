@@ -122,6 +122,7 @@ function split({ properties }: TObject, data: Environment) {
   return { given, defaults }
 }
 
+/** Reads a `.env` file. A missing file counts as empty, and an unreadable file throws FatalError. */
 function readDotenv(path: string): SettingsFile {
   try {
     return readSettingsFile(path, 'dotenv')
@@ -142,7 +143,7 @@ function readServiceFile({ SETTINGS_FILE: path }: Environment): readonly Setting
   try {
     return [readSettingsFile(path, 'systemd')]
   } catch (error) {
-    // The file may be readable only for systemd, which has passed on its variables.
+    // Ignore an unreadable file: perhaps only systemd may read it, and systemd has already passed on its variables.
     if (error instanceof FatalError) throw error
     return []
   }
@@ -157,6 +158,7 @@ export function secretFile(name: SettingName, given: Environment, workingDirecto
   return directory === undefined ? null : join(directory, name)
 }
 
+/** Returns a secret from its variable, from the file in NAME_FILE, or from systemd's credentials directory. */
 function readSecret(
   name: SettingName,
   given: Environment,
@@ -194,6 +196,7 @@ function readSecret(
   return undefined
 }
 
+/** Returns the secret in this file, or the problem with the file. `absent`: the file does not exist. */
 function readSecretFile(path: string): string | { readonly problem: string; readonly absent: boolean } {
   let content: string
   try {
@@ -223,7 +226,7 @@ function withoutUndefined(data: Record<string, string | undefined>): Record<stri
   return Object.fromEntries(Object.entries(data).filter((pair): pair is [string, string] => pair[1] !== undefined))
 }
 
-/** The options with which Node.js was started. Of two equal ones, the later one counts. */
+/** Returns the options with which Node.js was started. If an option appears twice, the later value takes effect. */
 export function nodeOptions(): string {
   return [process.env.NODE_OPTIONS, ...process.execArgv].join(' ')
 }

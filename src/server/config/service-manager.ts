@@ -20,6 +20,7 @@ const minWatchdogMs = 10_000
 /** Longest delay of a Node.js timer. A timer with a longer delay fires immediately. */
 const longestTimerMs = 2 ** 31 - 1
 
+/** Reads the notification socket, the watchdog period and the use of the journal from systemd's variables. */
 export function readServiceManager(env: Environment, pid: number, problems: SettingProblems): ServiceManager {
   const notifySocket = env.NOTIFY_SOCKET || null
   const logsToJournal = goesToJournal(1, env)

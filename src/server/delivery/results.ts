@@ -27,8 +27,8 @@ const minSweptResults = 2048
 export class KeptResults {
   readonly #store: ResultStore
   /**
-   * Result of each command as JSON, or null when it was too long. The map is nearly in log order, so trimming drops the
-   * oldest results first.
+   * Result of each command as JSON by log index, or null when the result was too long. The map is nearly in log order,
+   * so trimming drops the oldest results first.
    */
   #results = new Map<number, string | null>()
   #totalBytes = 0
@@ -46,7 +46,9 @@ export class KeptResults {
     return json === null ? { type: 'too-long' } : { type: 'known', json }
   }
 
-  /** Keeps the first result of a command. False when there is one already. */
+  /**
+   * Stores the result of the command at this index. Returns false and changes nothing if a result is already stored.
+   */
   keep(index: number, json: string): boolean {
     if (this.#results.has(index)) return false
     // Copy the text, because a long substring would keep the whole HTTP answer in memory.
@@ -61,7 +63,7 @@ export class KeptResults {
     return true
   }
 
-  /** Keeps the results of the commands in a batch that have a key. */
+  /** Stores the results of those commands in a batch that have an idempotency key. */
   keepAll(commands: readonly Entry[], results: readonly string[]): void {
     commands.forEach(({ index, key }, i) => {
       if (key !== null) this.keep(index, results[i] as string)
@@ -82,7 +84,9 @@ export class KeptResults {
     this.#totalBytes = 0
   }
 
-  /** Drops results whose keys have expired, and the oldest ones above the limit. */
+  /**
+   * Drops results whose idempotency keys have expired, and the oldest results while the total exceeds `maxTotalBytes`.
+   */
   trim(oldestKeyIndex: number): void {
     for (const [index, json] of this.#results) {
       if (index >= oldestKeyIndex && this.#totalBytes <= maxTotalBytes) break

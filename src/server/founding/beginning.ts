@@ -1,6 +1,6 @@
-// Where the log of a new cluster begins: after every index and term that an earlier cluster can have used. A position
-// of an application, a watch or a follower of the log is only a number. Because no number repeats, a position never
-// counts in another cluster.
+// Where the log of a new cluster begins: after every index and term that an earlier cluster can have used.
+// Applications, watches and log readers remember only an index. Because no index repeats, an index from an earlier
+// cluster is never mistaken for an entry of the new cluster.
 
 import type { EntryId } from '../raft/entry.ts'
 
@@ -14,8 +14,8 @@ const entriesPerMs = 150
  */
 const latestMs = Date.UTC(2052, 0)
 /**
- * How far a new log begins after an earlier cluster that is ahead of the clock, because a clock was wrong. At 150
- * entries per ms, this step lasts for a week.
+ * Gap between an earlier cluster's last entry and a new log, used when a wrong clock has put that entry ahead of the
+ * clock-based start. At 150 entries per ms, the index gap covers a week of writes.
  */
 const step: EntryId = { index: 100_000_000_000, term: 1_000_000 }
 

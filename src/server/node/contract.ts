@@ -70,7 +70,8 @@ export type SkipMode = 'plain' | 'strict' | 'forced'
 
 export interface SkippedCommand extends CommittedCommand {
   /**
-   * What each member's application has done with the command. One that has `applied` it now differs from the others.
+   * What each member's application has done with the skipped command. An application that has `applied` the command now
+   * differs from the others.
    */
   readonly applications: Readonly<Record<string, CommandState>>
   /** The members that have a listener. */
@@ -152,7 +153,9 @@ export type MembershipChange =
   | { readonly kind: 'voters'; readonly maxVoters: number }
 
 export interface ChangedMembership {
-  /** Index of the committed configuration with these members. Unchanged after a dry run. */
+  /**
+   * Log index of the committed configuration that lists `members`. After a dry run, that of the current configuration.
+   */
   readonly index: number
   /** The members after the change. */
   readonly members: readonly Member[]
@@ -279,7 +282,9 @@ export interface Node {
    * this before reading a request, because an overloaded node has no time to parse what it must refuse.
    */
   admit(sizeBytes: number): ProposalError | null
-  /** Returns null when this application version is in force. Otherwise counts and returns the refusal. */
+  /**
+   * Returns null when this application version is in force. Otherwise returns the refusal, and counts it for metrics.
+   */
   admitVersion(version: number): ProposalError | null
   /**
    * Commits a command through the leader, and resolves when its reader on this node has applied it. Rejects with
@@ -375,8 +380,8 @@ export interface Node {
    */
   deliveredBarrier(timeoutMs: number, mode?: ReadMode): Promise<DeliveredBarrier>
   /**
-   * Index of the last command that the application has applied, if it reports `machine`. After a barrier, an
-   * application process compares this with its own position.
+   * Index of the last command that the application has applied. Undefined unless it describes itself with `machine` in
+   * GET /position. After a read barrier, an application process compares this index with its own position.
    */
   readonly machinePosition: number | undefined
   /**
@@ -413,7 +418,7 @@ export type HistoryRange = 'hour' | 'day'
 export type Series = Record<'done' | 'failed' | 'retried' | 'waitMs' | 'runMs', (number | null)[]>
 
 export interface QueueHistory {
-  /** The node has seen every job from this time on. */
+  /** Unix time from which this node's job statistics are complete. */
   readonly sinceMs: number
   /** Start time of the first interval in `series`. */
   readonly fromMs: number

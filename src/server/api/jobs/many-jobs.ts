@@ -52,7 +52,8 @@ const run: ChangeOf = (queue, job) => ({
 const cancel: ChangeOf = (queue, { id }) => ({ change: { op: 'cancel-job', queue, id } })
 const remove: ChangeOf = (queue, job) => {
   const change = { op: hasEnded(job) ? 'delete-job' : 'cancel-job', queue, id: job.id } as const
-  // Leave a shelved child alone. Deleting it would lose its saved steps, and a retry of its parent would repeat them.
+  // Skip a child job that is only cancelled until its parent is retried. Deleting the child would lose its saved steps,
+  // and the retry would repeat them.
   if (isShelved(job)) return { change, conditions: null }
   return isAwaitedResult(job) ? null : { change }
 }
@@ -196,7 +197,10 @@ class ManyJobs {
     }
   }
 
-  /** Cancels or deletes all jobs in this state. For `done`, it also frees the ids that have outlasted their jobs. */
+  /**
+   * Cancels or deletes all jobs in this state. For `done`, it also frees the ids that are still reserved for jobs that
+   * were already dropped.
+   */
   async removeAll(state: JobState): Promise<void> {
     const queue = (await readStore(this.#context, this.#request)).queues.get(this.#queue)
     const jobs = queue?.jobs.byState[state].size ?? 0
@@ -246,6 +250,7 @@ class ManyJobs {
     await this.#change(this.#find(filter), filter, changeOf)
   }
 
+  /** Whether a failed or delayed job of this queue needs its own retry change, which rules out the bulk commands. */
   async #needsPerJobRetry({ jobs: { byState }, settings }: Queue): Promise<boolean> {
     let isNeeded = false
     for (const state of retryStates)

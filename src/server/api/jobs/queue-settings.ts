@@ -70,7 +70,8 @@ export function showSettings(settings: QueueSettings): ShownSettings {
 
 /** Converts a validated request to the store's queue settings. Also returns the cluster version that they need. */
 export function readQueueSettings(request: Readonly<Record<string, unknown>>): readonly [SomeQueueSettings, number] {
-  // A repeated request must give the same bytes as in earlier releases, which put the durations last.
+  // Put durations and rates last, as earlier releases did, so that a request repeated across an upgrade encodes to the
+  // same bytes.
   const given = Object.keys(request).flatMap((name) => settingRows.filter(([own]) => publicName(own) === name))
   const isText = ([, { kind }]: (typeof given)[number]) => kind === 'duration' || kind === 'rate'
   const rows = [

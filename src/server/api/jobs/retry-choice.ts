@@ -15,7 +15,8 @@ export function retryOf({ version }: StoreView, queue: string, job: Job): Update
   const endsBackoffs = (version >= since.endingBackoffs && hasStepInBackoff(job)) || undefined
   const update = { op: 'update-job', queue, id: job.id, endsBackoffs } as const
   if (job.state === 'failed') return { ...update, retry: true }
-  // Without `endsBackoffs`, making the job due ends its earliest wait of any kind. So that wait must be a backoff.
+  // Without `endsBackoffs`, making the job due ends its earliest wait, even a sleep. So wake the job only if that wait
+  // is a step's backoff.
   const wakesForStep =
     wakeMsOf(job.details) !== undefined && (endsBackoffs || job.details.waits?.open[0]?.kind === 'backoff')
   return isPausing(job) || wakesForStep ? { ...update, delayMs: 0 } : null
@@ -40,11 +41,15 @@ export function conditionsOnParent({ queues }: StoreView, job: Job): readonly Jo
   const parent = queues.get(queue)?.jobs.get(id)
   if (parent === undefined || failureUseOf(queues, job) !== undefined) return null
   const record = prefixes.childrenEnd + step
-  // A step name from release 0.5 may make `record` too long for a meta entry. That check is then left out.
+  // Require that the parent has not recorded the end of its wait for these children. Omit that condition if a step name
+  // from release 0.5 makes `record` too long for a meta entry.
   return [{ op: 'job', queue, id, state: parent.state, lacksMeta: name(record) ? record : undefined }]
 }
 
-/** Leaves out the children that the retry of their parent runs again, so that they do not count as skipped. */
+/**
+ * Returns `jobs` without the failed children that a retry of their parent in `jobs` runs again. Otherwise those
+ * children would be reported as skipped.
+ */
 export function withoutRetriedChildren(jobs: readonly Job[]): readonly Job[] {
   const steps = new Map(jobs.map(({ details }) => [details.family, retriedStepsOf(details)]))
   return jobs.filter(

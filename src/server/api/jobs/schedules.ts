@@ -248,8 +248,8 @@ async function requireValidTiming(
   const problem = ambiguityOf(timing) ?? timingProblem(timing, Date.now())
   if (problem === null) return
   const isStored = () => isDeepStrictEqual(node.store.schedules.get(name)?.timing, timing)
-  // A node that has just started may not have the schedule yet, so wait for its store to catch up. A timing that is
-  // never due needs no wait, because no release has ever stored such a timing.
+  // A node that has just started may not have the schedule yet, so wait for its store to catch up. Skip the wait if the
+  // timing has no due time at all, because no release has ever stored such a timing.
   if (!isStored() && nextDueMs({ timing, startMs: 0 }, 0) !== null)
     await node.readBarrier('store', timeoutMsOf((request.query as { readonly timeout?: string }).timeout))
   if (!isStored()) throw new Refusal('invalid-command', `${problem}.`)

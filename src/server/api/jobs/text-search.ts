@@ -17,7 +17,7 @@ export class TextSearch {
   /** Each piece begins with this much of the one before, so that a match may cross their border. */
   readonly #overlap: number
 
-  /** Null when nothing is left to search for, so that every text would match. */
+  /** Creates a search for the typed text. Returns null for a blank text, which would match everything. */
   static of(typed: string): TextSearch | null {
     // The text may be copied from JSON, with its escapes.
     const forms = [typed, withoutEscapes(typed)].flatMap(foldings).map((form) => form.trim())
@@ -36,7 +36,7 @@ export class TextSearch {
       const end = endOfPiece(text, start)
       const own = text.slice(start, end)
       const piece = before + (isJson ? withoutEscapes(own) : own)
-      // A string or an error often holds JSON of its own, such as the body of a request.
+      // Unescape and search again, because a string or an error often holds nested JSON, such as a request body.
       yield this.#hasMatchIn(piece) || (piece.includes('\\') && this.#hasMatchIn(withoutEscapes(piece)))
       before = piece.slice(-this.#overlap)
       start = end

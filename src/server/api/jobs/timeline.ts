@@ -65,7 +65,7 @@ export const TimelineItem = Type.Object(
 )
 export type TimelineItem = Static<typeof TimelineItem>
 
-/** What the job waits for now, the earliest first. */
+/** Returns the job's open waits in their API form, earliest first, and at most `most` of them. */
 export function waitsOf(job: Job, most = Number.POSITIVE_INFINITY): Static<typeof WaitResponse>[] {
   return (hasEnded(job) ? [] : openWaitsOf(job)).slice(0, most).map((wait) => ({
     kind: wait.kind,
@@ -103,7 +103,7 @@ export function openChildrenOf(families: Families, job: Job): number {
 export async function timelineTexts(families: Families, job: Job): Promise<readonly string[]> {
   const items = new Map<string, TimelineItem>()
   let count = 0
-  // The order matters: the fields of a later source override those of an earlier source.
+  // The order of these generators matters: for the same step or wait, later fields override earlier fields.
   for (const source of [failedAttempts, announcedChildren, failedSteps, openWaits, outcomes]) {
     for (const item of source(job)) {
       const key = `${item.messages === undefined ? item.kind : 'any'} ${item.name}`
@@ -143,7 +143,7 @@ function completed(families: Families, job: Job, item: TimelineItem): TimelineIt
 
 /**
  * Yields the step failures that only the job's history records: those of steps without their own `attempts` option.
- * Failures before the job's last wait do not count, because the job has since started over or taken another path.
+ * Failures before the job's last wait are left out, because reaching that wait shows that the job got past them.
  */
 function* failedAttempts(job: Job): Generator<TimelineItem, void, undefined> {
   const counts = new Map<string, number>()
@@ -213,11 +213,15 @@ function* outcomes(job: Job): Generator<TimelineItem, void, undefined> {
     yield { kind: 'children', name, state: 'done', ...timesOf(ms) }
 }
 
-/** Returns the job's open waits. Without `nextOutcome`, it leaves out sleeps that a worker of release 0.5 has saved. */
+/**
+ * Returns the job's open waits. Leaves out sleeps that a worker of release 0.5 has already recorded in the meta, unless
+ * the job's waits have a `nextOutcome` number.
+ */
 function openWaitsOf({ details: { waits, meta } }: Job): readonly Wait[] {
   return waits?.open.filter((wait) => !wasSleptByWorker(wait, meta) || waits.nextOutcome !== undefined) ?? []
 }
 
+/** Returns the timeline fields of a `waitForAny`: the awaited message names, and the name that arrived first. */
 function waitForAnyFields(wait: Wait): Pick<TimelineItem, 'messages' | 'message'> {
   const { anyOf, winner } = wait
   return {

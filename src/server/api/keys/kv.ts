@@ -388,7 +388,7 @@ function answerResult(
   throw nothingChanged(result.code, detail, applied, { modifiedIndex })
 }
 
-/** A key with a lifetime needs a transaction. Returns its result in the form of a plain write. */
+/** Sets a key that has a lifetime, which needs a transaction. Returns the result in the form of a plain write. */
 async function setWithLifetime(
   context: ApiContext,
   request: FastifyRequest,

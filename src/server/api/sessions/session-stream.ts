@@ -170,6 +170,7 @@ export class SessionStream {
     return this.#id
   }
 
+  /** The query parameters of the request that opened this stream. */
   get #query(): Static<typeof StreamQuery> {
     return this.#request.query as Static<typeof StreamQuery>
   }
@@ -193,7 +194,8 @@ export class SessionStream {
     const closed = () => {
       closing.removeEventListener('abort', stop)
       this.#stopPinging()
-      // A client that never learned the session's id cannot use it. So expect no pings: `detach` then ends the session.
+      // A client that never learned the session's id cannot use the session. So attach it as one without pings, which
+      // makes the `detach` below end it at once.
       if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this.#listener, false)
       // After a revoked token or a bug, the client may still use its locks. So they last as if its pings had stopped.
       else if ((wasRevoked(this.#response) || this.#hasFailed) && !this.#isOver)
@@ -229,7 +231,8 @@ export class SessionStream {
     this.#hasBegun = true
     this.#reply.headers(eventHeaders).hijack()
     this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
-    // The clocks are read in this order, so that a delay between the readings only makes locks end earlier.
+    // Read the wall clock before the monotonic clock, so that a delay between the readings only makes the client's
+    // locks end earlier.
     const clocks = { unixMs: Date.now(), nowMs: performance.now() + this.#clockOffsetMs }
     const clientPort = this.#request.socket.remotePort ?? null
     const session = { id: this.#id, pings: this.#mustPing, ...clocks, host: hostname(), clientPort }
@@ -251,6 +254,7 @@ export class SessionStream {
     }
   }
 
+  /** Ends the stream after sending the queued events. Queued jobs are dropped, because a next stream repeats them. */
   end(): void {
     this.#isOver = true
     this.#backlog.dropJobs()
@@ -267,6 +271,7 @@ export class SessionStream {
     return this.#text.length < writeLength && this.#response.writableLength < writeLength
   }
 
+  /** Writes as many queued events to the response as fit. Ends the response after a stream's last event. */
   #flush(): void {
     const response = this.#response
     this.#isFlushPlanned = false
@@ -282,13 +287,14 @@ export class SessionStream {
     this.#text = ''
   }
 
-  /** Other work gets a turn between two writes, however quickly the client reads. */
+  /** Schedules the next write for a later turn of the event loop, so that a fast client cannot starve other work. */
   #flushLater(): void {
     if (this.#isFlushPlanned || !this.#isBehind) return
     this.#isFlushPlanned = true
     setImmediate(this.#guardedFlush)
   }
 
+  /** Returns the next piece of text of the queued events. Returns an empty string at the end of each event. */
   #nextPiece(): string {
     this.#pieces ??= piecesOf(this.#backlog.take() as SessionEvent, this.#clockOffsetMs)
     const { done, value } = this.#pieces.next()

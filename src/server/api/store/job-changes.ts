@@ -22,6 +22,7 @@ import { askedWaitOf, holdFields, stepNameOf, waitFields } from './workflow-chan
 export const Index = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const Id = Type.String({ description: 'The id' })
 
+/** Returns the schema of an optional string field. */
 function optionalText(description: string) {
   return Type.Optional(Type.String({ description }))
 }
@@ -381,6 +382,7 @@ function given<Value>(name: string, text: string | undefined, read: (name: strin
   return text === undefined ? undefined : read(name, text)
 }
 
+/** Truncates the text to `maxLength`, and replaces lone surrogates, which the cut may leave, with U+FFFD. */
 function shortened(text: string | undefined, maxLength: number): string | undefined {
   return text?.slice(0, maxLength).replace(/\p{Surrogate}/gu, '\uFFFD')
 }

@@ -108,7 +108,8 @@ export async function readEachLine<Read>(
   const maxBytes = Math.min(maxBatchBodyBytes, context.maxPendingBytes)
   const tooLarge = () => new Refusal('batch-too-large', `The batch has more than ${maxBytes} bytes: send it in parts.`)
   const body = await readProposal(request, context, maxBytes, tooLarge)
-  // curl sends the form content type by default. Such a body may also be one JSON text on several lines.
+  // curl sends the form content type by default. So accept a form body that is one JSON text as a single item, even if
+  // it spans several lines.
   if (type === 'form' && body.length <= context.maxCommandBytes && jsonProblem(body) === null)
     return [read(body, 'The body')]
   const all: Read[] = []
@@ -322,8 +323,8 @@ function fits({ changes }: Transaction, result: TransactionResult): boolean {
 }
 
 /**
- * Returns the refusal for an idempotency key whose stored result belongs to another request. That happens with numbered
- * keys (client id and request number) from before the cluster version `since.comparedMeanings`.
+ * Returns the refusal for an idempotency key whose stored result belongs to another request. Before the cluster version
+ * `since.comparedMeanings`, a reused numbered key (client id and request number) can yield such a result.
  */
 export function keyReused(): Refusal {
   return new Refusal('idempotency-key-reused', 'The Idempotency-Key belongs to another request: use a new key.')

@@ -1,5 +1,5 @@
-// Cuts batches from the entries that were read but not acknowledged. After a failure, the same batch is delivered
-// again, unless suspects.ts splits it. A batch ends before a command that the application rejects.
+// Groups the log entries that the application has not acknowledged into batches for delivery. A failed batch is
+// delivered again, unless suspects.ts splits it to find the failing command. A batch ends before a rejected command.
 
 import type { DeliverySource } from '../../node/ports.ts'
 import { type Entry, isCommand } from '../../raft/entry.ts'
@@ -99,13 +99,13 @@ export class Batches {
     this.suspects.passed(appliedIndex)
   }
 
-  /** Removes all entries, because the application is at another position. */
+  /** Forgets the pending entries and any rejection. Call it when delivery jumps to another index of the log. */
   clear(): void {
     this.#entries = []
     this.#rejection = null
   }
 
-  /** Adapts the batch size after an answer. `load` is the share of a limit that the batch has used. See BatchSize. */
+  /** Adapts the size of later batches to this batch's `load`: the share of the time or size limit that it used. */
   answered({ commands }: Batch, load: number): void {
     this.#size.answered(commands.length, load)
   }
@@ -134,13 +134,13 @@ export function rangeOf({ commands }: Batch): Range {
   return { first: commands[0]?.index ?? 0, last: commands.at(-1)?.index ?? 0 }
 }
 
-/** Returns the stop of delivery before a command whose skip is being decided. */
+/** Returns the `Stop` that explains why delivery waits: the cluster is deciding whether to skip this command. */
 export function held(index: number): Stop {
   const reason = `Delivery waits before command ${index} until the cluster has decided whether to skip it`
   return { type: 'stop', kind: 'held', reason }
 }
 
-/** Returns the stop of delivery before a command that the application rejects. */
+/** Returns the `Stop` that explains why delivery waits: the application rejects this command. */
 function rejected({ index, reason }: Rejection): Stop {
   return {
     type: 'stop',

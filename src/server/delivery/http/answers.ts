@@ -15,6 +15,7 @@ export type { HookAnswer }
 /** Upper limit for `Retry-After`, so that an application that has recovered gets requests within an hour. */
 export const maxRetryAfterMs = 60 * 60 * 1000
 
+/** Interprets the application's answer to a batch of commands: applied, rejected, a position, or a failure. */
 export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[], unixMs: number): ApplyOutcome {
   const { status } = answer
   if (status >= 200 && status < 300) return judgeApplied(answer, commands)
@@ -24,7 +25,8 @@ export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[],
   const sentence = `${describe(answer)}, ${remedy(status, 'an apply hook')}`
   // A web server answers 404 for a moment while the files of a release are replaced.
   if (status === 404) return { ...misconfigured(sentence), retryAfterMs: null }
-  // Any other answer may be about one command: 400 from a framework that cannot read it, or 413 for a large one.
+  // A status such as 400 or 413 may be caused by a single unreadable or large command, so it does not count as a wrong
+  // setup.
   return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
 }
 
@@ -36,6 +38,7 @@ export interface NamedPosition extends Extract<ApplyOutcome, { type: 'elsewhere'
 
 export type ListenerOutcome = { readonly type: 'acknowledged' } | NamedPosition | HookFailure
 
+/** Interprets a listener's answer to a batch: an acknowledgement, the listener's own position, or a failure. */
 export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): ListenerOutcome {
   const { status } = answer
   if (status >= 200 && status < 300) return { type: 'acknowledged' }
@@ -48,6 +51,7 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
 /** Accepted timestamps: RFC 3339, and the shorter forms that PostgreSQL and Java print. A time zone is required. */
 const timestampForm = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)$/i
 
+/** Reads the position and its optional timestamp from a listener's 409. Returns a failure if either is invalid. */
 function judgeNamedPosition(answer: HookAnswer): NamedPosition | HookFailure {
   const outcome = readPositionIn409(answer)
   const text = parseBodyFields(answer).positionTimestamp ?? ''
@@ -177,6 +181,7 @@ export function parseRetryAfter(value: string | null, unixMs: number): number | 
   return Number.isNaN(waitMs) ? null : Math.min(Math.max(waitMs, 0), maxRetryAfterMs)
 }
 
+/** Reads one result for each command from a 2xx answer. Returns a failure if the answer breaks the protocol. */
 function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
   const { status, body } = answer
   // 202 says that the application will apply the commands later, which is not enough.
@@ -215,6 +220,7 @@ function readPositionIn409(answer: HookAnswer): Extract<ApplyOutcome, { type: 'e
   )
 }
 
+/** Reads the rejected command's index and the reason from a 422. Returns a failure if either is invalid. */
 function judgeRejected(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome {
   const { index, reason } = parseBodyFields(answer)
   if (!commands.some((command) => command.index === index)) {
@@ -267,7 +273,10 @@ function misconfigured(reason: string): HookFailure {
   return { type: 'failed', kind: 'misconfigured', reason, retryAfterMs: slowRetryMs }
 }
 
-/** Returns a clause for an error message: what this HTTP status means, and how to fix it. `wanted` names the route. */
+/**
+ * Returns a clause for an error message: what this HTTP status means, and how to fix it. `wanted` describes the route
+ * that was called, such as "an apply hook".
+ */
 function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
   if (status >= 300 && status < 400)
     return `and redirects are not followed: set ${setting} to the address of the application itself`

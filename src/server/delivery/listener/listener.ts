@@ -93,6 +93,7 @@ export class ListenerDelivery implements Listener {
     this.#sleeper = new Sleeper(clock)
   }
 
+  /** How far delivery to the listener has come, with the listener's health and its last answer. */
   get progress(): ListenerProgress {
     const { index, position, missed, missedAtMs, foreign } = this.#place.now
     const ownPosition = this.#named ?? (foreign || (missed === 1 ? null : position))
@@ -132,11 +133,15 @@ export class ListenerDelivery implements Listener {
     return missed === 1 || foreign > 0 || this.#isAstray ? 0 : index
   }
 
+  /** Why the listener's health check does not pass, as a sentence. Null if it passes or there is no check. */
   get #whyUnhealthy(): string | null {
     const health = this.#options.gate?.health
     return health === undefined || health.type === 'healthy' ? null : health.sentence
   }
 
+  /**
+   * Resolves with whether the listener has this command, after any request with it ends. Rejects if that is unknown.
+   */
   async stateOfCommand(index: number): Promise<'applied' | 'waiting'> {
     if (index > this.#place.takenIndex && index <= (this.#posting?.lastIndex ?? 0)) await this.#posting?.ended
     if (index <= this.#place.takenIndex) return 'applied'
@@ -144,12 +149,14 @@ export class ListenerDelivery implements Listener {
     return 'waiting'
   }
 
+  /** Sends the commands after `after` to the listener again. Resolves with the outcome of the first request. */
   redeliver(after: number, timeoutMs: number): Promise<Redelivered> {
     const outcome = this.#redelivery.order(after, timeoutMs)
     this.#sleeper.wake()
     return outcome
   }
 
+  /** Starts the background loop that posts committed commands to the listener. */
   start(source: ListenerSource, events: ListenerEvents): void {
     this.#source = source
     // A listener that is healthy again has been restarted, so its `Retry-After` no longer counts.
@@ -179,6 +186,7 @@ export class ListenerDelivery implements Listener {
     await atMost(stopTimeoutMs, this.#place.close(), clock)
   }
 
+  /** The delivery loop: reads committed commands and posts them to the listener, until `close` is called. */
   async #run(source: ListenerSource, events: ListenerEvents): Promise<void> {
     await this.#returnToSavedCommit(source)
     while (this.#state !== 'closed') {
@@ -198,14 +206,14 @@ export class ListenerDelivery implements Listener {
   }
 
   /**
-   * Moves delivery back to this node's saved commit index, if a crash has left delivery ahead of it. Otherwise a forked
-   * log could replace the later entries unnoticed, and the listener would never get the new entries.
+   * Moves delivery back to this node's saved commit index, if a crash has left delivery ahead of it. Otherwise another
+   * log could replace the entries after that index unnoticed, and the listener would never get the replacements.
    */
   async #returnToSavedCommit(source: ListenerSource): Promise<void> {
     const { index, position, renumberedAfter, renumberedThrough } = this.#place.now
     const recovered = source.beginning.index + renumberedThrough - renumberedAfter
-    // Go back no further than index 1, which is never a command. Index 0 would mean a first delivery, and a gap in a
-    // first delivery causes no warning.
+    // Go back no further than index 1, which is never a command. Index 0 would mean that nothing was ever delivered,
+    // and missed commands would then cause no warning.
     const known = Math.max(source.savedCommitIndex, recovered, 1)
     if (index <= known) return
     this.#isAstray = true
@@ -244,11 +252,11 @@ export class ListenerDelivery implements Listener {
     if (start === null) return await this.#sleeper.sleep(pollMs)
     this.#batches.advance(start.index)
     const isWhole = beginning.isEmpty && start.index === beginning.index
-    // No command is missing if the last delivered command is also the last one before `start`. Position 0 proves
-    // nothing, because the store does not know the commands from before release 0.7.
+    // No command is missing if the last delivered command is also the last command before `start`. Two positions of 0
+    // prove nothing, because 0 may stand for unrecorded commands from before release 0.7.
     if (isWhole || (start.position === position && position > 0)) return this.#place.move(start)
-    // A saved index from before this cluster began counts as a first delivery, so the gap causes no warning. That does
-    // not apply if a restore or a recovery has kept the old commands: the index may record real deliveries.
+    // Do not warn of missed commands if nothing was delivered yet. An index saved before this cluster began counts as
+    // nothing delivered, unless a restore or a recovery has carried over the old cluster's commands.
     const isFirstDelivery = index === 0 || (index < beginning.index && kept === null)
     if (isFirstDelivery || start.position === position) return this.#place.move({ ...start, missed: 1 })
     this.#place.move({ ...start, missed: 1, missedAtMs: Math.max(Math.round(clock.unixMs()), 1) })
@@ -262,14 +270,15 @@ export class ListenerDelivery implements Listener {
     const { maxBatchBytes, maxBatchCommands } = this.#options
     const commands = (await kept.read(this.#place.now.index + 1, maxBatchBytes)).slice(0, maxBatchCommands)
     // An "unsure" index is at the end of a recovered log, and may mean another command on another machine. This node
-    // accepts such a position only if its saved progress shows that the listener follows this log. So save the progress
-    // first, or a crash would make this node refuse a position that it has delivered itself.
+    // accepts such an index from the listener only if its saved progress shows earlier deliveries. So save the progress
+    // before sending unsure commands, or a crash would make this node refuse a position that it has delivered itself.
     const unsureAt = commands.findIndex(({ index }) => isUnsure(index, source))
     if (unsureAt === 0) await this.#place.flush()
     if (commands.length > 0) this.#batches.add(unsureAt > 0 ? commands.slice(0, unsureAt) : commands)
     else if (kept.isStored()) this.#place.move({ index: source.beginning.index })
   }
 
+  /** Reads the next committed entries from the log into the pending batches. Pauses delivery if the read fails. */
   async #read(source: ListenerSource): Promise<void> {
     const read = await readEntries(
       source,
@@ -280,6 +289,7 @@ export class ListenerDelivery implements Listener {
     else this.#batches.add(read.entries)
   }
 
+  /** Posts the next batch to the listener. Waits instead while the cluster decides whether to skip the next command. */
   async #deliver(source: ListenerSource, events: ListenerEvents): Promise<void> {
     const { clock } = this.#options
     const batch = this.#batches.next(this.#commitIndex, source, clock.monotonicMs())
@@ -294,6 +304,7 @@ export class ListenerDelivery implements Listener {
     this.#posting = null
   }
 
+  /** Sends one batch to the listener, and handles the answer: advances, pauses, or moves to the position in a 409. */
   async #post(batch: Batch, source: ListenerSource, events: ListenerEvents): Promise<void> {
     const { clock, hook } = this.#options
     const { position: after, missed } = this.#place.now
@@ -328,8 +339,8 @@ export class ListenerDelivery implements Listener {
   /** Moves delivery past a batch that the listener has acknowledged, or that has no commands. */
   #advance({ commands, lastIndex: index }: Batch): void {
     const last = commands.at(-1)
-    // If the listener's position was refused as part of another cluster history, the listener has a new database now.
-    // So forget which unacknowledged commands its old database may have had.
+    // A listener whose position was refused earlier (`foreign`) can acknowledge commands only with a new database. So
+    // forget which unacknowledged commands its old database may have had.
     const doubted = this.#place.now.foreign > 0 ? 0 : this.#place.now.doubted
     this.#place.move(last === undefined ? { index } : { index, position: last.index, missed: 0, foreign: 0, doubted })
     this.#batches.advance(index)
@@ -341,6 +352,9 @@ export class ListenerDelivery implements Listener {
     if (!this.#isAstray) this.#obstacle.overcome()
   }
 
+  /**
+   * Records a failed request and pauses delivery. If the answer was lost, notes that the listener may have the batch.
+   */
   #fail(batch: Batch, failure: HookFailure & Exchange): void {
     const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
     if (isAnswerLost) this.#place.doubt(rangeOf(batch).last)
@@ -356,7 +370,8 @@ export class ListenerDelivery implements Listener {
     this.#isAstray = true
     const verdict = await judgePosition(named, { source, place: this.#place, commitIndex: () => this.#commitIndex })
     if (verdict.type === 'failed') {
-      // The listener's position has caused this failure, so clear the suspects: the status must not blame a command.
+      // The listener's position has caused this failure, so forget the commands suspected of causing failures. The
+      // status must not blame a command.
       this.#batches.suspects.passed(Number.POSITIVE_INFINITY)
       this.#place.doubt(position)
       return verdict
@@ -365,7 +380,8 @@ export class ListenerDelivery implements Listener {
     const isAhead = position > this.#place.now.position
     if (verdict.type === 'before-log') this.#catchUp(position)
     else {
-      // The log continues right after the listener's last command, so this listener has no gap.
+      // Delivery continues right after the listener's last command, so none is missed. Only a listener at position 0
+      // may lack commands that have left the log.
       const gap = position > 0 ? { missed: 0 } : mayHideGap(verdict.start, source) && { missed: 1 }
       this.#place.move({ ...verdict.start, taken: position, foreign: 0, doubted: 0, ...gap })
       this.#batches.clear()
@@ -377,8 +393,8 @@ export class ListenerDelivery implements Listener {
   }
 
   /**
-   * Moves delivery forward to the listener's position, although that command has left the log. Delivery continues with
-   * the rest of the batch, or at the gap. So advice to the operator never names a position before the listener's.
+   * Moves delivery forward to the listener's position, although that command has left the log. Otherwise a later error
+   * could advise the operator to use a position before the listener's.
    */
   #catchUp(position: number): void {
     const { index } = this.#place.now
@@ -388,6 +404,7 @@ export class ListenerDelivery implements Listener {
     this.#batches.advance(position)
   }
 
+  /** Pauses delivery after a failure, reports the reason, and schedules a retry. */
   #pause({ kind, reason, retryAfterMs }: FailedAttempt): void {
     if (this.#state === 'closed') return
     this.#state = 'paused'
@@ -396,6 +413,7 @@ export class ListenerDelivery implements Listener {
     this.#obstacle.retry(retryAfterMs && Math.min(retryAfterMs, maxRetryAfterMs), () => this.#resume())
   }
 
+  /** Ends any pause of delivery, cancels its retry timer, and wakes the delivery loop. */
   #resume(): void {
     if (this.#state === 'paused') this.#state = 'delivering'
     this.#obstacle.stopTimer()

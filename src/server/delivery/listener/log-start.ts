@@ -30,15 +30,15 @@ export async function oldestStart(source: ListenerSource, commitIndex: number): 
   return null
 }
 
-/** The entry at this index, from the log or among the kept commands. Null when there is none. */
+/** Returns the entry at this index, from the log or from the old cluster's commands after a restore. Null if none. */
 export async function entryAt(source: ListenerSource, index: number): Promise<Entry | null> {
   const [entry] = (await (index < source.firstIndex ? source.kept?.read(index, 0) : source.read(index, index, 0))) ?? []
   return entry?.index === index ? entry : null
 }
 
 /**
- * Whether a listener that begins at this start may miss commands: the log has advanced, but no earlier command is
- * known. The store does not know the commands from before release 0.7.
+ * Whether a listener that continues from this point may miss commands: entries precede it, but no earlier command is
+ * known. Such commands may still exist, because the store has no record of those from before release 0.7.
  */
 export function mayHideGap({ index, position }: Start, { beginning }: ListenerSource): boolean {
   return position === 0 && index > beginning.index

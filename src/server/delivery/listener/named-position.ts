@@ -1,5 +1,5 @@
-// Judges the position that a listener names in a 409. Invariant: a position of another history is never accepted once
-// it has been recognised. Otherwise the log would grow past it, and the listener would miss the commands before it.
+// Judges the position that a listener names in a 409. Invariant: a position known to come from another cluster's log
+// stays refused. Otherwise this log would grow past that index, and the listener would miss the commands before it.
 
 import type { ListenerSource } from '../../node/ports.ts'
 import { isCommand } from '../../raft/entry.ts'
@@ -45,7 +45,8 @@ export async function judgePosition(
       '. It may have another command under that index, which only a positionTimestamp can rule out. Without one, use an earlier dump',
     )
   if (wasRefused && (entry === undefined || !isCommand(entry))) return await refuse()
-  // This position was refused before. Only a matching timestamp shows that the listener now has another database.
+  // This position was refused before as one from another cluster's log. Accept it only with a timestamp that matches
+  // this log's entry, which shows that the listener's database was replaced.
   if (wasRefused && entry !== undefined && timestampMs === undefined) {
     const logged = new Date(entry.timestampMs).toISOString()
     return await refuse(`. If you have set that position by hand, also set its positionTimestamp to ${logged}`)

@@ -16,11 +16,15 @@ export interface SavedPlace {
   readonly missed: number
   /** Unix time at which the listener last missed commands, for a warning in the status. 0: never. */
   readonly missedAtMs: number
-  /** Range of old indexes that `recover` of release 0.8 renumbered to begin this node's log. Otherwise both are 0. */
+  /**
+   * With `renumberedThrough`, the range of old indexes that `recover` of release 0.8 renumbered to begin this node's
+   * log. Both are 0 without such a recovery.
+   */
   readonly renumberedAfter: number
   readonly renumberedThrough: number
   /**
-   * The newest command that the listener was known to have before `index` last changed. A redelivery keeps this value.
+   * Index of the newest command that the listener is known to have, as of the last change of `index`. A redelivery does
+   * not lower it.
    */
   readonly taken: number
   /** The listener's position, if it was refused as part of another cluster history. Otherwise 0. */
@@ -84,7 +88,7 @@ export class Place {
     this.#saver.note(to.index)
   }
 
-  /** Remembers that this position belongs to another history. */
+  /** Saves that this position of the listener comes from another cluster's log, so that it stays refused. */
   async refuse(position: number): Promise<void> {
     const foreign = Math.min(position, maxIndex)
     if (foreign === this.#now.foreign && this.#isRefusalSaved) return
@@ -105,6 +109,7 @@ export class Place {
     return this.#saver.flush()
   }
 
+  /** Saves the latest delivery progress before a shutdown. Resolves even if the save fails. */
   close(): Promise<void> {
     return this.#saver.close()
   }

@@ -24,6 +24,7 @@ export class Redelivery {
     this.#clock = clock
   }
 
+  /** Whether an operator has requested a redelivery that has not begun yet. */
   get isQueued(): boolean {
     return this.#order?.stage === 'queued'
   }
@@ -56,7 +57,8 @@ export class Redelivery {
     const before = this.#place.now
     order.stage = 'saving'
     this.#place.move(before.position > 0 && mayHideGap(start, source) ? { ...start, missed: 1 } : start)
-    // If the operator's request has timed out meanwhile, its answer said that the redelivery continues. So keep it.
+    // Keep the new position even if saving it failed, when the operator's request has timed out meanwhile. The operator
+    // was then told that the redelivery continues.
     if ((await this.#place.flush()) || this.#order !== order) {
       order.stage = 'sending'
       return true
@@ -106,6 +108,7 @@ export class Redelivery {
   }
 }
 
+/** Returns the error that refuses a redelivery of the commands after `after`. */
 function refusal(after: number, why: string): RedeliveryError {
   return new RedeliveryError('cannot-redeliver', `Cannot redeliver the commands after ${after}: ${why}`)
 }

@@ -21,7 +21,10 @@ export interface LoopOptions {
   /** The node's own saved record of the position, for an application that does not report one. */
   readonly cursor: CursorSaver
   readonly suspicion: SuspicionStore
-  /** Remembers across restarts whether the application has GET /position. This node may start during a deployment. */
+  /**
+   * Remembers across restarts whether the application has GET /position. Otherwise a node that starts during a
+   * deployment would mistake a temporary 404 for a missing hook.
+   */
   readonly positionHook: { load(): boolean; save(hasHook: boolean): Promise<void> }
   /** Stores the position from which the application is known to follow this cluster's history. 0: not known. */
   readonly trust: { load(): number; save(trustedFrom: number): Promise<void> }
@@ -35,7 +38,7 @@ export interface LoopOptions {
   readonly gate: HealthGate | null
   /** Called when an application that may have restarted has caught up with the commands that were committed by then. */
   readonly onRefilled: () => void
-  /** Called when a repair has replaced the state, so that the kept results of the old state are wrong. */
+  /** Called when a repair has replaced the application's state. Results saved from the old state are then wrong. */
   readonly onRepaired: () => void
   /** Called when the log or a snapshot is damaged. Nothing more is delivered, and the process must end. */
   readonly onFatal: (error: FatalError) => void

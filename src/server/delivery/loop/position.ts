@@ -5,6 +5,7 @@ import type { DeliveryEvents } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
 import type { CursorSaver } from '../shared/cursor.ts'
 
+/** Tracks how far this node's application has applied the log. */
 export class ApplicationPosition {
   readonly #cursor: CursorSaver
   readonly #events: DeliveryEvents
@@ -35,6 +36,7 @@ export class ApplicationPosition {
     this.#hasReported = true
   }
 
+  /** Index of the last log entry up to which nothing is left to deliver to the application. */
   get appliedIndex(): number {
     return this.#appliedIndex
   }
@@ -93,7 +95,10 @@ export class ApplicationPosition {
     this.#events.applied(appliedIndex, commands, results)
   }
 
-  /** Records the application's progress through the commands that a restore has kept. No client waits for them. */
+  /**
+   * Records the application's position while it replays the old cluster's commands after a restore. Emits no event,
+   * because no client waits for those commands.
+   */
   replayed(position: number): void {
     this.#move(position, position)
   }

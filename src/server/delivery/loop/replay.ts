@@ -12,6 +12,7 @@ import { type FailedAttempt, failed, pollMs } from '../shared/obstacle.ts'
 import type { KeptRecords } from '../snapshots/restoration.ts'
 import type { DeliveryParts } from './parts.ts'
 
+/** Sends the application the old cluster's commands, which a restore or a recovery has saved in the first snapshot. */
 export class Replay {
   readonly #parts: DeliveryParts
   readonly #size = new BatchSize()
@@ -59,6 +60,9 @@ export class Replay {
     return after
   }
 
+  /**
+   * Yields the commands after `position` in batches within the size limits. A command suspected of failing goes alone.
+   */
   async *#batches({ commands }: KeptRecords, position: number): AsyncGenerator<readonly Entry[]> {
     const { maxBatchCommands, maxBatchBytes } = this.#parts
     let batch: Entry[] = []
@@ -106,7 +110,8 @@ export class Replay {
   /** Returns the failure for a batch that was not applied, and records which commands may have caused it. */
   #failure(outcome: Exclude<ApplyOutcome, { type: 'applied' }>, commands: readonly Entry[]): FailedAttempt {
     const { at } = this.#parts
-    // A crash may leave the saved cursor too low. Without GET /position, only this answer reveals the true position.
+    // A crash may leave the node's saved position too low. Without GET /position, only the application's 409 reveals
+    // the true position.
     if (outcome.type === 'elsewhere' && at.usesCursor) at.replayed(outcome.position)
     if (outcome.type === 'elsewhere')
       return failed('unavailable', `The application has moved to ${outcome.position} while it was being restored`)

@@ -13,6 +13,9 @@ const longUploadMs = 10_000
 /** Interval between progress reports of a restore. Each report also writes a log line. */
 const progressEveryMs = 5000
 
+/**
+ * Replaces the application's state from a snapshot, when the application is too far behind, empty or being repaired.
+ */
 export class Restorer {
   readonly #parts: DeliveryParts
   readonly #repair = new Repair()
@@ -22,7 +25,9 @@ export class Restorer {
    * meanwhile.
    */
   #failure: string | null = null
-  /** Log index of the last repair that has cut short the pause after a failed restore. */
+  /**
+   * Log index of the last repair that `noticeRepair` has handled, so that each repair triggers only one early retry.
+   */
   #noticedIndex = 0
 
   constructor(parts: DeliveryParts) {
@@ -45,6 +50,7 @@ export class Restorer {
     state.resume()
   }
 
+  /** Whether an ordered repair has a step to take now: saving the application's state, or replacing it. */
   get isRepairDue(): boolean {
     return this.#repair.nextStep(this.#parts.source.rules) !== null
   }
@@ -102,16 +108,17 @@ export class Restorer {
       const reason =
         snapshotIndex === null || isUploaded ? outcome.reason : explained(outcome, clock.monotonicMs() - askedMs)
       if (snapshotIndex !== null) this.#failure = reason
-      // Delivery cannot continue for an application whose position is unknown now.
+      // Count the failure, so that the repair gives up after a few attempts. Without GET /position it must keep trying,
+      // because the application's position is now unknown and delivery could not continue.
       if (isRepair && !at.usesCursor) this.#repair.restoreFailed(reason)
       state.pause({ ...outcome, reason })
-      // The repair may have begun, or its snapshot may have arrived, during this attempt.
+      // Skip the pause if a repair has become due during this failed restore, so that the repair starts at once.
       if (!isRepair && this.isRepairDue) state.resume()
       return false
     }
     this.#failure = null
-    // A reconnect may mean a new release of the application, but the restore's own position request has hidden any
-    // reconnect. So ask again which release runs.
+    // Ask again which release of the application runs. A new connection normally hints at a new release, but the
+    // restore's own position request may have hidden that hint.
     if (outcome.type === 'restored' && release.machine !== null) release.doubt()
     if (outcome.type !== 'replay') {
       // Everything in a snapshot is committed, even if this node does not know the commit index yet.
@@ -140,13 +147,16 @@ export class Restorer {
     )
   }
 
+  /** First step of a repair: saves the application's current state to a file, before a snapshot replaces it. */
   async #saveState(repairIndex: number): Promise<void> {
     const { hooks, replacedStates, release } = this.#parts
     await this.#repair.save(repairIndex, hooks, replacedStates)
-    // Ask for the position again: this repair step ignored the last answer, and the application may have lost commands.
+    // Make delivery ask for the position again. The last answer was not used, because this repair step ran instead, and
+    // the application may have lost commands.
     release.doubt()
   }
 
+  /** Second step of a repair: replaces the application's state with the newest snapshot. */
   async #replaceState(): Promise<void> {
     const { state, batches, at, source, onRepaired } = this.#parts
     state.doubt()

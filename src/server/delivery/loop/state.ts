@@ -16,6 +16,7 @@ export type Stage =
   | { readonly type: 'refilling'; readonly through: number }
   | { readonly type: 'current' }
 
+/** Tracks the stage of delivery to the application, the commit index, and what blocks delivery. */
 export class DeliveryState {
   readonly obstacle: Obstacle
   readonly sleeper: Sleeper
@@ -33,6 +34,7 @@ export class DeliveryState {
     this.sleeper = new Sleeper(options.clock)
   }
 
+  /** The current stage of delivery, such as waiting for the application's position, paused, or delivering normally. */
   get stage(): Stage {
     return this.#stage
   }
@@ -110,6 +112,9 @@ export class DeliveryState {
     this.obstacle.meet(kind, reason)
   }
 
+  /**
+   * Returns the stage in which commands flow: `refilling` (catching up) after a possible restart, otherwise `current`.
+   */
   #stageForDelivery(mayBeRestarted: boolean): Stage {
     return mayBeRestarted ? { type: 'refilling', through: this.#commitIndex } : { type: 'current' }
   }

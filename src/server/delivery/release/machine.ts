@@ -19,6 +19,7 @@ export const undescribed: Description = { machine: null, problem: null }
 const maxVersion = 2 ** 31 - 1
 const example = 'Answer {"position":N,"machine":{"version":1,"deterministic":true,"digest":false}}'
 
+/** Validates the field `machine` of the application's answer to GET /position: its version, determinism and digests. */
 export function judgeCapabilities(value: unknown): Description {
   if (value === undefined || value === null) return undescribed
   if (typeof value !== 'object' || Array.isArray(value)) return wrong('machine', 'an object')
@@ -38,7 +39,8 @@ export function judgeCapabilities(value: unknown): Description {
     return report === undefined ? description : { ...description, report: readReport(report, 'machine.report') }
   } catch (error) {
     if (!(error instanceof WrongField)) throw error
-    // The unreadable `report` may have said that the new version is only being tried out. So ignore all of `machine`.
+    // Ignore all of `machine`, including its version: the unreadable `report` may have said that this version is only
+    // being tried out.
     return wrong(error.path, error.wanted)
   }
 }

@@ -25,7 +25,7 @@ export interface RestorationOptions extends Pick<LoopOptions, 'trust'> {
   readonly at: Pick<ApplicationPosition, 'appliedIndex' | 'position' | 'noteReport' | 'usesCursor'>
   /** How the application describes itself, or null. */
   readonly machine: Capabilities | null
-  /** The snapshot replaces the state even if the application has the same position. */
+  /** Whether this is a repair, in which the snapshot replaces the state even if the application is at its position. */
   readonly isRepair: boolean
   /** Called before the snapshot through this index is sent to the application. */
   readonly begun: (snapshotIndex: number) => void
@@ -34,7 +34,10 @@ export interface RestorationOptions extends Pick<LoopOptions, 'trust'> {
    * is the log entry that records the copy. Never rejects.
    */
   readonly saveReplaced: (index: number) => Promise<void>
-  /** Sends the commands that a restore has kept, after `position`. Resolves with the new position, or a failure. */
+  /**
+   * Sends the old cluster's commands after `position` to the application, after a restore or a recovery. Resolves with
+   * the application's new position, or a failure.
+   */
   readonly replay: (kept: KeptRecords, position: number) => Promise<FailedAttempt | number>
   /** Whether this process is closing. Then the rest of the snapshot is not read. */
   readonly isClosing: () => boolean
@@ -85,6 +88,7 @@ async function openNewest(source: DeliverySource): Promise<StoredSnapshot | null
   }
 }
 
+/** Brings the application up to this snapshot, by uploading its state or replaying its commands, if that is needed. */
 async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions): Promise<Restoration> {
   const { hooks, source, at, machine, isRepair, begun, isClosing } = options
   const appliedIndex = stored.metadata.lastIncluded.index
@@ -153,8 +157,8 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
 }
 
 /**
- * Whether the application's position may mean other commands than in this cluster. That can happen after a recovery,
- * for an application on another machine. A position that this node has saved is always from its own deliveries.
+ * Whether the application's position may refer to commands that this cluster does not have. That can happen after a
+ * recovery, to an application on another machine. A position that this node saved itself is always trusted.
  */
 function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart | null, index: number): boolean {
   const { at, source } = options
@@ -163,8 +167,8 @@ function mayBeOfOtherHistory(options: RestorationOptions, part: ApplicationPart 
   const trustedFrom = options.trust.load()
   if (trustedFrom > 0 && position >= trustedFrom) return false
   const sure = (part?.kept ?? source.kept)?.sure
-  // No record says which old indexes mean the same command on all machines. If this is the cluster's first snapshot, it
-  // is a plain backup, so the position is safe. A later snapshot has lost that record, so the position is in doubt.
+  // The list of old indexes that mean the same command on all machines is missing. In the cluster's first snapshot,
+  // that means a plain backup, so trust the position. A later snapshot may have dropped the list, so doubt it.
   if (sure === undefined) return index > source.beginning.index
   return !sure.some(([first, last]) => first <= position && position <= last)
 }
@@ -174,7 +178,7 @@ async function trust({ source, trust: saved }: RestorationOptions): Promise<void
   if (!source.beginning.isEmpty && saved.load() !== 1) await saved.save(1).catch(() => {})
 }
 
-/** Whether the application can catch up without a new state, by applying the old commands that a restore has kept. */
+/** Whether the application can keep its state, and catch up by applying the old cluster's commands in this snapshot. */
 async function canCatchUp(
   stored: StoredSnapshot,
   { kept, later, origin, state }: ApplicationPart,
@@ -182,7 +186,8 @@ async function canCatchUp(
 ): Promise<boolean> {
   const { position } = at
   if (kept === undefined || (later === undefined && origin !== 'none')) return false
-  // With a saved cursor, position 0 does not prove that the application's state is empty.
+  // Position 0 does not prove that the application is empty if it comes from the node's own record, not the
+  // application.
   if (position === 0 && at.usesCursor && origin === 'instance') return false
   if (origin === 'none' && (position === kept.after || position === kept.from)) return true
   if (origin !== 'none' && position <= state.position) return position === state.position
@@ -241,6 +246,7 @@ function withoutSnapshot(options: RestorationOptions, why: string, retryAfterMs 
   return { type: 'failed', kind: 'unreadable', reason, retryAfterMs }
 }
 
+/** Yields the chunks of `body`, and throws once the node is closing, so that a long upload does not delay the stop. */
 async function* untilClosing(body: AsyncIterable<Uint8Array>, isClosing: () => boolean): AsyncGenerator<Uint8Array> {
   for await (const chunk of body) {
     if (isClosing()) throw new Error('this node is closing')

@@ -1,5 +1,5 @@
-// The index at which a snapshot is taken. A batch ends there, and the application is then asked for its state. If the
-// application loses commands before that, it reaches the marker again.
+// The snapshot marker: the log index at which delivery stops to ask the application for its state. If the application
+// loses commands before that, the marker stays until delivery reaches it again.
 
 import { messageOf } from '../../base/errors.ts'
 import type { KeptResult } from '../../node/ports.ts'
@@ -12,6 +12,7 @@ interface Request {
   reject(error: Error): void
 }
 
+/** Holds the pending request for the application's state at one log index, until delivery reaches that index. */
 export class SnapshotMarker {
   /** Why the last captured state of the application may be truncated, as a sentence. Otherwise null. */
   doubt: string | null = null
@@ -23,7 +24,10 @@ export class SnapshotMarker {
     return this.#request?.index ?? Number.POSITIVE_INFINITY
   }
 
-  /** Requests the application's state at this index, and rejects an earlier request. Null: it has no snapshot hook. */
+  /**
+   * Requests the application's state at this index, and rejects any earlier request. Resolves with null if the
+   * application has no snapshot hook.
+   */
   place(index: number): Promise<AsyncIterable<Uint8Array> | null> {
     this.refuse('a newer one is wanted')
     this.#isSecondTry = false

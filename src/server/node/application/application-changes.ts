@@ -16,6 +16,7 @@ import { hasInheritedFinding, witnessesAmong } from './witnesses.ts'
 
 type Uses = CoreWith<'configurations' | 'knownIds' | 'raft' | 'store' | 'voters', 'clock' | 'delivery' | 'observer'>
 
+/** Chooses what the leader proposes about the application: a new version, differing instances, or a digest request. */
 export class ApplicationChanges {
   readonly #core: Uses
   readonly #instances: Instances
@@ -60,7 +61,7 @@ export class ApplicationChanges {
     const { instances: before, revision } = store.application
     const verdicts = this.#verdicts(members, nowMs)
     const instances = judgeInstances(before, {
-      // A follower's instance may have applied entries that this leader has not committed yet.
+      // Not `commitIndex`: a follower may commit and apply entries before this leader has committed them.
       index: raft.maxCommitIndex,
       clusterTimeMs,
       members,
@@ -80,7 +81,7 @@ export class ApplicationChanges {
   #requestForDigests(members: readonly ReportedInstance[], nowMs: number): ApplicationCommand | null {
     const { store, options, configurations } = this.#core
     const { instances, digestIndex } = store.application
-    // A member whose id differs from its name has joined after the cluster was founded.
+    // Only founding members use their name as their id, so any other id belongs to a member that joined later.
     const hasNewMembers = configurations.committedIndex > digestIndex && members.some(({ id }) => id !== nodeName(id))
     const isDue =
       (hasNewMembers && members.every(({ isRunning }) => isRunning)) ||

@@ -55,6 +55,7 @@ export class ApplicationWatch {
     this.#listeners = listeners
   }
 
+  /** Whether this node's application is blocked now, or was failing or had an unanswered request at the last `look`. */
   get isFailing(): boolean {
     return this.#failing !== null || typeof this.#core.options.delivery?.blocked === 'string'
   }
@@ -91,7 +92,7 @@ export class ApplicationWatch {
   #trouble(failsTo: Trouble['failsTo'], { commitIndex }: Onset): Trouble {
     // If no caller waits for the listeners, a successor needs only to be healthy.
     if (this.#core.options.delivery === null && !this.#listeners.isStuck) return { failsTo, neededIndex: 0 }
-    // The application may have been silent at first, and then rejected a command that was committed later.
+    // Include a rejected command's index: that command may have been committed after the trouble began.
     return { failsTo, neededIndex: Math.max(commitIndex, this.#core.options.delivery?.rejected?.index ?? 0) }
   }
 

@@ -57,7 +57,8 @@ export function judgeInstances(before: readonly AppInstance[], facts: Facts): re
   for (const verdict of facts.verdicts) followDigests(records, verdict)
   for (const { id, report } of facts.members) if (report !== null) applyReportedDifference(records, id, report, facts)
   for (const { member } of records.instances) passOnToCopies(records, member)
-  // Forget differences from an instance that is outvoted or gone: they do not show that the other side is wrong.
+  // An instance is not suspect just because it differs from an outvoted or removed instance, so forget such
+  // differences.
   records.dropOpponents((id) => !facts.knownIds.includes(id) || records.of(id).finding?.isOutvoted === true)
   setAside(records, facts.members)
   return records.instances
@@ -119,6 +120,7 @@ class Records {
   }
 }
 
+/** Marks this member's running repair as done or failed, from the member's report and the time limit. */
 function applyRepairProgress(records: Records, member: NodeId, repair: RepairRecord, facts: Facts): void {
   const reported = facts.members.find(({ id }) => id === member)?.report?.repair
   const step = reported?.index === repair.index ? reported.step : null
@@ -133,8 +135,8 @@ function applyRepairProgress(records: Records, member: NodeId, repair: RepairRec
     records.change(member, { repair: { ...repair, state: 'done', detail } })
     records.clear(member, facts.index)
     records.dropOpponents((id) => id === member)
-    // The operator may have repaired from an outvoted instance. That instance is cleared once no member differs from
-    // it.
+    // The repair's source may itself be outvoted, if the operator chose it. The repaired member no longer differs from
+    // the source, so clear the source's record once no other member differs from it.
     const { finding } = records.of(repair.from)
     if (!finding?.others.includes(member)) return
     const others = finding.others.filter((id) => id !== member)
@@ -158,7 +160,7 @@ function followDigests(records: Records, { index, agreeing, outliers, groups }: 
     if (records.of(id).finding !== null) records.change(id, { finding: null, clearedIndex: index })
     records.settleCopy(id, index)
   }
-  // A digest can outvote only while every instance that gave the majority's digest still has that state.
+  // Mark the outliers as outvoted only if no instance of the majority was repaired or found to differ since its digest.
   if (agreeing.every(counts)) for (const id of outliers) note(id, agreeing, true)
   for (const group of groups) {
     const others = groups.flatMap((other) => (other === group ? [] : other.filter(counts)))
@@ -193,6 +195,7 @@ function passOnToCopies(records: Records, id: NodeId): void {
   }
 }
 
+/** Updates an instance's record with the difference in command results that its member has reported. */
 function applyReportedDifference(records: Records, id: NodeId, { dissent }: InstanceReport, facts: Facts): void {
   const { finding: before, clearedIndex } = records.of(id)
   let finding = before
@@ -231,8 +234,8 @@ function record(records: Records, id: NodeId, finding: Finding, facts: Facts): v
 }
 
 /**
- * Whether the majority against this instance may depend on a copy that was made after the difference began. `others`
- * may list only a part of that majority, because a member also believes one voter that claims to have counted it.
+ * Whether the majority against this instance may depend on a state that was copied after the difference began. The
+ * finding's `others` may list only part of that majority, because one member's claim to have seen a majority is enough.
  */
 function restsOnCopies(
   records: Records,
@@ -258,7 +261,8 @@ function merged(before: Finding | null, news: Pick<Finding, 'by' | 'index' | 'ot
 }
 
 /**
- * Whether the first difference counts as earlier. Results precede digests, which do not tell when a difference began.
+ * Whether the first difference counts as earlier than `other`. A difference in results always precedes a difference in
+ * digests, because digests do not tell when a difference began.
  */
 function isEarlier({ by, index }: Pick<Finding, 'by' | 'index'>, other: Finding): boolean {
   return by === other.by ? index < other.index : by === 'results'

@@ -30,6 +30,7 @@ const maxAnswerMs = 5000
 /** Age up to which a relayed report counts. A follower hears of some members only through a relay, up to 30 s apart. */
 const maxRelayedAgeMs = 60_000
 
+/** Describes the application instance of each member, from the members' reports and the store. */
 export class Instances {
   readonly #core: Uses
   readonly #reports: MemberReports
@@ -79,7 +80,8 @@ export class Instances {
     const { raft, beginning, options } = this.#core
     const { newestSnapshot, hasApplicationState } = options.storage
     const snapshotIndex = newestSnapshot?.lastIncluded.index ?? 0
-    // The first snapshot after `restore --until` may hold the commands from before the upgrade.
+    // The cluster's first snapshot does not count: after `restore --until`, it may hold commands from before the
+    // upgrade.
     const isInSnapshot = hasApplicationState && snapshotIndex >= index && snapshotIndex > beginning.index
     return {
       snapshotVersion: isInSnapshot ? version : 1,
@@ -161,6 +163,7 @@ export class Instances {
     }
   }
 
+  /** The status of each current member whose application instance is recorded as differing from other instances. */
   get #findings(): readonly FindingStatus[] {
     const { store, members, gate } = this.#core
     return (gate.isCompared ? store.application.instances : []).flatMap(({ member, finding }) => {

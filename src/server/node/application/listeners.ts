@@ -45,11 +45,12 @@ interface Neighbours {
   readonly symptoms: Symptoms
 }
 
+/** Decides how much of the log this node keeps for the listeners (webhook receivers) of all members. */
 export class Listeners {
   readonly #core: Uses
   readonly #neighbours: Neighbours
   readonly #stuck: StuckListener
-  /** The snapshot from which the store was loaded last. */
+  /** Index and last command of the snapshot from which the store was most recently loaded. */
   #loaded = { index: 0, lastCommand: 0 }
   /** Index of the older snapshot that is kept so that a lagging listener misses no command. Null when none is kept. */
   #heldIndex: number | null = null
@@ -126,7 +127,8 @@ export class Listeners {
     const nowMs = options.clock.monotonicMs()
     return members.flatMap((member) => {
       const { id } = member
-      // Entries without commands may go only while the disk has room to keep an older snapshot for the listener.
+      // The listener can do without entries that are not commands, but only while the disk has room to keep an older
+      // snapshot for it.
       if ((this.#keepsLog ? this.#spareThrough(id) : this.#safeIndexOf(id)) >= index) return []
       const listener = id === options.id ? this.describe(nowMs) : this.#neighbours.reports.of(id)?.listener
       return [{ id, isStuck: this.#isAbsent(member, nowMs) || Boolean(listener?.blocked) }]
@@ -215,8 +217,8 @@ export class Listeners {
   /** Returns the index through which this member's listener needs no entry again. Infinity without a listener. */
   #safeIndexOf(id: NodeId): number {
     const { raft, options } = this.#core
-    // Report at most the durable index. A node that loses later entries in a crash may get a snapshot that skips
-    // commands.
+    // Count this node's progress only up to its durable index. If a crash loses later entries, the node may get a
+    // snapshot instead, and its listener would miss commands.
     if (id === options.id)
       return options.listener ? Math.min(options.listener.progress.safeIndex, raft.log.durableIndex) : Infinity
     const reported = this.#neighbours.reports.of(id)?.listener?.safeIndex
@@ -243,7 +245,8 @@ export class Listeners {
     if (store.listeners.lull === undefined) return null
     const { after, nextCommand } = store.listeners.lull
     const isOver = nextCommand !== null
-    // Begin no earlier than this cluster's log, because an index from before a restore may be from another history.
+    // Start the range no earlier than this cluster's log, because an index from before a restore may refer to another
+    // log.
     return { after: Math.max(after, beginning.index), through: isOver ? nextCommand - 1 : store.appliedIndex, isOver }
   }
 
@@ -253,8 +256,8 @@ export class Listeners {
   }
 
   /**
-   * Whether the first snapshot of a restored cluster is still needed. It holds the kept commands, and lets a listener
-   * continue from the end of a backup.
+   * Whether the first snapshot of a restored cluster is still needed. It holds the old cluster's commands, and lets a
+   * listener continue from the end of a backup.
    */
   get #needsFirst(): boolean {
     const { kept, beginning, firstIndex, options } = this.#core
@@ -264,7 +267,8 @@ export class Listeners {
   /** Keeps an older snapshot on disk while a lagging listener or a restored cluster needs it, or releases it. */
   #holdSnapshot(): void {
     const { members, firstIndex, beginning, options } = this.#core
-    // On a full disk, release the first snapshot, unless it is the only copy of the application's state.
+    // On a full disk, give up the restored cluster's first snapshot, unless it is the only copy of the application's
+    // state.
     const isReplaced = options.delivery === null || options.storage.hasApplicationState
     const holdsFirst = this.#needsFirst && !(isReplaced && options.storage.isFull)
     const through = holdsFirst ? beginning.index : (this.#lull?.through ?? 0)
@@ -288,6 +292,7 @@ export class Listeners {
     return hasAbsent || store.appliedIndex - end >= longLullEntries
   }
 
+  /** Whether this other member is marked as lost, is disconnected, knows no leader, or has not reported recently. */
   #isAbsent({ id, lostAtMs }: Member, nowMs: number): boolean {
     const { reports } = this.#neighbours
     if (id === this.#core.options.id) return false

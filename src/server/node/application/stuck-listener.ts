@@ -22,6 +22,7 @@ interface Observation {
   isAwaited(): boolean
 }
 
+/** Decides whether this node's listener is stuck: it has failed or lagged for a long time while calls wait for it. */
 export class StuckListener {
   readonly #symptoms: Symptoms
   #unhealthySinceMs: number | null = null
@@ -40,8 +41,8 @@ export class StuckListener {
   /** Updates `isStuck`. It runs each time this node builds a status report, and never for a single command. */
   observe({ behindMs, isHealthy, isRefused, isAwaited }: Observation, nowMs: number): void {
     const age = (sinceMs: number | null) => nowMs - (sinceMs ?? nowMs)
-    // The listener's position is usable again, so forget the errors that advise changing it. Following that advice now
-    // would lose commands.
+    // The listener's position is no longer refused, so forget the recorded errors that advise changing that position.
+    // Following that advice now would lose commands.
     if (!isRefused && age(this.#refusedSinceMs) >= patienceMs)
       this.#symptoms.forget(['deliveries', 'commands', 'barriers'])
     this.#refusedSinceMs = isRefused ? (this.#refusedSinceMs ?? nowMs) : null

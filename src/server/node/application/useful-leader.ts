@@ -30,7 +30,7 @@ export class UsefulLeader implements Duty {
   #zoneFailsSinceMs: number | null = null
   /** Term in which this node leads. */
   #term = 0
-  /** When this node last tried to hand over, for each reason. */
+  /** When this node last tried to transfer leadership because of its application, and because of its zone. */
   readonly #triedMs = { application: Number.NEGATIVE_INFINITY, zone: Number.NEGATIVE_INFINITY }
 
   constructor(core: Uses, reports: MemberReports, application: ApplicationWatch) {
@@ -44,6 +44,7 @@ export class UsefulLeader implements Duty {
     return this.#application.isFailing || this.#zoneFailsSinceMs !== null ? nowMs : never
   }
 
+  /** Transfers leadership if this node's application or zone has failed for too long, and a better voter exists. */
   tick(nowMs: number): void {
     const { raft, options } = this.#core
     if (this.#term !== raft.currentTerm) {

@@ -32,6 +32,7 @@ interface Neighbours {
   readonly symptoms: Symptoms
 }
 
+/** Passes committed entries to the store and the application, and wakes the requests that wait for either of them. */
 export class Readers implements DeliveryEvents, ListenerEvents {
   readonly deliveries = new Deliveries()
   readonly #core: Uses
@@ -47,7 +48,10 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   /** The last index that was passed to delivery. */
   #deliverableIndex = 0
   #catchUp: 'due' | 'asking' | 'done' = 'due'
-  /** Counts the calls of `interrupt`. A read barrier that began before the last call cannot end the catch-up. */
+  /**
+   * Number of times that `interrupt` has demanded a new catch-up with the leader. A read barrier that began under a
+   * lower number is outdated, and does not let delivery continue.
+   */
   #interruptions = 0
   #leader: NodeId | null = null
   #term = 0
@@ -74,8 +78,8 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     const from = this.#commitIndex + 1
     this.#commitIndex = commitIndex
     if (this.#core.configurations.committedIndex >= from) this.#followCommittedMembers()
-    // Entries that arrived since the start are handled here before they can leave memory, so no pending proposal misses
-    // its commit.
+    // Mark the pending proposals as committed now, while their entries are still in memory. Only entries from before
+    // this node started can be missing, and no proposal waits for those.
     const entries =
       raft.cachedEntries(from, commitIndex, Number.POSITIVE_INFINITY) ?? this.#cachedTail(from, commitIndex)
     const { count, oldestArrivalMs } = this.#proposals.markCommitted(entries, nowMs)
@@ -86,8 +90,8 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   }
 
   /**
-   * Moves the commit index to the end of the leader's snapshot. This node never sees which entries the snapshot
-   * replaced.
+   * Moves the commit index to the end of the leader's snapshot. Tells the pending proposals, because this node cannot
+   * see whether the snapshot covers their entries.
    */
   jumpTo({ lastIncluded: { index, term } }: SnapshotMetadata, nowMs: number): void {
     this.#proposals.installed(term, nowMs)
@@ -96,6 +100,9 @@ export class Readers implements DeliveryEvents, ListenerEvents {
 
   // Events from the store
 
+  /**
+   * Called when the store has applied these entries. Gives proposals their results, and continues delivery and reads.
+   */
   storeApplied(entries: readonly Entry[], results: readonly (StoreResult | null)[]): void {
     const { store, options } = this.#core
     const nowMs = options.clock.monotonicMs()
@@ -149,6 +156,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   // everything that was committed by then. The cluster may have skipped a command in the meantime, and this node's
   // application must not receive it.
 
+  /** Whether the store has caught up with the leader since the last start, lost connection or change of leader. */
   get isCaughtUp(): boolean {
     return this.#catchUp === 'done'
   }
@@ -192,7 +200,7 @@ export class Readers implements DeliveryEvents, ListenerEvents {
     )
   }
 
-  // The application: see DeliveryEvents and ListenerEvents.
+  // Events from the application and the listener: see DeliveryEvents and ListenerEvents.
 
   /** Called when the application has applied these commands. Answers the writes and reads that wait for them. */
   applied(appliedIndex: number, entries: readonly Entry[], results: readonly string[] | null): void {
@@ -257,8 +265,8 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   }
 
   /**
-   * The part of these entries that is in memory. Only entries from before the start can be missing, and no pending
-   * proposal waits for those.
+   * Returns the entries through `commitIndex` that are still in memory. Only entries from before this node started can
+   * be missing, and no pending proposal waits for those.
    */
   #cachedTail(from: number, commitIndex: number): readonly Entry[] {
     const { raft, options } = this.#core
@@ -272,8 +280,8 @@ export class Readers implements DeliveryEvents, ListenerEvents {
   /** Updates the connections after another configuration is committed. */
   #followCommittedMembers(): void {
     const { raft, options } = this.#core
-    // After a start, the commit index passes old configurations. Connect their members at once, so that none of them is
-    // told that it was removed.
+    // After a start, old configurations are committed again one by one. Accept connections from their members at once,
+    // so that no member is wrongly told that it was removed.
     if (raft.log.configuration.index > raft.commitIndex) options.transport.setMembers(this.#core.connectedMembers)
     // A removed member stays connected for a moment, so that it gets the answer to its request.
     options.clock.after(options.raft.heartbeatIntervalMs, () => {

@@ -39,7 +39,7 @@ interface Neighbours {
  */
 interface Reading {
   readonly name: 'reading'
-  /** Committed entries that were too many for one turn. The log may drop them from memory before their turn comes. */
+  /** Committed entries that did not fit into one event loop turn. The log may drop them from memory meanwhile. */
   backlog: readonly Entry[]
 }
 
@@ -59,6 +59,7 @@ const successors: Readonly<Record<State['name'], readonly State['name'][]>> = {
   discarding: ['idle', 'installing'],
 }
 
+/** Applies committed entries to the store, and loads the store from snapshots. */
 export class StoreApplier {
   readonly #core: Uses
   readonly #neighbours: Neighbours
@@ -108,6 +109,7 @@ export class StoreApplier {
     }
   }
 
+  /** Whether committed entries wait for `applyPostponed` to apply them to the store. */
   get hasPostponed(): boolean {
     return this.#postponed !== null
   }
@@ -207,7 +209,8 @@ export class StoreApplier {
       assert(entries[0]?.index === from, () => `The committed entry ${from} is not in the log`)
       const left = this.#apply(entries)
       if (left.length > 0) reading.backlog = [...left, ...reading.backlog]
-      // The entries may have brought an earlier deadline, and the next read may take long.
+      // Wake the node's loop now: the applied entries may have added an earlier deadline, and the next log read may be
+      // slow.
       this.#core.schedule()
       await this.#core.nextTurn()
     }
@@ -221,6 +224,7 @@ export class StoreApplier {
     if (this.#core.store.version > version) throw tooOld(this.#core.store.version, version)
   }
 
+  /** Passes the store's audit lines that were completed after this index to the observer. */
   #reportAuditLines(afterIndex: number): void {
     const lines = this.#core.store.audit.endedAfter(afterIndex)
     if (lines.length > 0) this.#core.options.observer.event({ type: 'audit', lines })
@@ -262,6 +266,7 @@ function takeBacklog(reading: Reading): readonly Entry[] | null {
   return backlog.length === 0 ? null : backlog.slice(0, maxEntriesInTurn)
 }
 
+/** Applies the entry to the store. Wraps any exception in a fatal ApplyError that identifies the entry. */
 function applyTo(store: Store, entry: Entry): StoreResult | null {
   try {
     return store.apply(entry)

@@ -33,6 +33,7 @@ export class StoreComparer implements Duty {
     return this.#status
   }
 
+  /** Compares the members' store digests, at most once per election timeout, and logs any change of the result. */
   tick(nowMs: number): void {
     if (nowMs - this.#comparedMs < this.#core.options.raft.electionTimeoutMinMs) return
     this.#comparedMs = nowMs
@@ -67,6 +68,7 @@ export class StoreComparer implements Duty {
   }
 }
 
+/** Returns sentences for the operator that say which members' stores differ, and since which entries. */
 export function describeDifference({ index, outliers, groups }: StoreDifference, equalIndex: number | null): string {
   const range = equalIndex === null ? `at or before entry ${index}` : `between entries ${equalIndex} and ${index}`
   if (outliers.length === 0) {

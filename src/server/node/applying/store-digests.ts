@@ -36,8 +36,8 @@ export class StoreDigests {
   }
 
   /**
-   * Whether the leader should append a `compare`. Cluster time is divided into periods, and each period with a write
-   * ends with one. So a new leader needs no record of the last one, and restarts do not postpone the next one.
+   * Whether the leader should append a `compare` entry: one is due after each fixed period of cluster time that had a
+   * write. Because the periods are fixed, neither a new leader nor a restart postpones a comparison.
    */
   isDue(clusterTimeMs: number): boolean {
     const { store, members, options } = this.#core
@@ -59,6 +59,7 @@ export class StoreDigests {
     } else if (kind !== 'noop' && kind !== 'configuration') this.#writtenMs ??= clusterTimeMs
   }
 
+  /** Computes the digest of the waiting copy of the store in the background, until no copy is waiting. */
   async #readWaiting(): Promise<void> {
     this.#isReading = true
     while (this.#waiting !== null) {
