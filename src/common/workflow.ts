@@ -128,7 +128,8 @@ export const messageStatuses = ['accepted', 'duplicate', 'late'] as const
 export type MessageStatus = (typeof messageStatuses)[number]
 
 /**
- * The data of a job that `onUnread` has added. `queue`, `id` and `name` are those of the job that got the message.
+ * The data of a job that `onUnread` has added for a message that its workflow never received. `queue`, `id` and `name`
+ * are those of that workflow's job.
  *
  * The `onUnread` job is added in the write that ends the workflow. The message moves to that job, so a retry of the
  * workflow does not receive the message. A failed workflow keeps its messages for a retry. Deleting a failed or open

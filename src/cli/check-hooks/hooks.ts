@@ -280,6 +280,7 @@ function stripEndMarker(body: Buffer, end: string, repeated: unknown): Buffer {
   )
 }
 
+/** Returns the headers of a request that restores the snapshot taken at `position`, without a signature. */
 function restoreHeaders(position: number): Headers {
   return { 'content-type': 'application/octet-stream', 'raft-position': String(position) }
 }
