@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// JobEvent has a type such as "added", "started", "progress" or "done". A later release may send more types.
-// "synced" begins the events of a queue, and "state" or "missing" those of a job. After "reset", events may be missing.
+// JobEvent reports a change of a job. Its Type is, for example, "added", "started", "progress" or "done". A later
+// release may send more types. A queue's stream begins with "synced", and a job's stream with "state" or "missing".
+// After "reset", events may be missing.
 type JobEvent[Result any] struct {
 	Type     string          `json:"-"`
 	Queue    string          `json:"queue"`
@@ -32,7 +33,8 @@ type JobEvent[Result any] struct {
 	WrongType bool `json:"-"`
 }
 
-// Events passes on the events of all jobs, also after restarts, until the context ends or the function returns an error.
+// Events calls `take` for each event of the queue's jobs, until the context ends or `take` returns an error. It
+// continues across restarts of the sidecar.
 func (q Queue[Data, Result]) Events(ctx context.Context, take func(JobEvent[Result]) error) error {
 	return q.follow(ctx, newRequest("GET", "/v1/queues/*/events", q.name), take)
 }

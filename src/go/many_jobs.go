@@ -19,13 +19,13 @@ type JobFilter struct {
 	Search *string
 	// From and To select the jobs whose JobInfo.At is in this range. To is excluded.
 	From, To time.Time
-	// WaitsForMessage chooses the jobs with or without an open wait for a message.
+	// WaitsForMessage, if true, selects the jobs that are waiting for a message. False selects all other jobs.
 	WaitsForMessage *bool
 	// HasFailureJob, if true, selects the failed jobs for which OnFailure has added a job. False selects all other
 	// jobs.
 	HasFailureJob *bool
-	// Held, if true, selects the jobs whose workflow cannot continue, even while they try again. False selects all
-	// other jobs.
+	// Held, if true, selects the jobs whose workflow cannot continue, including those that are trying again right now.
+	// False selects all other jobs.
 	Held *bool
 }
 
@@ -38,7 +38,7 @@ type JobListing struct {
 	PageSize int
 }
 
-// JobCount is the answer to a change of jobs.
+// JobCount says how many jobs a call such as RetryAll has changed or skipped.
 type JobCount struct {
 	Count int `json:"count"`
 	// Skipped counts the jobs that were left alone: they changed after they matched, or their unique key is in use.
@@ -120,7 +120,7 @@ func (q Queue[Data, Result]) RemoveAll(ctx context.Context, filter JobFilter) (J
 // key, so a repeat could change jobs that arrived later.
 func (c *Client) changeJobs(ctx context.Context, r *request) (count JobCount, _ error) {
 	deadline := c.caller.deadlineOf(ctx)
-	// Probe the node first. A request without an answer is not repeated, so it must not go to a node that hangs.
+	// Probe first, to move away from a node that hangs. The change itself is not repeated if it gets no answer.
 	if c.caller.nodes.areSeveral() && r.err == nil {
 		c.caller.askNow(ctx, "/v1/leader", probeEvery, &Leader{})
 	}

@@ -35,12 +35,13 @@ type missingCalls struct {
 	// isDoubtful says that the records may wrongly mark calls as ones that every run repeats. That is so if the job has
 	// no saved workflow version, or if its goroutines have raced.
 	isDoubtful bool
-	// over is closed, and then set to nil, once this run has no call of an earlier run left to repeat.
+	// over is a channel that wakes the blocked steps and waits. It is closed, and set to nil, once this run has no call
+	// of an earlier run left to repeat.
 	over chan struct{}
 	// watcher is a semaphore of size one. Of the calls that wait for missing calls, only its holder measures how long
 	// the run has stalled.
 	watcher chan struct{}
-	// moves counts the starts and ends of calls.
+	// moves counts how often a step, wait or Together has begun or ended. While it grows, the run has not stalled.
 	moves int
 	// blocked has the names of the steps and waits that are blocked until the missing calls are made.
 	blocked map[string]bool
@@ -74,8 +75,8 @@ func (a *attempt) findMissingCalls() {
 		}
 	}
 	for _, name := range a.pin.Waits {
-		// Skip a listed wait that has no record. Before cluster version 12, a job that starts over loses its waits, but
-		// keeps this list.
+		// Skip a wait that the job's version record lists, but that has no record of its own. Before cluster version
+		// 12, a job that starts over loses its waits, but keeps that list.
 		if a.hasSaved(name) {
 			m.sure[callKey{"wait", name}] = a.pin.Branches[name]
 		}
@@ -118,12 +119,14 @@ func (c *stepCall) setActive(branchID string, isActive bool) {
 	}
 }
 
+// belongToActiveBranches says whether running branches of Together may still make all calls that this run must repeat.
 func (m *missingCalls) belongToActiveBranches() bool {
 	if len(m.active) == 0 || m.active[""] {
 		return false
 	}
 	for _, id := range m.sure {
-		// Check the enclosing branch instead, because it may not have reached the Together that starts this branch yet.
+		// If the call's branch is not running, check its enclosing branch, which may still reach the Together that
+		// starts it.
 		for !m.active[id] && strings.Contains(id, "/") {
 			id = id[:strings.LastIndex(id, "/")]
 		}
@@ -197,8 +200,8 @@ func (c *stepCall) awaitMissing(name string) error {
 	if !m.exist() {
 		return a.steps.holdError.orNil()
 	}
-	// A call from the handler or a branch ignores its own context here, because a short deadline would look like a
-	// failed step. Calls from other goroutines keep their context, so that an errgroup can cancel them.
+	// In the handler or a branch, this wait ignores the call's context, because a short deadline would look like a
+	// failed step. In other goroutines, the wait uses the call's context, so that an errgroup can cancel it.
 	ctx := c.ctx
 	if c.origin == originDirect {
 		ctx = a.ctx
@@ -220,8 +223,8 @@ func (c *stepCall) awaitMissing(name string) error {
 }
 
 // awaitMissingAtEnd marks the job as held (unable to continue) if its handler has returned without repeating the calls
-// of earlier runs. A failure that will be retried is exempt. The caller holds the steps' mutex, which is released
-// meanwhile.
+// of earlier runs. A failure that will be retried is exempt. The caller holds the steps' mutex, which this method
+// unlocks while it waits.
 func (a *attempt) awaitMissingAtEnd(err error) {
 	m := &a.steps.missing
 	if m.dropForked(); !m.exist() {
@@ -293,8 +296,8 @@ func (a *attempt) holdIfStalled(ctx context.Context, at stop) {
 	for ticks := 0; m.exist(); {
 		if (m.hasOvertaken || ticks >= maxTicks) && m.belongToActiveBranches() {
 			m.hasOvertaken = true
-			// A job without a saved workflow version has records that name no branches. So later runs must not insist
-			// on these calls either.
+			// This call continues although calls of earlier runs are missing. If the job's records are unreliable, as
+			// without a saved workflow version, later runs must not wait for those calls either.
 			a.doubtMarks()
 			return
 		}

@@ -21,6 +21,7 @@ const (
 	shortErrorBytes = 100
 )
 
+// outcomeKind says whether an attempt has succeeded, failed, suspended its job, or given the job back.
 type outcomeKind int
 
 const (
@@ -47,11 +48,11 @@ type outcome struct {
 	step, failedStep string
 	deleteMeta       []string
 
-	// Fields for outcomeSuspended. `what` names the wait, snooze or hold in messages.
+	// Fields for outcomeSuspended. `what` names the cause in error messages, such as "the snooze".
 	what  string
 	write func(*object)
 
-	// forOlderCluster is what to send instead to a cluster that does not know the fields of this outcome.
+	// forOlderCluster is the outcome to send instead if the cluster is too old to know this outcome's fields.
 	forOlderCluster *outcome
 	// plain is a simpler outcome that also suspends the job. It is sent if the sidecar refuses this outcome. If plain
 	// is nil, a refusal fails the job.
@@ -65,8 +66,8 @@ type finishChanges struct {
 	isClosed                    bool
 }
 
-// transactionOf builds the transaction that ends the attempt. The finish comes first, so that a repeat is always
-// refused with `job-finished`.
+// transactionOf builds the transaction that ends the attempt. Its first change finishes the job, so a repeated
+// transaction is always refused with `job-finished`.
 func (o *outcome) transactionOf(key attemptKey) *object {
 	var finish object
 	var changes changeList
@@ -116,7 +117,7 @@ func failureOf(err error) *outcome {
 	return failure
 }
 
-// cut returns valid UTF-8 of at most this size.
+// cut returns the text as valid UTF-8, shortened to at most `size` bytes.
 func cut(text string, size int) string {
 	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) > size {
 		return strings.ToValidUTF8(text[:size], "")
@@ -124,17 +125,18 @@ func cut(text string, size int) string {
 	return text
 }
 
-// isFinal says whether no repeat of the same transaction can succeed. A proxy also answers with 413.
+// isFinal says whether resending the refused transaction is pointless. It checks the status 413 (too large), because a
+// proxy's refusal has no error code of the sidecar.
 func isFinal(err *Error) bool {
 	return err != nil && (err.isInvalid() || err.Status == 413 ||
 		err.has(ErrKeyNotFound, ErrSessionEnded, "meta-too-large", ErrInvalidArgument) ||
-		// These errors may go away, but count as final. While the worker kept resending, the job would exceed maxRun
-		// and run again.
+		// These errors may go away, but the worker does not resend after them. A long wait would make the job exceed
+		// maxRun and run again.
 		err.has("too-many-queues", "job-ambiguous", ErrJobNotFound, "job-not-failed", "job-not-waiting") ||
 		err.has("job-running", "job-ended", "unique-in-use"))
 }
 
-// isTooNew says whether the cluster has refused a field because it is of a later version.
+// isTooNew says whether the cluster has refused a request because the request needs a newer cluster version.
 func isTooNew(err *Error) bool {
 	return err.has(ErrUpgradePending) || err.has("invalid-command") && err.Reason == "unknown-field"
 }

@@ -11,14 +11,15 @@ var overlappedQueues sync.Map
 // overlaps says whether this call runs in parallel with another call outside Together. An open wait counts, although
 // its call has returned. The caller holds the steps' mutex.
 func (c *stepCall) overlaps() bool {
-	// A step's function or a branch may pass the context of an enclosing caller. That caller's open calls contain this
-	// call, so they are no overlap.
+	// A step's function or a branch may use the context of the code around it. That code's calls in progress enclose
+	// this call, so they do not count as parallel.
 	if c.work != c.enclosingWork || c.branch == nil && c.branchID() != "" {
 		return false
 	}
 	return c.openCalls > 0 || c.origin == originForked && c.waiting != nil
 }
 
+// warnOfOverlap warns, once per process and queue, that a handler runs steps or waits in parallel without Together.
 func (a *attempt) warnOfOverlap() {
 	if _, isKnown := overlappedQueues.LoadOrStore(a.key.Queue, true); !isKnown {
 		const message = "The handler runs steps or waits in parallel without Together. " +

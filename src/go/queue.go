@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Queue has jobs whose data and results have these types.
-// Data that does not fit fails its attempt, but a missing field is zero. A time.Time needs a zone, so Python must send
-// an aware datetime.
+// Queue is a handle for one queue, whose jobs have the input type Data and the result type Result. Input that does not
+// fit Data fails the job's attempt, but a missing field is just zero. A time.Time needs a zone, so Python must send an
+// aware datetime.
 type Queue[Data, Result any] struct {
 	client *Client
 	name   string
@@ -58,12 +58,12 @@ type JobInfo[Data, Result any] struct {
 	// At is when the job entered its state. For a delayed job, it is when the job is due.
 	At      time.Time  `json:"at"`
 	AddedAt *time.Time `json:"addedAt"`
-	// Version changes with the job. JobIs can test it.
+	// Version changes whenever the job changes. The transaction condition JobIs can test it.
 	Version  string `json:"version"`
 	Group    string `json:"group"`
 	Priority int    `json:"priority"`
 	Unique   string `json:"unique"`
-	// Settings has the job's own settings, which override those of its queue.
+	// Settings has the settings that were given for this job alone. They override the queue's settings.
 	Settings     map[string]any `json:"settings,omitempty"`
 	Parent       *Parent        `json:"parent,omitempty"`
 	OpenChildren int            `json:"openChildren,omitempty"`
@@ -146,7 +146,7 @@ type TimelineEntry struct {
 	PassedBy bool `json:"passedBy,omitempty"`
 }
 
-// ChildCount counts the children of one step.
+// ChildCount counts the child jobs of one Children call. Open counts those that have not ended.
 type ChildCount struct {
 	Total int `json:"total"`
 	Open  int `json:"open"`
@@ -155,7 +155,7 @@ type ChildCount struct {
 // MessageStatus says what has become of a message.
 type MessageStatus string
 
-// The answers to a message.
+// The statuses that Send returns for a message.
 const (
 	MessageAccepted  MessageStatus = "accepted"
 	MessageDuplicate MessageStatus = "duplicate" // An earlier message has the name, and counts.
@@ -216,8 +216,8 @@ func (q Queue[Data, Result]) Get(ctx context.Context, id string) (job JobInfo[Da
 	return job, err.orNil()
 }
 
-// Result waits until the job is done. It returns ErrJobFailed, ErrJobCancelled or ErrJobNotFound, and ErrJobPending at
-// the deadline of the context. Without a deadline, the wait has no end.
+// Result waits until the job is done, and returns its result. It fails with ErrJobFailed, ErrJobCancelled or
+// ErrJobNotFound, or with ErrJobPending at the context's deadline. Without a deadline, it waits indefinitely.
 func (q Queue[Data, Result]) Result(ctx context.Context, id string) (result Result, _ error) {
 	job, err := q.client.waits.untilEnded(ctx, q.name, id)
 	switch {
@@ -267,7 +267,8 @@ func (q Queue[Data, Result]) Retry(ctx context.Context, id string) (JobCount, er
 	return count, err.orNil()
 }
 
-// Children yields the children of a job by step and position, until that job is done. An empty step means all.
+// Children yields a job's children, sorted by step and position. They are listed only until the parent is done. An
+// empty `step` selects the children of all steps.
 func (q Queue[Data, Result]) Children(ctx context.Context, id, step string) *Iterator[ChildInfo] {
 	return listChildren(ctx, q.client.caller, q.name, id, step)
 }

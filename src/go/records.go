@@ -24,7 +24,7 @@ const (
 	maxStepNameLength = 195
 )
 
-// record has the fields of all kinds of records.
+// record is a workflow's entry in its job's meta, such as a step's result. It has the fields of all kinds of entries.
 type record struct {
 	N        int64           `json:"n,omitempty"`
 	Ms       []int64         `json:"ms,omitempty"`
@@ -43,6 +43,7 @@ type record struct {
 	Value    json.RawMessage `json:"value,omitempty"`
 }
 
+// errorRecord is a step's error in the form that is saved in the job's meta.
 type errorRecord struct {
 	Name    string `json:"name"`
 	Message string `json:"message"`
@@ -63,8 +64,8 @@ func (a *attempt) recordOf(prefix, name string) *record {
 	return &saved
 }
 
-// nameFor returns the name under which a step or sleep is saved. It adds a suffix if the other kind already has a
-// record with that name, as after a deployment.
+// nameFor returns the name under which a step or sleep is saved. A deployment may turn a step into a sleep, or the
+// reverse. The name then gets a suffix, so that the call does not read the old record.
 func (a *attempt) nameFor(kind, name string) string {
 	if saved := a.recordOf(successPrefix, name); saved == nil || (saved.Until != "") == (kind == "sleep") {
 		return name

@@ -54,7 +54,7 @@ func (c *Client) Schedule(ctx context.Context, name string, schedule Schedule) (
 	return answer, err.orNil()
 }
 
-// schedule is like Schedule, but returns the concrete *Error.
+// schedule implements Schedule. It returns *Error instead of the interface `error`.
 func (c *Client) schedule(ctx context.Context, name string, schedule Schedule) (answer Scheduled, err *Error) {
 	var body object
 	body.maybeString("cron", schedule.Cron)

@@ -23,15 +23,15 @@ type scope struct {
 	attempt *attempt
 	// step names the step whose function this scope runs in. It is empty outside a step.
 	step string
-	// branch is the context of a branch of Together, or nil outside a branch. It ends when the branch begins to wait.
-	// `outer` belongs to the code that called Together.
+	// branch is the context of a branch of Together, or nil outside a branch. The context ends when the branch begins
+	// to wait. `outer` is the state of the code that called Together.
 	branch *abortable
 	outer  *scope
-	// enclosingWork belongs to the step function in which this code runs, and is nil outside a step. It is set even if
+	// enclosingWork is the state of the step function in which this code runs, or nil outside a step. It is set even if
 	// that function has passed the handler's context to Together.
 	enclosingWork *scope
 
-	// The mutex of the steps guards these:
+	// changes collects what this code gives to OnFinish. steps.mutex guards this field and those below.
 	changes *finishChanges
 	// waiting is the ErrJobSuspended of a wait that this code or one of its branches has begun. Later calls return it
 	// too, so that code that mistakes the wait for a failure starts no step.
@@ -52,8 +52,8 @@ type scope struct {
 	// isSpoiled says that this step's function has made an invalid call, so its result must not be saved.
 	isSpoiled bool
 	// These fields detect a race between the handler and goroutines that it has started: see sure_calls.go. forkedCalls
-	// counts those goroutines' calls in progress, and callsAfterFork the handler's calls in progress that began after
-	// such a call.
+	// counts those goroutines' calls in progress. callsAfterFork counts the handler's calls in progress that began
+	// after a goroutine's call.
 	hasForked                   bool
 	forkedCalls, callsAfterFork int
 }
@@ -65,8 +65,8 @@ type stepCall struct {
 	// name is the name of the step or wait. It stays empty until the name has passed validation.
 	name   string
 	origin origin
-	// direct is the calling goroutine, if that is the handler's or a branch's. `work` is the scope of the calling step
-	// function, if a step's function makes the call.
+	// direct is the calling goroutine, if that is the goroutine of the handler or of a branch of Together. `work` is
+	// the state of the step function that makes this call, or nil outside a step.
 	direct *directGoroutine
 	work   *scope
 	// isRepeated says that later runs of the same code are expected to reach this call too.
@@ -114,6 +114,7 @@ type steps struct {
 	hasProgressFailed atomic.Bool
 }
 
+// scopeOf returns the workflow state that the context carries, or nil if the context is not from a job's handler.
 func scopeOf(ctx context.Context) *scope {
 	own, _ := ctx.Value(scopeKey{}).(*scope)
 	return own
@@ -154,8 +155,8 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 		}
 		return nil, err
 	}
-	// After a branch has ended with an unsaved error, only Snooze is allowed. It is safe, because the next run repeats
-	// the failed step.
+	// After a branch has ended with an unsaved error, only Snooze is allowed. A snooze is safe, because the next run
+	// repeats the failed step.
 	if err := *c.interruption(); err != nil && call != "Snooze" {
 		return nil, err
 	}
@@ -172,8 +173,8 @@ func enterScope(ctx context.Context, call string) (*stepCall, error) {
 // leave ends the call, and returns the error for the caller. The last call in progress suspends the job for its open
 // waits, unless that call failed.
 func (c *stepCall) leave(err error) error {
-	// Check only the outermost error. A refused save wraps an error with isMistake too, but is no misuse by the
-	// handler.
+	// Check only the outermost error for a misuse of the API. When the sidecar refuses to save a step, the error wraps
+	// one with isMistake too, although the handler has done nothing wrong.
 	if own, _ := err.(*Error); own != nil && own.isMistake {
 		err = c.mistaken(err)
 	}
@@ -182,9 +183,9 @@ func (c *stepCall) leave(err error) error {
 	isSaved := !mayWait && c.attempt.finalFailureIn(err) != nil
 	steps.mutex.Lock()
 	defer steps.mutex.Unlock()
-	// The next run may make other calls after an unsaved failure, or after a failure in a goroutine, which may stop
-	// other goroutines anywhere. A failure inside a step does not count, because the handler sees only the outer step's
-	// outcome.
+	// Note that the next run may make other calls than this run. An unsaved failure may not recur, and a failure in a
+	// goroutine may stop other goroutines anywhere. A nested step's failure does not count, because the handler sees
+	// only the outer step's outcome.
 	if !mayWait && c.origin != originNested && (!isSaved || c.origin == originForked) {
 		steps.path.mayDiffer = true
 	}
@@ -208,8 +209,8 @@ func allowsWait(err error) bool { return err == nil || is(err, ErrJobSuspended) 
 
 // addWait registers a wait for the job, and returns the error that the handler must pass on.
 func (c *stepCall) addWait(one wait) error {
-	// A branch does not block here until the calls of earlier runs are repeated, because another branch may need it to
-	// end first. Together blocks instead.
+	// Block until the run has repeated the calls of earlier runs. In a branch, Together blocks instead, because another
+	// branch may need this branch to end first.
 	if c.branch == nil || c.origin == originForked {
 		if err := c.awaitMissing(one.Name); err != nil {
 			return err
@@ -236,6 +237,7 @@ func (c *stepCall) addWait(one wait) error {
 	return err
 }
 
+// suspendedError returns the ErrJobSuspended that the handler must pass on. `what` names the cause, such as a wait.
 func suspendedError(what string) *Error {
 	return newError(ErrJobSuspended, "The attempt has ended for %s: return this error", what)
 }
@@ -294,8 +296,8 @@ func (s *scope) closeAttempt(err error) *outcome {
 	return suspension
 }
 
-// Snooze ends the attempt without spending it. The job keeps its place in its group, and runs again after the time.
-// Return its error, which is never nil.
+// Snooze ends the attempt, which does not count against the job's attempts. The job keeps its place in its group, and
+// runs again after `duration`. The handler must return Snooze's error, which is never nil.
 func Snooze(ctx context.Context, duration time.Duration) error {
 	own, err := enterScope(ctx, "Snooze")
 	if err != nil {

@@ -21,9 +21,9 @@ const (
 	maxUndone = 1000
 )
 
-// StepError is the saved failure of a step. Every run gets it, also the first, within a *JobError that fails the job at
-// once. The original Go error cannot be saved. To tell failures apart, wrap a Code in the step's error, and test for it
-// with errors.Is.
+// StepError is the saved failure of a step. Every run of the handler, including the first, gets it wrapped in a
+// *JobError. Returning that error fails the job at once. The original Go error cannot be saved. To tell failures apart,
+// wrap a Code in the step's error, and test for it with errors.Is.
 type StepError struct {
 	Step    string
 	Name    string // the type of the error
@@ -72,6 +72,7 @@ func is(err, target error) (matches bool) {
 	return matches
 }
 
+// isMistake says whether err reports a misuse of the API, which another attempt would repeat.
 func isMistake(err error) bool {
 	own, _ := as[*Error](err)
 	return own != nil && own.isMistake
@@ -85,6 +86,7 @@ func retryInOf(err error) time.Duration {
 	return 0
 }
 
+// errorRecordOf converts a step's error into the form that is saved in the job's meta.
 func errorRecordOf(err error) *errorRecord {
 	shown := failureOf(err)
 	saved := &errorRecord{Name: "JobError", Message: shown.error, Stack: shown.stack}
@@ -152,9 +154,9 @@ func (s *scope) keepFailures() {
 	}
 }
 
-// keepUndoable takes over the step failures of the branches that a retry may still delete, when Together ends. They
-// stay deletable, because the later calls of one branch do not rely on the failures of another. The caller holds the
-// steps' mutex.
+// keepUndoable runs when Together ends, and passes to its caller the branches' step failures that a retry may delete.
+// These failures stay deletable, because one branch's later calls do not rely on another's failures. The caller holds
+// the steps' mutex.
 func (s *scope) keepUndoable(branches []*scope) {
 	for _, inner := range branches {
 		for _, entry := range inner.undoable {
@@ -172,8 +174,8 @@ func (s *scope) claimsAround() (count int) {
 	return count
 }
 
-// finalFailureIn returns the saved step failure of this attempt that err wraps, or nil. With a Version, failed children
-// count as a failed step.
+// finalFailureIn returns the saved step failure of this attempt that err wraps, or nil. If the worker has a Version,
+// failed children count as a failed step.
 func (a *attempt) finalFailureIn(err error) *StepError {
 	if failure, _ := as[*StepError](err); failure != nil && failure.attempt == a {
 		return failure
@@ -221,6 +223,7 @@ func (w *Worker) isFirstWarning(code Code, step string) bool {
 	return true
 }
 
+// contains says whether `wanted` is an element of the list.
 func contains(list []string, wanted string) bool {
 	for _, one := range list {
 		if one == wanted {
@@ -233,7 +236,7 @@ func contains(list []string, wanted string) bool {
 // unsavedStepOf returns the name of the step whose unsaved error caused err, or an empty string.
 func (a *attempt) unsavedStepOf(err error) string {
 	_, hasPanicked := as[*PanicError](err)
-	// Several steps may have returned the same value, such as io.EOF.
+	// Search from the newest error, because several steps may have returned the same value, such as io.EOF.
 	for at := len(a.steps.unsaved) - 1; at >= 0; at-- {
 		if one := a.steps.unsaved[at]; is(err, one.err) || hasPanicked && one.err == errPanicked {
 			return one.step
@@ -278,7 +281,8 @@ func (a *attempt) failureOf(err error) *outcome {
 	if failure.failedStep != "" {
 		// On an older cluster, a retry does not delete the saved failures, so this finish deletes them.
 		older.deleteMeta = undoable
-		// The branches of Together often fail for the same reason. Each would otherwise need its own retry.
+		// Delete the other steps' saved failures too, so that one retry runs all these steps again. The branches of
+		// Together often fail for the same reason.
 		for _, entry := range undoable {
 			if entry != failurePrefix+step {
 				failure.deleteMeta = append(failure.deleteMeta, entry)

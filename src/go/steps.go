@@ -32,6 +32,7 @@ type StepOptions struct {
 	MinBackoff, MaxBackoff time.Duration
 }
 
+// pauseAfter returns the backoff of a step that has failed `tries` times. A delay that err asks for takes precedence.
 func (o StepOptions) pauseAfter(tries int, err error) time.Duration {
 	if chosen := retryInOf(err); chosen != 0 {
 		return clamp(chosen, 0, longestWait)
@@ -49,9 +50,9 @@ func (o StepOptions) pauseAfter(tries int, err error) time.Duration {
 	return clamp(pause, 0, most)
 }
 
-// Step runs the work at least once, and saves its result. Later attempts get the saved result instead.
-// The result takes its way through JSON, also the first time. An error of the work is saved only if it is Permanent.
-// The changes that the work gives to OnFinish happen exactly once, when the step is saved.
+// Step runs the work at least once, and saves its result. Later attempts get the saved result instead. The result is
+// encoded as JSON and decoded again, even in the first run. An error of the work is saved only if it is Permanent. The
+// changes that the work gives to OnFinish happen exactly once, when the step is saved.
 func Step[Value any](ctx context.Context, name string, work func(context.Context) (Value, error)) (Value, error) {
 	return StepWith(ctx, name, StepOptions{}, work)
 }
@@ -78,6 +79,7 @@ func StepWith[Value any](ctx context.Context, name string, options StepOptions, 
 	return value, err
 }
 
+// runStep validates a step, and returns its saved outcome. If none is saved yet, it runs the step's function.
 func (c *stepCall) runStep(ctx context.Context, name string, options StepOptions, work func(context.Context) (any, error)) (json.RawMessage, error) {
 	a := c.attempt
 	if err := c.claim("Step", name); err != nil {
@@ -243,7 +245,7 @@ func (a *attempt) isRunning() Condition {
 	return JobIs{Queue: a.key.Queue, ID: a.key.ID, Token: a.key.Token}
 }
 
-// metaChange sets one entry of the meta.
+// metaChange returns the transaction change that sets one entry of the job's meta, and deletes the `deleted` entries.
 func (a *attempt) metaChange(name string, value any, deleted ...string) *object {
 	var change object
 	UpdateJob{a.key.Queue, a.key.ID, JobUpdate{Meta: map[string]any{name: value}, DeleteMeta: deleted}}.writeChange(&change, nil)

@@ -35,6 +35,7 @@ type directGoroutine struct {
 	togethers int
 }
 
+// branchID returns the id of the Together branch that makes this call. It is empty for any other caller.
 func (c *stepCall) branchID() string {
 	if c.direct == nil {
 		return ""
@@ -50,6 +51,7 @@ func callHandler(ctx context.Context, handler RawHandler, job *RawJob) (any, err
 	return handler(ctx, job)
 }
 
+// isGoroutineOfHandler says whether the current goroutine runs the job's handler, by finding callHandler on its stack.
 func isGoroutineOfHandler() bool {
 	var stack [512]uintptr
 	entry := reflect.ValueOf(callHandler).Pointer()
@@ -90,8 +92,8 @@ func (s *scope) newCall(ctx context.Context, goroutine string) *stepCall {
 		}
 		a.steps.missing.dropForked()
 		a.doubtMarks()
-		// If a step is in progress, its function may have started this goroutine. Later runs skip that function, and
-		// this call with it.
+		// Later runs may not repeat this call if a step is in progress. That step's function may have started this
+		// goroutine, and later runs skip the function.
 		c.isRepeated = !path.mayDiffer && path.directCalls == 0
 	}
 	return c
@@ -121,9 +123,9 @@ func (c *stepCall) count(change int) {
 // noteRace records that the handler has raced with one of its goroutines, so the next run may make other calls.
 func (p *runPath) noteRace() { p.hasRaced, p.mayDiffer = true, true }
 
-// doubtMarks stops requiring the calls of earlier runs if the job's records may wrongly mark calls as Sure (repeated by
-// every run). It is called where the order of goroutines begins to matter, because release 0.7 marked even the calls
-// after that point.
+// doubtMarks stops requiring the calls of earlier runs if the job's records may wrongly say that every run repeats
+// them. Call it where the order of goroutines begins to matter, because release 0.7 marked even the later calls as
+// repeated.
 func (a *attempt) doubtMarks() {
 	if a.steps.missing.isDoubtful {
 		a.stopComparing()

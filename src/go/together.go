@@ -64,9 +64,9 @@ func Together(ctx context.Context, branches ...func(context.Context) error) (err
 	return err
 }
 
-// undoAllOrNone lets a retry undo the failures of all branches, or of none. Otherwise a retry could ship an order that
-// another branch has refunded. A branch's own error may follow a refund too, so no retry undoes it. The caller holds
-// the steps' mutex.
+// undoAllOrNone lets a retry run the failed steps of all branches again, or of none. Otherwise a retry could ship an
+// order that another branch has refunded. An error that comes from no step may follow a refund too, so it prevents the
+// rerun. The caller holds the steps' mutex.
 func (c *stepCall) undoAllOrNone(branches []*scope, errs []error) {
 	a, isFutile := c.attempt, false
 	var causes []string
@@ -87,7 +87,8 @@ func (c *stepCall) undoAllOrNone(branches []*scope, errs []error) {
 	}
 }
 
-// undoableStepOf returns the step that has ended this branch, if a retry may undo its failure. It needs the mutex.
+// undoableStepOf returns the step whose failure has ended this branch, if a retry of the job may run that step again.
+// The caller holds the steps' mutex.
 func (s *scope) undoableStepOf(err error) string {
 	steps := &s.attempt.steps
 	if final := s.attempt.finalFailureIn(err); final != nil {
@@ -106,7 +107,8 @@ func (s *scope) mayNotRepeat(err error) bool {
 	return s.unsavedStep != "" || s.attempt.unsavedStepOf(err) != "" || isMistake(err)
 }
 
-// join returns the outcome of Together, and the name of a wait if that is the outcome. It needs the mutex.
+// join combines the errors of the branches into the error of Together. If Together must wait, `awaited` names the wait.
+// The caller holds the steps' mutex.
 func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ error) {
 	a, steps := c.attempt, &c.attempt.steps
 	var failure, suspended error
@@ -143,8 +145,8 @@ func (c *stepCall) join(branches []*scope, errs []error) (awaited string, _ erro
 	}
 	// Clear the wait of any branch, so that the caller can deal with the failure in further steps.
 	c.waiting = nil
-	// If a branch still waits, a later run continues it before the caller's further steps. That branch may fail too,
-	// and change the path.
+	// If a branch still waits, a later run may make other calls than this run. It continues that branch before the
+	// caller's further steps, and that branch may fail too.
 	steps.path.mayDiffer = steps.path.mayDiffer || awaited != ""
 	return "", failure
 }
@@ -174,6 +176,7 @@ func (c *stepCall) interruption() *error {
 	return &c.attempt.steps.interruption
 }
 
+// runBranch runs one branch of Together in its own context, and then marks the branch as no longer running.
 func (c *stepCall) runBranch(id string, inner *scope, branch func(context.Context) error) error {
 	a := c.attempt
 	err := isolate(func() error {

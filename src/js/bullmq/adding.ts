@@ -105,7 +105,7 @@ async function tellDuplicates(queue: SidecarQueue, jobs: readonly { readonly id:
     ? jobs.map(({ id }) => ({ job: id, queue: queue.storeName, lacksMeta: restOfFlow }))
     : []
   const changes = jobs.map(({ id }) => queue.event('duplicated', { jobId: id }))
-  // The add has succeeded, even if its event is lost.
+  // Ignore an error, because the add has succeeded even if its `duplicated` event is lost.
   const { succeeded } = await queue.transact({ if: conditions, changes }).catch(() => ({ succeeded: true }))
   return succeeded
 }

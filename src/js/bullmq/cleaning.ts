@@ -26,7 +26,7 @@ export const cleaning = {
 
   async cleanJobsByState(queue, type, latestMs, limit = 0) {
     const hasEnded = type === 'completed' || type === 'failed'
-    // Redis cleans an active job only if it has no lock. Here, every active job has a worker.
+    // Clean no active job. BullMQ on Redis cleans an active job only if it has no lock, and here each one has a worker.
     const sections = type === 'active' ? [] : sectionsOf(type).map((one) => (hasEnded ? until(one, latestMs) : one))
     const most = limit > 0 ? limit : Number.POSITIVE_INFINITY
     const ids: string[] = []
@@ -175,7 +175,7 @@ function remove(queue: SidecarQueue, listed: JobRecord): Promise<string[]> {
 
 /**
  * Applies the changes that `decide` plans for a listed job, and rereads a job that was edited since the listing.
- * Resolves with a list of the job's id, which is empty if the job has left its state.
+ * Resolves with `[id]`, or with `[]` if the job has left the state in which it was listed.
  */
 async function changeListed(
   queue: SidecarQueue,

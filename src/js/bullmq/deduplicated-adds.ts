@@ -52,8 +52,8 @@ export async function addDeduplicated(queue: SidecarQueue, job: JobJson, id: str
 
 /** Runs one group of deduplicated adds and settles each add's promise. Adds whose conditions fail are planned again. */
 async function addAll(queue: SidecarQueue, adds: readonly Add[]): Promise<void> {
-  // Raise the queue's limits first. In a new queue, each transaction would otherwise wait for its own check of the
-  // limits, and the adds could lose their order.
+  // Raise the queue's limits, such as `attempts`, to their maximum first. In a new queue, each transaction would
+  // otherwise wait for its own check of these limits, and the adds could lose their order.
   await queue.connection.limits.lift(queue.storeName, queue.callOptions)
   // Get the job numbers first, because the transaction that adds a job also writes its id into the deduplication key.
   const unnamed = adds.filter(({ id }) => id === undefined)
@@ -87,6 +87,9 @@ function countIndependent(adds: readonly Add[]): number {
   return adds.length
 }
 
+/**
+ * Plans the transaction of one deduplicated add. The returned `id` is the new job's, or that of the job it duplicates.
+ */
 async function planAdd(queue: SidecarQueue, { job, addition, id = '', hasFailed }: Add) {
   const plan: Plan = { if: [], changes: [] }
   if (addition.id !== undefined) {

@@ -39,7 +39,7 @@ const prefix = 'log:'
 const maxBytes = 8 * 1024 * 1024
 const maxNotes = 100
 const maxNotesLength = 128 * 1024
-/** One change sets or deletes at most 2,000 entries. */
+/** Limit on the log lines that one write drops, because a change sets or deletes at most 2,000 meta entries. */
 const maxDeleted = 1800
 
 /**
@@ -83,8 +83,8 @@ export const jobLogs = {
 } satisfies Methods
 
 /**
- * Returns the batch that a new log line or progress value joins. Progress passes no `keep`, so it can join a batch with
- * any `keep`.
+ * Returns the batch that a new log line or progress value joins. `keep` limits the number of lines in the log. A
+ * progress value passes no `keep`, so it can join a batch with any limit.
  */
 function notesOf(queue: SidecarQueue, id: string, length: number, keep?: number): Notes {
   const last = lastEditOf(queue, id)
@@ -107,8 +107,8 @@ function notesOf(queue: SidecarQueue, id: string, length: number, keep?: number)
 }
 
 /**
- * Writes log lines and progress to the job, and resolves like `Notes.saved`. If `keep` is null, the log stays
- * unchanged.
+ * Writes log lines and progress to the job. Resolves with the number of lines before the added ones, or with null if
+ * the job does not exist. `keep` limits the number of lines, and null leaves the log unchanged.
  */
 async function save(
   queue: SidecarQueue,
@@ -162,7 +162,8 @@ async function report(queue: SidecarQueue, id: string, progress: unknown): Promi
 }
 
 /**
- * Returns the log after appending `added` and dropping the oldest lines beyond the limits, and the patch of the meta.
+ * Appends `added` to a job's log, and drops the oldest lines beyond `keep` or the size limit. Returns the log's new
+ * state, and the patch that makes this change in the job's meta.
  */
 function changed({ first, sizes }: Lines, added: readonly string[], keep: number) {
   const all = [...sizes, ...added.map(sizeOf)]

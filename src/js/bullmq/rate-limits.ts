@@ -14,8 +14,8 @@ const checkEveryMs = 30_000
 
 /**
  * Keeps the queue's rate in line with this worker's `limiter`, unless the queue has a global rate limit. A worker with
- * a limiter keeps renewing a key. Once that key has expired, a worker without a limiter removes the rate, so a
- * deployment can remove a limiter too.
+ * a limiter keeps renewing a key in the store. Once that key has expired, a worker without a limiter removes the rate.
+ * So removing the limiter from the code takes effect too.
  */
 export async function followLimiter(queue: SidecarQueue): Promise<void> {
   refuseUnknownFields('limiter', queue.options.limiter, limiterFields)
@@ -29,6 +29,7 @@ export async function followLimiter(queue: SidecarQueue): Promise<void> {
   queue.atClose.push(() => cancel())
 }
 
+/** Sets the queue's rate from this worker's `limiter`, or removes the rate of a limiter that no worker has any more. */
 async function applyLimiter(queue: SidecarQueue): Promise<void> {
   const limiter = withoutNulls(queue.options.limiter)
   const [key, rateKey] = [queue.key('limiter'), queue.key('limiter-rate')]
@@ -76,7 +77,7 @@ export const rateLimits = {
     const { limitedForMs: leftMs, settings } = await queue.info()
     if (maxJobs && settings.rate && maxJobs !== Number.parseInt(settings.rate, 10))
       warnOfIgnored('The argument of getRateLimitTtl', "the cluster only knows when the queue's own max is reached")
-    // Without a number of jobs, Redis answers with the time to live of a key, which is -2 for a missing one.
+    // Without `maxJobs`, BullMQ on Redis returns the time to live of its limiter key, which is -2 if there is no limit.
     return leftMs || (maxJobs ? 0 : -2)
   },
 } satisfies Methods

@@ -20,7 +20,7 @@ export type Snapshot = SnapshotResponse & {
 
 export interface Backup extends Snapshot {
   /**
-   * Null if a majority has confirmed the backup. Otherwise it may lack every write after this time, and must not
+   * Null if a majority has confirmed the backup. Otherwise a time: the backup may lack every later write, and must not
    * replace another backup.
    */
   readonly unconfirmedAfter: string | null
@@ -35,11 +35,12 @@ export interface Backup extends Snapshot {
 
 export const snapshotTimeoutMs = 600_000
 
+/** Asks one node for a backup. Resolves once the headers have arrived, with the backup's bytes as a stream. */
 export async function openBackup(caller: Caller, options: SnapshotOptions = {}): Promise<Backup> {
   const { timeoutMs = snapshotTimeoutMs, signal } = options
   let about!: Omit<Backup, 'body'>
   const request = requestOf('openBackup', 'GET /v1/snapshot', options, once)
-  // Half a backup cannot continue on another node.
+  // Stay with one node, because a partly read backup cannot continue on another node.
   const node = await caller.nodes.choose()
   const body = caller.stream({ ...request, node }, timeoutMs, signal, ({ status, headers }) => {
     const number = (name: string) => {

@@ -9,7 +9,7 @@ import { MessageChannel } from 'node:worker_threads'
 
 export type Cancel = () => void
 
-// Fake timers replace the globals, and some also the exports of node:timers. These copies stay as they are.
+// Copy the real timers now. Test tools later replace the globals, and some also the exports of node:timers.
 const { setTimeout, clearTimeout, setImmediate } = timers
 /**
  * Whether the timers are real. They are fake if a test runner's set-up file has faked them before this file was loaded.
@@ -28,8 +28,8 @@ export function nowMs(): number {
 
 const { bigint: hostNs } = process.hrtime
 /**
- * Returns the machine's monotonic clock minus `nowMs`. `nowMs` is read first, so a delay between the readings errs on
- * the safe side: the client takes its locks to expire earlier.
+ * Returns the machine's monotonic clock minus `nowMs`. `nowMs` is read first, so a delay between the readings can only
+ * enlarge the offset. That is safe, because the client then expects its locks to expire earlier.
  */
 const readOffsetMs = () => -nowMs() + Number(hostNs()) / 1e6
 /**

@@ -174,6 +174,7 @@ interface Details {
   readonly cause?: unknown
 }
 
+/** An error that the sidecar or the client reports. `code` says what went wrong. */
 export class SidecarError extends Error {
   /**
    * The sidecar's stable code (`no-leader`, `commit-timeout`, …), or the client's own: `unreachable`, `no-answer`,
@@ -207,8 +208,9 @@ export class SidecarError extends Error {
 }
 
 /**
- * The log does not hold the requested entries any more, or the position is from another cluster. Discard what you have,
- * and begin again after `firstIndex - 1`, with a snapshot or without the earlier entries.
+ * The log no longer holds the requested entries, or the position is from another cluster. Discard the state that you
+ * built from earlier entries. Then read again after `firstIndex - 1`, starting from a snapshot or without those
+ * entries.
  */
 export class CompactedError extends SidecarError {
   /** The first entry that this node still holds. */
@@ -287,7 +289,7 @@ export class ChildrenError extends Error {
     this.name = 'ChildrenError'
     this.step = step
     this.failed = failed
-    // A log that prints the error must not print all results.
+    // Make `results` non-enumerable, so that logging the error does not print the results of all children.
     Object.defineProperty(this, 'results', { value: results })
   }
 }
@@ -298,7 +300,7 @@ shareAcrossCopies(CompactedError, 'CompactedError')
 shareAcrossCopies(ConditionFailedError, 'ConditionFailedError')
 shareAcrossCopies(JobError, 'JobError')
 
-/** An error that is not the answer to a request. */
+/** Returns an error that the client raises itself, with no HTTP status and no outcome. */
 export function ownError(code: keyof OwnCodes | 'no-leader', message: string): SidecarError {
   return new SidecarError(message, { code, outcome: null, status: 0 })
 }
@@ -331,7 +333,7 @@ export function errorOf(
   const details = { code, outcome, status, committed, retryAfterMs, reason, field }
   if (code === 'compacted' && firstIndex !== undefined) return new CompactedError(detail, firstIndex, details)
   if (code === 'condition-failed') return new ConditionFailedError(detail, modifiedIndex, details)
-  // The client asks only for routes that its own release has.
+  // The client asks only for routes that its own release has, so an unknown route suggests an older node.
   if (code === 'method-not-allowed' || reason === 'unknown-path')
     return new SidecarError(`${detail} If the node is older than this client, upgrade the nodes first.`, details)
   return new SidecarError(detail, details)
@@ -350,7 +352,7 @@ export function isFromProxy({ code, status }: Pick<SidecarError, 'code' | 'statu
   return code === 'malformed-answer' && (status >= 500 || status === 408 || status === 429)
 }
 
-/** Parses JSON from the sidecar. */
+/** Parses the sidecar's answer as JSON, or throws `malformed-answer`. `proposes` says that the request was a write. */
 export function parse(json: Pick<Json, 'parse'>, text: string, status = 200, proposes = false): unknown {
   try {
     return json.parse(text)
@@ -360,11 +362,11 @@ export function parse(json: Pick<Json, 'parse'>, text: string, status = 200, pro
 }
 
 /**
- * Combines the errors of two attempts. If the later attempt was refused, that says nothing about what the earlier one
- * did.
+ * Returns the error for a call after two failed attempts. It keeps an earlier outcome `unknown` or `committed`, because
+ * refusing a later attempt does not undo the earlier one.
  */
 export function afterEarlier(earlier: SidecarError | null, later: SidecarError): SidecarError {
-  // The sidecar found the command by its key, so this answer is about the command itself.
+  // These answers replace the earlier error, because the sidecar found the command by its idempotency key.
   if (later.outcome === 'committed' || later.code === 'command-skipped' || later instanceof ConditionFailedError)
     return later
   if (earlier?.outcome !== 'unknown' && earlier?.outcome !== 'committed') return later

@@ -109,6 +109,7 @@ export interface JobAndLockCalls {
   close(): Promise<void>
 }
 
+/** Creates the client's calls for locks, queues and schedules, and the session that its locks and workers share. */
 export function createJobAndLockCalls(
   caller: Caller,
   transactions: Transactions,
@@ -134,7 +135,8 @@ export function createJobAndLockCalls(
       await session.close()
       caller.close()
     })
-    // Work that ignores its signal, or that waits for this call, keeps its lock until it returns.
+    // Wait only briefly for the locks to close. Work that ignores its signal, or that itself awaits `close`, keeps its
+    // lock until it returns.
     await within(ended, nowTimeoutMs)
   }
 

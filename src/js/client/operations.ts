@@ -32,7 +32,10 @@ export interface Operations {
   dataDisk(options?: OnceOptions): Promise<DataDiskResponse>
   /** Makes every member remove deleted data from its files. Resolves when that has begun. */
   erase(options?: CallOptions): Promise<{ readonly index: number }>
-  /** Lists the members that still hold the deleted data. The erasure at this index is complete when there are none. */
+  /**
+   * Lists the members that still hold deleted data. Pass the index that `erase` has returned. The erasure is complete
+   * when no member is listed.
+   */
   erasure(index: number, options?: CallOptions): Promise<Erasure>
   /** Resumes the queues and schedules that `restore --paused` has paused. */
   resumeAll(options?: CallOptions): Promise<{ readonly count: number }>
@@ -61,6 +64,7 @@ export interface Operations {
   redeliver(after: number, options?: OnceOptions): Promise<Redelivery>
 }
 
+/** Creates the client's calls for operators, such as `audit`, `repair` and `erase`. */
 export function createOperations(caller: Caller): Operations {
   /**
    * Posts a request without retries, because it has no idempotency key. A repeated `repair` would report a file with

@@ -18,7 +18,7 @@ const prefixes = { unprocessed: 'awaits:child ', failed: 'awaits:failed ', proce
 export type Bucket = keyof typeof prefixes
 export const kinds = Object.keys(prefixes) as readonly Bucket[]
 
-/** A job of any queue. */
+/** Identifies a job by its queue and its id. */
 export interface JobName {
   readonly queue: SidecarQueue
   readonly id: string
@@ -27,7 +27,7 @@ export interface JobName {
 interface Entry {
   /** The child's job key. It is stored here only if it does not fit into the name of the meta entry. */
   readonly key: string | undefined
-  /** The result, or the reason of the failure. */
+  /** The child's return value, or the reason why the child has failed. */
   readonly value: unknown
 }
 
@@ -84,6 +84,7 @@ export function childrenOf(meta: BullMeta | undefined, kind: Bucket): [key: stri
     .map(([name, entry]) => [(entry as Entry).key ?? name.slice(prefix.length), (entry as Entry).value])
 }
 
+/** Returns the job keys of the children that a parent's meta lists with this status. */
 export function childKeysOf(meta: BullMeta | undefined, kind: Bucket): string[] {
   return childrenOf(meta, kind).map(([key]) => key)
 }
@@ -110,7 +111,7 @@ export const dependencies = {
       const { cursor = 0, count = isPaged ? 20 : all.length } = options[kind] ?? {}
       const page = all.slice(cursor, cursor + count)
       found[kind] = kind === 'processed' || kind === 'ignored' ? Object.fromEntries(page) : page.map(([key]) => key)
-      // On Redis, the cursor of the failed children never returns to 0.
+      // The cursor of the failed children never returns to 0, to match BullMQ on Redis.
       const next = kind === 'failed' || cursor + count < all.length ? cursor + count : 0
       if (isPaged) found[`next${kind[0]?.toUpperCase()}${kind.slice(1)}Cursor`] = next
     }
@@ -144,6 +145,7 @@ export const dependencies = {
   },
 } satisfies Methods
 
+/** Reads a job's meta, which lists its children. Resolves with undefined if the job does not exist. */
 async function metaOf(queue: SidecarQueue, id: string): Promise<BullMeta | undefined> {
   return (await queue.job(id))?.meta
 }

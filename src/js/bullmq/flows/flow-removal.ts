@@ -49,6 +49,7 @@ export const flowRemoval = {
   },
 } satisfies Methods
 
+/** Whether the job has a parent or children. */
 export function isInFlow({ meta }: JobRecord): boolean {
   return meta?.parent !== undefined || kinds.some((kind) => childKeysOf(meta, kind).length > 0)
 }
@@ -76,6 +77,7 @@ async function untilDone(act: () => Promise<boolean>): Promise<void> {
   for (let round = 0; !(await act()); round++) await yieldToRivals(round)
 }
 
+/** Whether the job is neither running nor failed nor done. */
 function isUnprocessed({ record: { state } }: Found): boolean {
   return state !== 'running' && state !== 'failed' && state !== 'done'
 }
@@ -93,7 +95,7 @@ async function treeOf(root: Found, followed: readonly Bucket[], includes: (child
     const keys = followed.flatMap((kind) => childKeysOf(record.meta, kind))
     for (const child of await find(keys.map((each) => jobNamed(queue, each)))) {
       const { parent } = child.record.meta ?? {}
-      // A job of another flow may have got the id of a child that is gone.
+      // Check that the child still names this parent. A job of another flow may have reused the id of a removed child.
       if (parent && keyOf(parentNamed(queue, parent)) === key && includes(child)) tree.set(keyOf(child), child)
     }
   }
@@ -166,6 +168,7 @@ async function deleteSiblings(parent: JobName, given: readonly Found[]): Promise
   return value
 }
 
+/** Adds to the plan what deleting these children means for their parent, which is updated or deleted with them. */
 async function planParentAfterDeletion(name: JobName, children: readonly Found[], plan: Plan): Promise<void> {
   const [parent] = await find([name])
   const lost = new Set(children.map(keyOf).filter((key) => hasEntry(parent?.record ?? null, 'unprocessed', key)))

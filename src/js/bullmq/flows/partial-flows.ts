@@ -24,7 +24,7 @@ import { type Found, removeTreeWhere } from './flow-removal.ts'
 
 interface Flow {
   /**
-   * How far the flow has got. `adding` is the longest word, so even a full store accepts the change to a later state.
+   * How far the flow has got. `adding` is the longest word, so a change of state needs no room, even on a full store.
    */
   readonly state: 'adding' | 'added' | 'lost'
   /** The qualified names of the queues that the flow's jobs belong to. */
@@ -131,7 +131,7 @@ export async function awaitFlowOf(queue: SidecarQueue, record?: JobRecord | null
   return true
 }
 
-/** Settles the flows whose keys belong to this queue. */
+/** Unblocks or removes the jobs of each partly added flow whose key belongs to this queue. */
 export async function settleFlows(queue: SidecarQueue, when: When): Promise<void> {
   for await (const { key } of queue.connection.kv.list({ ...queue.callOptions, prefix: queue.key(folder) }))
     if (!key.endsWith(leaseSuffix)) await settle(queue, key, when)
@@ -139,7 +139,7 @@ export async function settleFlows(queue: SidecarQueue, when: When): Promise<void
 
 /** Regularly finishes or removes the queue's partly added flows, until the worker closes. */
 export function watchFlows(queue: SidecarQueue): void {
-  // An error leaves the flows to the next check, or to the next worker.
+  // The check ignores errors, because the next check or another worker handles the remaining flows.
   const check = () => {
     cancel = inBackgroundAfter(checkEveryMs, check)
     settleFlows(queue, 'after its lease').catch(() => {})
@@ -164,7 +164,10 @@ export async function removeKeylessFlows(queue: SidecarQueue, maxPages = Number.
 
 type When = 'now' | 'after its lease'
 
-/** Releases or removes the jobs of a partly added flow. Resolves with false when its producer is still adding. */
+/**
+ * Unblocks the jobs of a flow that is fully added, or removes those of an abandoned flow. Resolves with false if the
+ * flow's producer is still adding jobs.
+ */
 async function settle(queue: SidecarQueue, key: string, when: When): Promise<boolean> {
   const { value: flow } = await queue.optimistically(async (plan): Promise<Flow> => {
     const item = await read(queue, key)
@@ -187,9 +190,9 @@ async function settle(queue: SidecarQueue, key: string, when: When): Promise<boo
 }
 
 /**
- * Removes a job tree of a flow that release 0.5 has partly added, and resolves with whether it did. That release
- * unblocks parents first, so a job below a parent that has never started may belong to a partly running flow. Such a
- * job stays until the flow is added again.
+ * Removes a job tree of a flow that release 0.5 has partly added, and resolves with whether it did. A tree stays if its
+ * parent is blocked and has never started. Release 0.5 unblocks parents first, so the rest of that flow may be running.
+ * Such a tree stays until the flow is added again.
  */
 async function removeKeyless(top: Found): Promise<boolean> {
   const name = top.record.meta?.parent && parentNamed(top.queue, top.record.meta.parent)
@@ -208,7 +211,8 @@ function flowOf(record: JobRecord | null | undefined): string | true | undefined
 }
 
 /**
- * Returns the jobs among `records` that the partly added flow with this key blocks. See `flowOf` for the key `true`.
+ * Returns the jobs among `records` that are blocked until the flow with this key is fully added. The key `true` stands
+ * for the flows of release 0.5, which have no key.
  */
 function heldBy(key: string | true, queue: SidecarQueue, records: readonly JobRecord[]): Found[] {
   return records.filter((record) => flowOf(record) === key).map((record) => ({ queue, id: record.id, record }))

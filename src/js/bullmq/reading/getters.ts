@@ -13,7 +13,7 @@ import { maxPerPage, readPage, sectionsOf } from './sections.ts'
 
 /** The status codes that `isFinished` returns. */
 const [missing, open, completed, failed] = [-1, 0, 1, 2]
-/** A query has room for the text of this many priorities. */
+/** Limit on the priorities whose jobs one request counts, so that their list fits into the URL's query. */
 const prioritiesPerRead = 500
 
 export const getters = {
@@ -30,8 +30,8 @@ export const getters = {
   },
 
   async isFinished(queue, id, withValue = false) {
-    // Only `waitUntilFinished` passes `withValue`. After this call, it relies on events to learn that the job has
-    // ended.
+    // Only `waitUntilFinished` passes `withValue`, and it then waits for an event. So register the job, to have its end
+    // reported even if events are missed.
     const forget = withValue ? awaitEnd(queue, id) : undefined
     const [status, value] = await endOf(queue, id)
     if (status !== open) forget?.()
@@ -72,6 +72,7 @@ export const getters = {
   },
 } satisfies Methods
 
+/** Reads the job's state under its BullMQ name, or `unknown` if the job does not exist. */
 async function getState(queue: SidecarQueue, id: string) {
   const record = await readTogether(queue, String(id))
   return record === null ? 'unknown' : stateOf(record)
@@ -85,6 +86,7 @@ async function endOf(queue: SidecarQueue, id: string): Promise<readonly [number,
   return stateOf(record) === 'failed' ? [failed, jobJsonOf(record).failedReason ?? 'The job was cancelled'] : [open]
 }
 
+/** Counts the queue's jobs for each BullMQ job type. With `dueBeforeMs`, only delayed jobs due before then count. */
 async function getCounts(queue: SidecarQueue, types: JobType[], dueBeforeMs?: number): Promise<number[]> {
   const info = await readInfoWithPriorityCounts(queue, [0])
   const plain = info.waitingByPriority?.[0] ?? 0
@@ -102,6 +104,7 @@ async function getCounts(queue: SidecarQueue, types: JobType[], dueBeforeMs?: nu
   return types.map((type) => counts[type] ?? 0)
 }
 
+/** Counts the queue's delayed jobs that are due before this Unix time. */
 async function countDelayed(queue: SidecarQueue, dueBeforeMs: number): Promise<number> {
   const query = { state: 'delayed', to: timeTextOf(dueBeforeMs), limit: '1', count: 'true' }
   return (await readPage(queue, query)).count ?? 0

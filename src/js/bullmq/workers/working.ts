@@ -1,4 +1,4 @@
-// What a worker of BullMQ asks for: the next job, the wait for one, and its locks.
+// Answers a BullMQ worker's calls to fetch the next job, to wait for a job, and to extend the locks of its jobs.
 
 import type { JobJson } from 'bullmq'
 import { pushAll } from '../../../common/lists.ts'
@@ -20,7 +20,9 @@ export type NextJob = [JobJson | 0, string | 0, number, number]
 
 /** How long a stopping worker waits for an unreachable cluster. */
 const patienceMs = 2000
-/** BullMQ asks again at once after a refusal. Without a pause, that floods the log, or blocks the event loop. */
+/**
+ * Pause after a failed fetch of a job. BullMQ asks again at once, which would flood the log or block the event loop.
+ */
 const pauseAfterErrorMs = 1000
 /**
  * The result of an interrupted wait for a job. BullMQ reads `score` as the due time of the next job, so Infinity makes
@@ -45,8 +47,8 @@ class Fetcher {
   /** Jobs that are already taken, and that BullMQ's next calls will get. */
   readonly #spare: TakenJob[] = []
   /**
-   * The result of a take request that got fewer jobs than it asked for. It answers one more call in this turn of the
-   * event loop.
+   * The result of a request that got fewer jobs than it asked for. Until this turn of the event loop ends, it lets one
+   * more call of `next` answer "no job" without a request.
    */
   #shortfall: PlanResult | undefined
   #keepSpare: Cancel | undefined
@@ -82,6 +84,7 @@ class Fetcher {
     }
   }
 
+  /** Waits out the pause after a failed fetch. Resolves with true if `interrupt` ends the pause early. */
   async #isInterruptedInPause(): Promise<boolean> {
     const { promise, resolve } = deferred<true>()
     const interrupt = () => resolve(true)
@@ -122,7 +125,8 @@ class Fetcher {
   }
 
   /**
-   * Waits for a job, and keeps it for `next`. Resolves with null after the timeout, and otherwise with BullMQ's marker.
+   * Waits for a job, and keeps it for `next`. Resolves with null after the timeout. Any other result is an object whose
+   * `score` tells BullMQ when to ask for a job.
    */
   async wait(timeoutMs: number): Promise<typeof interrupted | null> {
     const takes = this.#queue.connection.takesOf(this.#queue.storeName)
@@ -152,8 +156,8 @@ class Fetcher {
   }
 
   /**
-   * Remembers that the queue had no more jobs, so that the next call needs no request. BullMQ starts no job while it
-   * waits for a request.
+   * Remembers that the queue had no more jobs, so that the next call of `next` needs no request. Such a request would
+   * delay the jobs already fetched, because BullMQ starts none while it waits for the answer.
    */
   noteShortfall(result: PlanResult | undefined): void {
     if (result === undefined || result.nextInMs === 0) return
@@ -190,6 +194,9 @@ class Fetcher {
     }
   }
 
+  /**
+   * Answers BullMQ with a job fetched earlier, or with no job if the queue was just empty. Undefined if neither holds.
+   */
   #nextSpare(lock: string): NextJob | undefined {
     let hold = this.#spare.shift()
     while (hold !== undefined && hold.state !== 'arrived') hold = this.#spare.shift()
@@ -203,6 +210,7 @@ class Fetcher {
     return nextOf(this.#queue, hold, lock)
   }
 
+  /** Gives back the fetched jobs that BullMQ has not asked for, and corrects the estimate of the worker's slots. */
   #returnSpare(): void {
     const { connection, storeName } = this.#queue
     if (this.#spare.length > 0) this.#slots = connection.holds.countOf(this.#queue)
@@ -252,6 +260,7 @@ export function nextOf(queue: SidecarQueue, hold: TakenJob | null, lock: string,
   return [job, id, 0, 0]
 }
 
+/** Returns how many milliseconds a job's lock lasts: the worker's `lockDuration`, or BullMQ's default. */
 function lockDurationOf({ options }: SidecarQueue): number {
   return options.lockDuration ?? 30_000
 }

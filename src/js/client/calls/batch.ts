@@ -10,15 +10,17 @@ import { isTransient } from './retries.ts'
 import type { Endpoint } from './send.ts'
 
 export interface BatchEnd {
-  /** For each line without an answer: its error, with the outcome of all attempts. */
+  /**
+   * The error of each write that got no answer, by its index in the batch. The error's `outcome` covers all attempts.
+   */
   readonly errors: ReadonlyMap<number, SidecarError>
   /** The error of the whole request, if no attempt got results for single lines. Otherwise null. */
   readonly failure: SidecarError | null
 }
 
 /**
- * Calls `answered` as soon as a line has its answer, or an error that no repeat can change. `givesUp` sees the errors
- * of whole requests that certainly had no effect.
+ * Sends a batch of writes, with retries. Calls `answered` as soon as a write has its answer, or an error that no retry
+ * can change. If the whole request certainly had no effect, `givesUp` can end the retries by returning true.
  */
 export async function sendBatch(
   caller: Caller,
@@ -46,7 +48,8 @@ export async function sendBatch(
       results = resultsOf(await caller.attempt(request, attemptMs, options?.signal), count)
     } catch (error) {
       if (!(error instanceof SidecarError)) throw error
-      // An invalid request was invalid in earlier attempts, too. So an attempt whose answer was lost had no effect.
+      // Forget the errors of earlier attempts. The request was invalid then too, so even an attempt whose answer was
+      // lost had no effect.
       if (!hasResults && !wasAccepted && isInvalid(error)) errors.clear()
       wasAccepted ||= error.status !== 0 && error.outcome !== 'not_applied'
       for (let at = 0; at < count; at++) if (!isDone[at]) note(at, error)
@@ -132,6 +135,7 @@ export function writeTogether(
     })
 }
 
+/** Whether another write of the batch may have caused this refusal, so that the call may succeed when sent alone. */
 function mayBeAboutAnotherLine(refusal: SidecarError): boolean {
   return !isTransient(refusal) && refusal.code !== 'set-aside'
 }

@@ -7,9 +7,7 @@ import { within } from './waiting.ts'
 
 const baseMs = 50
 const capMs = 2_000
-/**
- * Time limit of one attempt. The sidecar waits out most transient failures itself, but the others need a new attempt.
- */
+/** Time limit of one attempt of a call. The sidecar waits out most transient failures, but some need a new attempt. */
 const longestAttemptMs = 10_000
 /** Shortest time-out that the sidecar accepts. */
 const shortestAttemptMs = 100

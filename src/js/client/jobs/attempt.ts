@@ -39,6 +39,9 @@ interface Thrown {
   readonly error: unknown
 }
 
+/**
+ * One attempt of a job in this process. It runs the handler, serves as the handler's context, and sends the outcome.
+ */
 export class RunningAttempt implements JobContext {
   readonly job: SessionEvents['job']
   /**
@@ -77,39 +80,48 @@ export class RunningAttempt implements JobContext {
     return (name) => hasSaved(this.job, name)
   }
 
+  /** Returns the handler's function `onFinish`, which adds changes to the transaction that saves the job or step. */
   get onFinish(): JobContext['onFinish'] {
     return this.#addChanges.bind(this)
   }
 
+  /** Returns the handler's function `progress`, which sets the job's progress. */
   get progress(): JobContext['progress'] {
     return (value) => handled(this.#ownWorkflow().progress(value))
   }
 
+  /** Returns the handler's function `snooze`, which ends the attempt and runs the job again later. */
   get snooze(): JobContext['snooze'] {
     return (duration) => handled(this.#ownWorkflow().snooze(duration))
   }
 
+  /** Returns the handler's function `step`, which runs work and saves its result for later attempts. */
   get step(): JobContext['step'] {
     return (name, work, options) => handled(this.#ownWorkflow().step(name, work, options)) as Promise<never>
   }
 
+  /** Returns the handler's function `sleep`, which suspends the job for a time. */
   get sleep(): JobContext['sleep'] {
     return (name, duration) => handled(this.#ownWorkflow().sleep(name, duration))
   }
 
+  /** Returns the handler's function `waitFor`, which suspends the job until a message arrives or a timeout. */
   get waitFor(): JobContext['waitFor'] {
     return (name, options) => handled(this.#ownWorkflow().waitFor(name, options)) as Promise<never>
   }
 
+  /** Returns the handler's function `waitForAny`, which waits for the first of several messages. */
   get waitForAny(): JobContext['waitForAny'] {
     return (name: string, messages: readonly string[], options: WaitOptions) =>
       handled(this.#ownWorkflow().waitForAny(name, messages, options)) as Promise<never>
   }
 
+  /** Returns the handler's function `children`, which adds child jobs and waits for their results. */
   get children(): JobContext['children'] {
     return (name, jobs) => handled(this.#ownWorkflow().children(name, jobs)) as Promise<never>
   }
 
+  /** Returns the handler's function `together`, which runs branches in parallel until all have ended. */
   get together(): JobContext['together'] {
     return (...branches) => handled(this.#ownWorkflow().together(branches)) as Promise<never>
   }
@@ -120,7 +132,7 @@ export class RunningAttempt implements JobContext {
     this.#abort.abort(reason)
   }
 
-  /** Tells the workflow that the application's handler has returned. An `around` function may still be running. */
+  /** Tells the workflow that the application's handler has returned. Its `around` wrapper may still be running. */
   handlerReturned(): void {
     this.#workflow?.handlerReturned()
   }
@@ -152,6 +164,7 @@ export class RunningAttempt implements JobContext {
     return { type: String(code ?? name), message: outcome.error }
   }
 
+  /** Runs the handler, waits for its remaining steps, and resolves with the outcome. Null if there is none to send. */
   async #run(handler: JobHandler, parts: WorkerParts): Promise<RunResult | null> {
     const { json } = parts.caller
     let result: unknown
@@ -210,6 +223,7 @@ export class RunningAttempt implements JobContext {
     }
   }
 
+  /** Returns this attempt's workflow, and creates it on first use. */
   #ownWorkflow(): Workflow {
     if (this.#workflow !== undefined) return this.#workflow
     this.#workflow = new Workflow(this, this.#parts as WorkerParts)
@@ -231,8 +245,8 @@ export class RunningAttempt implements JobContext {
         return this.#accepted(outcome, report)
       } catch (error) {
         if (outcome.kind === 'done' && this.#mayBeAboutOtherJob(error)) {
-          // The refusal may be about another job that `onFinish` finishes, so send a failure instead. If it was about
-          // this job after all, the failure is refused too.
+          // The refusal may be about another job, which a change from `onFinish` finishes. So fail this job, without
+          // those changes. If the refusal was about this job after all, the failure is refused too.
           outcome = replacementOf(outcome, error) as FailedOutcome
           continue
         }
@@ -273,11 +287,13 @@ export class RunningAttempt implements JobContext {
     report(ownError('follow-up-dropped', message), this.job)
   }
 
+  /** Whether the refusal may concern another job, because a change from `onFinish` finishes a job too. */
   #mayBeAboutOtherJob(error: unknown): boolean {
     const isAboutJob = failedWith(error, 'job-finished') || failedWith(error, 'job-passed-on')
     return isAboutJob && this.#changes?.list.some((change) => 'finishJob' in change) === true
   }
 
+  /** Implements `onFinish`: collects changes for the step whose work is calling, or otherwise for the job's finish. */
   #addChanges(...changes: readonly TransactionChange[]): void {
     const ofStep = this.#workflow?.changesOfStep
     if (ofStep === undefined && this.#hasReturned && !this.signal.aborted)
@@ -287,6 +303,7 @@ export class RunningAttempt implements JobContext {
     collected.add(changes)
   }
 
+  /** Returns the JSON of the transaction that ends the attempt with this outcome. */
   #transactionOf(outcome: RunResult): string {
     if (outcome.kind === 'done') return outcome.line
     if (outcome.kind === 'released') return finishJson(this.job, releaseField)

@@ -74,8 +74,8 @@ export interface JobContext {
    */
   readonly signal: AbortSignal
   /**
-   * Adds changes that take effect in one step with the result, and not at all if the attempt ends in another way.
-   * Within the work of a step, they belong to that step.
+   * Adds changes that take effect atomically with the job's result, and not at all if the attempt ends in another way.
+   * Within the work of a step, the changes belong to that step.
    */
   readonly onFinish: (...changes: readonly TransactionChange[]) => void
   /**

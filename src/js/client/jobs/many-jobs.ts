@@ -182,6 +182,7 @@ function refuseMissingValues(name: string, options: JobFilter = {}): void {
   }
 }
 
+/** Returns the options with `from` and `to` as ISO texts instead of Dates. */
 function withTimeTexts<Options extends JobFilter>(options: Options | undefined): Options {
   const textOf = (time?: Date | string) => (time instanceof Date ? (time.toJSON() ?? String(time)) : time)
   return { ...(options as Options), from: textOf(options?.from), to: textOf(options?.to) }

@@ -1,4 +1,4 @@
-// What an attempt sends to the cluster, and what it does when the sidecar refuses that.
+// The outcomes that an attempt sends to the cluster, and the simpler outcomes to send if the sidecar refuses one.
 
 import { prefixes } from '../../../common/workflow.ts'
 import type { Job } from '../answers.ts'
@@ -30,7 +30,7 @@ export interface Suspension {
   readonly kind: 'suspended'
   readonly what: string
   readonly fields: object
-  /** What to send to a cluster that does not know these fields. */
+  /** Returns the outcome to send instead if the cluster is too old to know `fields`. */
   readonly forOlderCluster?: () => Suspension | FailedOutcome
   /**
    * A simpler outcome to send if the sidecar refuses `fields` for a reason other than its version. Without `plain`, the
@@ -56,8 +56,8 @@ const finalCodes: ReadonlySet<string> = new Set([
   'key-not-found',
   'session-ended',
   'meta-too-large',
-  // The following refusals may be temporary. They count as final, because `maxRun` would run the job again during the
-  // wait.
+  // The following refusals may be temporary, but the worker does not resend after them. A long wait would make the job
+  // exceed `maxRun` and run again.
   'too-many-queues',
   'job-ambiguous',
   'job-not-found',
@@ -74,6 +74,7 @@ export class FinishChanges {
   /** For each change: the trace in which it was made. */
   readonly #traces: (Trace | undefined)[] = []
 
+  /** Collects the changes. For each added job, it remembers the current trace, which that job continues. */
   add(changes: readonly TransactionChange[]): void {
     const trace = currentTrace()
     for (const change of changes) {
@@ -96,12 +97,12 @@ export function finishJson({ id, queue, token }: JobToken, fields: string, chang
   return `{"then":[{"finishJob":${JSON.stringify(id)},"queue":"${queue}","token":${token}${fields}}${changes}]}`
 }
 
-/** The condition that the attempt still runs. */
+/** Returns the JSON of the transaction condition that this attempt still owns the job. */
 export function runningText({ id, queue, token }: JobToken): string {
   return JSON.stringify({ job: id, queue, token })
 }
 
-/** A transaction that sets one entry of the meta. */
+/** Returns the JSON of a transaction that sets one entry of the job's meta, if this attempt still owns the job. */
 export function metaLineOf(job: JobToken, name: string, value: string): string {
   const update = `{"updateJob":${JSON.stringify(job.id)},"queue":"${job.queue}","meta":{${JSON.stringify(name)}:${value}}}`
   return `{"if":[${runningText(job)}],"then":[${update}]}`

@@ -100,7 +100,7 @@ export interface Queue<Data = unknown, Result = unknown> extends ManyJobs<Data, 
    * be missing, and the stream begins again.
    */
   events(options?: JobEventsOptions): AsyncGenerator<JobEvent<Result>, void, undefined>
-  /** The children of a job, by step and position, until that job is done. */
+  /** Lists a job's children, sorted by step and position. They are listed only until the parent is done. */
   children(id: string, options?: ChildrenOptions): AsyncIterable<ChildInfo>
   /**
    * Sends a message to the waits of the job. The job keeps the message, even if it has not begun to wait or has
@@ -177,7 +177,7 @@ const updateFields = {
  */
 const maxWaitingRequests = 32
 
-/** Returns the function `queue` of a client. */
+/** Creates the client's method `queue`, which returns the calls for the queue with a given name. */
 export function createQueues(caller: Caller, transactions: Transactions, workers: Workers): (name: string) => Queue {
   const waits = new JobWaits(caller)
   let waitingRequests = 0
@@ -309,7 +309,7 @@ function segmentOf(what: string, text: string): string {
   throw new TypeError(`Cannot use ${JSON.stringify(text)} as the ${what}: give a string that is not empty`)
 }
 
-/** Checks what `each` has returned. A promise or a string would otherwise be taken for empty options. */
+/** Validates what the option `each` of `addMany` has returned. A promise or a string would pass for empty options. */
 function eachOf(options: JobOptions | undefined): JobOptions | undefined {
   if (options === undefined || (typeof options === 'object' && !(options instanceof Promise))) return options
   throw new TypeError('Cannot call addMany with this `each`: let it return an object of options, without a promise')

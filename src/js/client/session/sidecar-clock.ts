@@ -11,7 +11,7 @@ import { hostOffsetMs, nowMs } from '../clock.ts'
 /** The fields of the first event of a session's stream. Older sidecars send only `nowMs`. */
 type Greeting = Pick<SessionEvents['session'], 'nowMs'> & Partial<SessionEvents['session']>
 
-/** What the client sees of the connection of a stream. */
+/** The facts about a session's connection that show whether a proxy lies between the client and the sidecar. */
 export interface StreamConnection {
   /** Whether the answer has a header that only a proxy adds. */
   readonly namesProxy: boolean
@@ -20,8 +20,8 @@ export interface StreamConnection {
 }
 
 /**
- * How far the sidecar's clock may be behind and still count as this machine's clock. Such a lag only makes locks end
- * earlier.
+ * How far the sidecar's clock may be behind and still count as this machine's clock. Such a lag is safe, because the
+ * client only considers its locks expired earlier.
  */
 const clockToleranceMs = 500
 
@@ -61,13 +61,13 @@ function sentByMachineClock(greeting: Greeting, askedMs: number): number | null 
 }
 
 /**
- * Estimates from the wall clock when the sidecar sent its greeting. Using `askedMs` would shorten every lock by the
- * time that the stream took to open.
+ * Estimates from the wall clock when the sidecar sent the session's first event. Using `askedMs`, the time of the
+ * request, would shorten every lock by the time that the stream took to open.
  */
 function sentByWallClock({ unixMs }: Greeting, askedMs: number): number | null {
   if (unixMs === undefined) return null
   const readMs = nowMs()
-  // Both readings of the wall clock are rounded down.
+  // Add 1 ms to the event's age, because both wall-clock readings are rounded down. The estimate must not be too late.
   const sentMs = readMs - (Date.now() - unixMs + 1)
   return sentMs >= askedMs && sentMs < readMs ? sentMs : null
 }

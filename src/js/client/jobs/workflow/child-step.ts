@@ -58,6 +58,7 @@ function hashOf(jobs: readonly ChildJob[], textOf: (data: unknown) => string): s
   return hash.digest('base64url').slice(0, 22)
 }
 
+/** Serializes the value with sorted keys, so that its hash does not depend on the order of keys. */
 function sortedJsonOf(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(sortedJsonOf)}]`
   if (typeof value !== 'object' || value === null) return typeof value === 'string' ? JSON.stringify(value) : `${value}`
@@ -73,7 +74,7 @@ export function refuseOtherList(run: HandlerRun, call: ChildrenCall): void {
   if (difference !== undefined) throw otherList(run, call.name, difference)
 }
 
-/** Compares the list with the one that an earlier run has announced. */
+/** Describes how the list of children differs from the list that an earlier run has saved. Undefined if it does not. */
 function differenceOf(run: HandlerRun, { name, jobs, list }: ChildrenCall): string | undefined {
   const announced = run.records.get('childList', name)
   if (announced === undefined) return undefined
@@ -98,12 +99,12 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
-  // Before cluster version 10, replaying finished children gets here too. A replay is no new work, so it skips `admit`.
+  // New children must wait (`admit`) until this run has repeated the calls of earlier runs. Before cluster version 10,
+  // a replay of existing children gets here too, and must not wait.
   if (announced === undefined || owner.job.waits !== undefined) await run.admit(name)
   const found = await read(run, name)
   if (announced === undefined) await announce(run, call, found)
-  // Children that do not exist yet cannot be added from a changed list, because it is not the list that the job began
-  // with.
+  // Refuse to add the missing children from a changed list, because they would not match those that the job began with.
   const difference = found.length < count ? differenceOf(run, call) : undefined
   if (difference !== undefined)
     throw otherList(run, name, `${difference}, but some are missing`, "Keep the old list for the job's version")
@@ -163,8 +164,8 @@ function outcomeOf(
   } catch (error) {
     scope.undoable.add(step)
     if (parts.version === undefined) throw errors.note(error, { kind: 'children', step })
-    // As for a step, no retry undoes this failure once a later call relies on it. So every run makes the same later
-    // calls.
+    // As for a step, a retry keeps this failure once a later step or wait relies on it. So every run of the handler
+    // makes the same later calls.
     throw errors.note(error, { kind: 'final', step, scope, stack: errorTextOf(error).stack })
   }
 }
@@ -178,6 +179,7 @@ function otherList({ errors }: HandlerRun, step: string, difference: string, adv
   return errors.note(new OtherListError(message), { kind: 'unsaved', step })
 }
 
+/** Returns the part of an error message that says that the number of children has changed between runs. */
 function countDifferenceText(count: number, jobs: readonly ChildJob[]): string {
   return `an earlier attempt has added ${count}, and this one has ${jobs.length}`
 }

@@ -45,14 +45,16 @@ export class Scope {
 }
 
 export type ErrorOrigin =
-  /** A failure that every run gets again. `stack` is the stack of the original error. */
+  /**
+   * A saved failure of a step or of children, which every later run gets again. `stack` is the original error's stack.
+   */
   | { readonly kind: 'final'; readonly step: string; readonly scope: Scope; readonly stack: string | undefined }
   /**
    * `unsaved` is a step's error that was not saved, and `inner` is the same inside another step's work, where the
    * handler does not see it. `children` is a failure of children on a worker without a version.
    */
   | { readonly kind: 'unsaved' | 'inner' | 'children'; readonly step: string }
-  /** A wrong call, which no other attempt can get right. */
+  /** An invalid call by the handler, which another attempt would repeat. */
   | { readonly kind: 'mistake'; readonly step: string | undefined }
 
 /**
@@ -69,7 +71,7 @@ export class Errors {
   readonly #origins = new Map<unknown, ErrorOrigin>()
   #areAllFinal = true
 
-  /** False once the handler has met an error that a later run may not meet. */
+  /** False once the handler has got an error that was not saved, so that a later run may take another path. */
   get areAllFinal(): boolean {
     return this.#areAllFinal
   }
@@ -89,7 +91,7 @@ export class Errors {
     return causesOf(error).flatMap((cause) => this.#origins.get(cause) ?? [])
   }
 
-  /** The step that has caused the error, if a retry may undo its failure. */
+  /** Returns the step that has caused the error, if a retry of the job may run that step again. */
   undoableStepOf(error: unknown, scope: Scope): string | undefined {
     return this.originsOf(error).find(({ kind, step = '' }) =>
       kind === 'children' ? !this.futileSteps.has(step) : kind === 'final' && scope.undoable.has(step),

@@ -17,7 +17,7 @@ import { hasSaved } from './version.ts'
 /** The kind of a workflow call. A step and a wait with the same name are different calls. */
 export type WorkflowCallKind = 'step' | 'children' | 'wait'
 
-/** Where a run has stopped. */
+/** Where a run of the handler has stalled or ended, for the message that says why the job cannot continue. */
 export interface StopPoint {
   /** What the handler has done, such as `returned`. */
   readonly action: string
@@ -50,6 +50,7 @@ export class MissingCalls {
       for (const name of waits) if (typeof name === 'string' && hasSaved(owner.job, name)) add('wait', name)
   }
 
+  /** Number of steps and waits of earlier runs that this run has not repeated yet. */
   get count(): number {
     return this.#missing.size
   }
@@ -78,7 +79,8 @@ export class MissingCalls {
     const { patience } = this.#run.parts
     const [key, missing] = this.#missing.entries().next().value as [string, string]
     const place = placeOf(action, key)
-    // Wait at most a quarter of the time that the run had left, because a timeout would spend an attempt.
+    // Wait for the missing call at most a quarter of the time left of `maxRun`, because a timeout would use up an
+    // attempt.
     const patienceMs = Math.min(patience.msAt(place), (this.#run.owner.job.runLeftMs ?? Number.POSITIVE_INFINITY) / 4)
     const cancel = inBackgroundAfter(patienceMs, () => {
       patience.waitedInVain(place, patienceMs)

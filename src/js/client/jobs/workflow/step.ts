@@ -60,6 +60,7 @@ export class Step {
     return await this.#try()
   }
 
+  /** Runs the step's work once, and saves its result. Resolves with that result, or with a backoff after a failure. */
   async #try(): Promise<Next<unknown>> {
     const { records, order, owner } = this.#run
     const { name, act } = this.#call
@@ -82,6 +83,9 @@ export class Step {
     return { value: await order.addNew((n) => this.#saveResult(n, result, work, tried())) }
   }
 
+  /**
+   * Saves the work's error as a final failure or a failed attempt, or rethrows it unsaved. May resolve with a backoff.
+   */
   async #handleWorkError(error: unknown, work: StepWork, tried: Tried): Promise<Next<never>> {
     const { order, owner, errors } = this.#run
     const { name, tries, scope } = this.#call
@@ -155,14 +159,17 @@ export class Step {
     return this.#call.isSure || undefined
   }
 
+  /**
+   * The meta entry with this step's failed attempts, if there is one. It is deleted when the step's outcome is saved.
+   */
   get #triesEntriesToDelete(): string[] {
     const { name } = this.#call
     return this.#run.records.get('tries', name) === undefined ? [] : [prefixes.tries + name]
   }
 
   /**
-   * Builds the JobError for a saved failure, and marks the step as undoable. Call it at the moment when the handler
-   * gets the failure.
+   * Builds the JobError for a saved failure, and notes that a retry of the job may run the step again. Call it at the
+   * moment when the handler gets the failure.
    */
   #final(saved: StepError): JobError {
     const { name: step, scope } = this.#call

@@ -21,7 +21,7 @@ export type Branch = () => unknown
 export interface TogetherCall {
   readonly branches: readonly Branch[]
   readonly scope: Scope
-  /** Makes the other branches end. */
+  /** Stops the other branches after an error that was not saved. Their further steps and waits reject. */
   readonly interrupt: (error: Error) => void
 }
 
@@ -36,6 +36,7 @@ export function refuseWrongBranches(branches: readonly unknown[]): void {
   throw new TypeError(`${cannot} ${what}: give functions, as in together(() => step(…), () => step(…))`)
 }
 
+/** Runs the branches in parallel until all have ended. Resolves with their results, or rejects if any has failed. */
 export async function together(run: HandlerRun, { branches, scope, interrupt }: TogetherCall): Promise<unknown[]> {
   /**
    * The steps whose saved failures have ended a branch. A retry may run them again, because the later calls of other
@@ -50,7 +51,7 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
   let running = 0
 
   async function runBranch(branch: Branch): Promise<unknown> {
-    // The first branch is already counted as the caller, so only further branches raise the count.
+    // `scope.branches` already counts the calling code, which stands for the first branch. So count only the others.
     if (running++ > 0) scope.branches++
     try {
       const result = await branch()
@@ -83,8 +84,8 @@ export async function together(run: HandlerRun, { branches, scope, interrupt }: 
 }
 
 /**
- * Whether a later run may not get this branch's error again. `scope.unsaved` also finds an unsaved error that the
- * branch has replaced with its own.
+ * Whether a branch's error was not saved, so that a later run may not get it again. That includes a branch that has
+ * caught an unsaved error (`scope.unsaved`) and thrown another.
  */
 function mayNotRepeat({ errors }: HandlerRun, scope: Scope, error: unknown): boolean {
   if (scope.unsaved !== undefined) return true

@@ -13,8 +13,8 @@ const given = new WeakMap<WorkerParts, Set<string>>()
 const queuesWithOverlap = new Set<string>()
 
 /**
- * Warns if the scope continues after a step error that was not saved. Call it when the scope begins a step or a wait,
- * or has succeeded.
+ * Warns if a handler, or a step's work, continues after a step error that was not saved. Call it when that code begins
+ * a step or a wait, or has succeeded.
  */
 export function warnOfUnsavedError(run: Reporter, scope: Scope): void {
   const step = scope.unsaved
@@ -37,8 +37,8 @@ export function warnOfLostCollection(run: Reporter, step: string, { kind, path }
 }
 
 /**
- * Warns if calls overlap outside `together`, once per process and queue. Call it when the scope begins a call or a
- * branch ends.
+ * Warns if steps or waits run in parallel outside `together`, once per process and queue. Call it when a step or wait
+ * begins, or a branch ends.
  */
 export function warnOfOverlap({ owner: { job }, parts }: Reporter, scope: Scope): void {
   if (scope.openCalls <= scope.branches || queuesWithOverlap.has(job.queue)) return

@@ -82,7 +82,10 @@ export class Workflow {
   #inProgress = 0
   #isParallel = false
   #hasReturned = false
-  /** How the handler has ended, if that would end the job. */
+  /**
+   * Whether the handler has returned or failed, for the message of a job that cannot continue. It is set only if the
+   * job would end with this run.
+   */
   #end: StopPoint | undefined
   /** The error that calls reject with once the job is held. */
   #holdError: SidecarError | undefined
@@ -95,7 +98,7 @@ export class Workflow {
    */
   #saveError: SaveError | undefined
   #progress: ProgressWriter | undefined
-  /** Calls of `progress` that wait for their write, until another call begins. */
+  /** The `progress` calls that are waiting for their write. They resolve early when a step or wait begins. */
   readonly #progressCalls = new Set<Deferred<void>>()
   #cancelWarning: Cancel | undefined
   /**
@@ -114,7 +117,7 @@ export class Workflow {
       this.#pin = new Pin(this.#run)
     }
     const { signal } = owner
-    // Each call in progress adds a listener.
+    // Lift the limit on abort listeners, because each step or wait in progress adds one.
     setMaxListeners(0, signal)
     signal.addEventListener('abort', () => this.#rejectWaits(this.#endError()), { once: true })
   }
@@ -132,11 +135,14 @@ export class Workflow {
     return this.#handler.holdError !== undefined
   }
 
-  /** The error that fails the attempt, even if the handler has caught it. See together.ts. */
+  /**
+   * The unsaved error that has ended a branch of `together`. It fails the attempt, even if the handler has caught it.
+   */
   get interruption(): Error | undefined {
     return this.#handler.interruption
   }
 
+  /** Implements the handler's `step`: returns the step's saved outcome, or runs `act` and saves its result. */
   step(name: string, act: (context: StepContext) => unknown, options?: StepOptions): Promise<unknown> {
     return this.#call('step', name, (scope) => {
       const cannot = () => `Cannot run the step ${JSON.stringify(name)}`
@@ -155,6 +161,7 @@ export class Workflow {
     })
   }
 
+  /** Implements the handler's `sleep`: suspends the job, or resolves if this sleep is already over. */
   sleep(name: string, duration: Duration): Promise<void> {
     return this.#call('sleep', name, () => {
       if (duration === undefined)
@@ -166,6 +173,7 @@ export class Workflow {
     })
   }
 
+  /** Implements the handler's `waitFor`: suspends the job until the message arrives or the wait times out. */
   waitFor(name: string, options: WaitOptions): Promise<unknown> {
     return this.#call('waitFor', name, () => {
       const durationMs = maxWaitMsOf('waitFor', name, options)
@@ -174,6 +182,9 @@ export class Workflow {
     })
   }
 
+  /**
+   * Implements the handler's `waitForAny`: suspends the job until one of the messages arrives or the wait times out.
+   */
   waitForAny(name: string, messages: readonly string[], options: WaitOptions): Promise<unknown> {
     return this.#call('waitForAny', name, () => {
       const wait = { name, messages: awaitedOf(name, messages), durationMs: maxWaitMsOf('waitForAny', name, options) }
@@ -182,6 +193,7 @@ export class Workflow {
     })
   }
 
+  /** Implements the handler's `children`: adds the child jobs, and suspends the job until all have ended. */
   children(name: string, jobs: readonly ChildJob[]): Promise<unknown[]> {
     return this.#call('children', name, (scope) => {
       refuseWrongChildren(name, jobs)
@@ -194,6 +206,7 @@ export class Workflow {
     })
   }
 
+  /** Implements the handler's `together`: runs the branches in parallel, and settles when all have ended. */
   async together(branches: readonly Branch[]): Promise<unknown[]> {
     if (this.#isOver) return await this.#refuse()
     this.#checked(undefined, () => refuseWrongBranches(branches))
@@ -209,6 +222,7 @@ export class Workflow {
     return await together(this.#run, { branches, scope, interrupt }).finally(refuseIfOver)
   }
 
+  /** Implements the handler's `snooze`: ends the attempt so that the job runs again later. Always rejects. */
   async snooze(duration: Duration): Promise<never> {
     if (this.#isOver) return await this.#refuse()
     const snooze = this.#checked(undefined, () => durationText(millisecondsOf('snooze', duration)))
@@ -260,6 +274,7 @@ export class Workflow {
     return error !== undefined && error === this.#reportedMistake
   }
 
+  /** Returns the outcome of an attempt whose handler has thrown this error, including the step that caused it. */
   failureOf(error: unknown): FailedOutcome {
     return this.#run.errors.failureOf(error, this.#handler)
   }
@@ -303,8 +318,8 @@ export class Workflow {
   // Running and checking the handler's calls
 
   /**
-   * Runs a step, a wait or a `children` call. `begin` throws at once for wrong arguments, and rejects for all other
-   * errors.
+   * Runs a step, a wait or a `children` call. `begin` starts the call, and must throw synchronously only for wrong
+   * arguments, which count as a misuse. For all other errors, it must reject.
    */
   async #call<Value>(call: Call, name: string, begin: (scope: Scope) => Promise<Next<Value>>): Promise<Value> {
     if (this.#isOver || this.#saveError !== undefined) return await this.#refuse()
@@ -361,6 +376,9 @@ export class Workflow {
     return this.#endError()
   }
 
+  /**
+   * Records that this run has reached the wait. Later runs must reach it too, unless an unsaved error came before it.
+   */
   #noteWaitCalled(name: string): void {
     if (this.#run.errors.areAllFinal) this.#pin?.sureWaits.push(name)
     this.#missing?.made('wait', name)
@@ -377,7 +395,10 @@ export class Workflow {
     return this.#missing.untilAllMade().then(() => (this.#isOver ? this.#refuse() : this.#pin?.save()))
   }
 
-  /** Checks that the call is allowed, and returns the scope that makes it. */
+  /**
+   * Checks that a step or wait is allowed here, and reserves its name, which a run may use only once. Returns the state
+   * of the calling code: the handler, or a step's work.
+   */
   #claim(call: Call, name: string): Scope {
     const cannot = () => `Cannot call ${call} with the name ${inspect(name, { maxStringLength: maxStepNameLength })}`
     if (!isName(name)) throw new TypeError(`${cannot()}: give ${wantedName}`)
@@ -397,10 +418,12 @@ export class Workflow {
     return scope
   }
 
+  /** Whether any step, wait or `children` call of this run has begun and not ended. */
   get #hasOpenCall(): boolean {
     return this.#inProgress > 0 || this.#waits.length > 0
   }
 
+  /** Whether the calling code may begin no further step or wait, for example because the attempt was aborted. */
   get #isOver(): boolean {
     if (this.#run.owner.signal.aborted || this.#scope.interruption !== undefined) return true
     if (this.#holdError === undefined && (!this.#hasReturned || this.#missing?.count)) return false
@@ -415,6 +438,7 @@ export class Workflow {
     return StepWork.current(this.#run.owner)
   }
 
+  /** The state of the code that makes the current call: a step's work, or otherwise the handler. */
   get #scope(): Scope {
     return this.#work ?? this.#handler
   }
@@ -440,7 +464,7 @@ export class Workflow {
     return ended.promise
   }
 
-  /** The error for calls that cannot continue. It does not count as an unhandled rejection. */
+  /** Returns the error for the steps and waits that cannot continue, and hides it from `unhandledRejection`. */
   #endError(): Error {
     const ofRun: Error | undefined = this.#run.owner.signal.reason ?? this.#holdError ?? this.#saveError
     const error = ofRun ?? this.#scope.interruption ?? handlerHasReturnedError()
@@ -449,16 +473,21 @@ export class Workflow {
     return error
   }
 
+  /**
+   * Calls `act` at once. After parallel calls, it first gives abandoned branches time to run their `finally` blocks.
+   */
   #runAfterBranchCleanup(act: () => void): void {
     if (this.#isParallel) inBackgroundAfter(branchCleanupMs, act)
     else act()
   }
 
+  /** Rejects all open waits, and the steps that are blocked until the calls of earlier runs are repeated. */
   #rejectWaits(error: Error): void {
     for (const { ended } of this.#waits.splice(0)) ended.reject(error)
     this.#missing?.giveUp(error)
   }
 
+  /** Ends the attempt if it can make no more progress: only waits are left, or the workflow cannot continue. */
   #suspendSoon(): void {
     if (this.#holdError !== undefined) {
       if (this.#inProgress === 0 && !this.#run.owner.signal.aborted) this.#abort('the hold', this.#holdError)
@@ -474,14 +503,19 @@ export class Workflow {
     }
   }
 
+  /**
+   * Whether the handler has not returned and has open waits, but no call in progress. The job can then be suspended.
+   */
   get #hasOnlyWaitsLeft(): boolean {
     return this.#waits.length > 0 && this.#inProgress === 0 && !this.#hasReturned
   }
 
+  /** If no call can continue while calls of earlier runs are missing, starts the timer that puts the job on hold. */
   #holdIfStalled(missing: MissingCalls): void {
     if (this.#inProgress > missing.blocked.length) return
     const reached = [...missing.blocked, ...this.#waits.map(({ wait }) => wait.name)]
-    // Prefer to name a new call, because another branch may have stopped at a call that earlier runs have made too.
+    // For the error message, prefer a call that no earlier run has made. Another branch may have stopped at an old
+    // call.
     const step = reached.find((name) => !hasSaved(this.#run.owner.job, name)) ?? reached[0]
     const stop =
       this.#hasReturned || step === undefined ? this.#end : { action: `reached ${JSON.stringify(step)}`, step }
@@ -502,6 +536,7 @@ export class Workflow {
     this.#suspendSoon()
   }
 
+  /** Ends the attempt for a wait or a snooze: records the outcome to send, and aborts the handler's signal. */
   #suspend(suspension: Suspension): void {
     this.suspension ??= suspension
     this.#abort(suspension.what, suspendedError(suspension))
@@ -518,10 +553,14 @@ export class Workflow {
   }
 }
 
+/**
+ * Returns the error `job-suspended`, which tells the handler that its attempt has ended for a wait or another pause.
+ */
 function suspendedError({ what }: Suspension): SidecarError {
   return ownError('job-suspended', `The attempt has ended for ${what}: let this error pass`)
 }
 
+/** Returns the error for a step or wait that is still open, or begins, after the handler has returned. */
 function handlerHasReturnedError(): TypeError {
   return new TypeError('Cannot continue a job whose handler has returned: await each step and each wait')
 }
