@@ -25,9 +25,12 @@ export interface RaftNode extends Node {
   start(): Promise<void>
   /** Transfers leadership, lets requests in progress finish, and closes everything. `graceMs` bounds the wait. */
   stop(graceMs: number): Promise<void>
-  /** Tells the other members that this node will stop, if workers depend on it. Returns whether they do. */
+  /** If any job worker depends on this node, tells the other members that it will stop. Returns whether it has. */
   announceStop(): boolean
-  /** Keeps the node running for its workers after `announceStop`. See services/sessions/stopping-workers.ts. */
+  /**
+   * After `announceStop`, waits until the job workers that are stopping too have finished. Resolves with null, or with
+   * the reason why the wait ended early.
+   */
   outlastWorkers(timeoutMs: number, onWait: () => void): Promise<string | null>
   /** Leaves the cluster. Call it before `stop`. Resolves with null on success, otherwise with the reason. */
   leave(timeoutMs: number): Promise<string | null>
@@ -52,8 +55,8 @@ export function createNode(options: NodeOptions): RaftNode {
   let stopping: Promise<void> | null = null
 
   /**
-   * Turns a wait for `delivered` into `applied` unless this node has a listener. For an application with hooks, a
-   * command is delivered once it is applied.
+   * Turns a wait for `delivered` into `applied` unless this node has a listener (APP_WEBHOOK_URL). Without a listener,
+   * an applied command needs no further delivery.
    */
   function waitFor(wait: ProposalWait): ProposalWait {
     if (wait !== 'delivered') return wait

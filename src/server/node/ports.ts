@@ -35,7 +35,7 @@ export interface Storage {
   /** What the disk held when the node started. */
   readonly recovered: Recovered
   /**
-   * The commit state that `note` saved before this start. Its `isUnconfirmed` is set after a reboot or a torn write,
+   * The commit index and term that were on disk at this start. `isUnconfirmed` is set after a reboot or a torn write,
    * because the log may then lack acknowledged entries.
    */
   readonly found: CommitState
@@ -57,13 +57,16 @@ export interface Storage {
    * The log no longer needs the entries through this one. Storage removes them soon, so they must not be read any more.
    */
   compact(through: EntryId): void
-  /** Counts back from `index`, and returns the first durable entry that does not fit into `bytes`. 0 when all fit. */
+  /**
+   * Adds up the sizes of durable entries backwards from `index`. Returns the index at which the sum exceeds `bytes`, or
+   * 0 when all entries fit.
+   */
   lastBeyond(index: number, bytes: number): number
   /**
-   * Removes the files that may hold data from before `index`. The log must already be compacted through `index`. Calls
-   * `forgetAnswers` first. Skips both steps if an earlier call has erased through `entry`, the erasure's own index
-   * (default: `index`). Resolves with the paths of old data that only an operator may delete, or with null when the
-   * call must be repeated. One call at a time.
+   * Removes the files that may hold data from before `index`. The log must already be compacted through `index`. First
+   * calls `forgetAnswers`, which drops the application's recorded answers. Skips both steps if an earlier call has
+   * erased through `entry`, the index of the request to erase (default: `index`). Resolves with the paths of old data
+   * that only an operator may delete, or with null when the call must be repeated. One call at a time.
    */
   erase(index: number, forgetAnswers: () => Promise<void>, entry?: number): Promise<readonly string[] | null>
   /**
@@ -82,8 +85,8 @@ export interface Storage {
    */
   openSnapshot(which?: 'held' | 'newest'): Promise<StoredSnapshot | null>
   /**
-   * Protects the newest snapshot within these indexes from removal until the next call. Returns its index, or null when
-   * there is no such snapshot. After a start, call this before a snapshot is taken.
+   * Protects the newest snapshot whose index is in the range `within` from removal, until the next call. Returns its
+   * index, or null when there is no such snapshot. After a start, call this before a snapshot is taken.
    */
   holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null
   /**
@@ -111,7 +114,7 @@ export interface Storage {
   room(): Promise<DiskRoom>
   /** Says which compacted entries stay on the disk for a restore. Call it regularly: it also checks the free space. */
   keepPast(rule: PastRule): void
-  /** `restore --until` finds every entry after this index on the disk, including compacted ones. */
+  /** The index after which the disk still has every entry, including compacted ones, for `restore --until`. */
   readonly pastBaseIndex: number
   /** Whether the entries just before `pastBaseIndex` were removed because the disk was short of space. */
   readonly pastLackedRoom: boolean
@@ -168,8 +171,8 @@ export interface IncomingSnapshot {
 }
 
 /**
- * A cluster's size and progress, as one member sees them. They decide which of two clusters with the same name
- * continues.
+ * A cluster's size and progress, as one member sees them. Of two clusters with the same name, these values decide which
+ * one keeps accepting writes.
  */
 export interface ClusterState {
   readonly voters: number
@@ -189,7 +192,7 @@ export type Visited =
       readonly founding: {
         /** Identifies the cluster of the node that answers. */
         readonly digest: string
-        /** The log of the answering node's cluster begins after this entry. */
+        /** The index and term after which the log of the answering node's cluster begins. */
         readonly after: EntryId
         /**
          * The cluster's founding members. Empty after a restore or a recovery. See peers/introductions/introduction.ts.
@@ -215,13 +218,13 @@ export type Visited =
 export interface Peer {
   readonly id: NodeId
   /**
-   * Where the peer was reached last. A peer that was moved can be reached at the address that it announces. Null before
-   * the first connection.
+   * The address at which the peer was last reached. For a peer that has moved, this may be the new address that it
+   * announced. Null before the first connection.
    */
   readonly address: string | null
   /** Whether this node's connections to the peer are established and working. */
   readonly connected: boolean
-  /** The newest version that both nodes support. Null before the first connection. */
+  /** The newest cluster version that both this node and the peer support. Null before the first connection. */
   readonly version: number | null
   /**
    * URL of the peer's application, from the peer's handshake. Null before the handshake, or when the peer has no URL.
@@ -260,8 +263,8 @@ export interface Standing {
 }
 
 /**
- * Keeps what the other nodes have reported and acknowledged, across restarts of this node. Of each run, it keeps only
- * the number and the id.
+ * Keeps what the other nodes have reported and acknowledged, across restarts of this node. Of a peer's process starts,
+ * it keeps only the number and id of the newest.
  */
 export interface KnownPeerStore {
   /** Returns what was last saved about each peer, or an empty map. */
@@ -286,20 +289,20 @@ export interface TransportEvents {
   /** What this node reports about itself in a handshake now. */
   standing(): Standing
   configurations(): KnownConfigurations
-  /** What this node says about its log in a handshake now. */
+  /** Returns this node's recent terms and commit index for a handshake, so that the peer can detect diverged logs. */
   testimony(): Testimony | undefined
   /**
-   * Compares a peer's log history with this node's in each handshake, before the other checks. Returns the fork, if the
-   * logs have one, and the transport then refuses the peer.
+   * Compares a peer's recent terms with this node's in each handshake, before the other checks. If the logs have
+   * diverged beyond what Raft can repair, returns where, and the transport refuses the peer.
    */
   testified(id: NodeId, testimony: Testimony | undefined): Fork | null
   /** Another node refuses this one, because their logs have forked. */
   refusedForFork(by: NodeId, fork: Fork): void
   /**
-   * A member has identified itself in a handshake. Until the promise resolves, no messages are exchanged with the
-   * member. A sentence says which data the member has lost, and the transport refuses the member with it. Null accepts
-   * the member until its process restarts. Later handshakes of the same process are not checked, because they may be
-   * older than acknowledgements that arrived on another link.
+   * Checks a member's handshake for lost data. Until the promise resolves, no messages are exchanged with the member. A
+   * string describes the loss, and the transport refuses the member with that reason. Null accepts the member until its
+   * process restarts. Later handshakes of the same process are not checked, because they may be older than
+   * acknowledgements that arrived on another link.
    */
   greeted(id: NodeId, standing: Standing): Promise<string | null>
   /**
@@ -322,7 +325,7 @@ export interface TransportEvents {
   peerUp(id: NodeId): void
   /** Called when the connection that carries Raft messages to this peer was closed or refused. */
   peerDown(id: NodeId): void
-  /** A node that is not a member has introduced itself or was refused, and can be probed at this address. */
+  /** A node that is not a member has connected, or its connection was refused. It can be probed at this address. */
   called(peerAddress: string): void
 }
 
@@ -360,26 +363,33 @@ export interface Transport {
   close(): Promise<void>
 }
 
-/** Which commands of the old cluster a restore or a recovery has kept. See recovery/README.md. */
+/**
+ * Which of the old cluster's commands a restore or a recovery has copied into the new cluster's first snapshot. See
+ * recovery/README.md.
+ */
 export interface KeptRange {
-  /** The restore or recovery has kept every command after this index. */
+  /** The restored cluster's first snapshot holds the old cluster's commands after this index. */
   readonly from: number
-  /** The last command before the kept ones, or 0 when there is none. Null when it is unknown. */
+  /**
+   * Index of the last old command that is too early to be in the restored cluster's first snapshot. 0 when there is
+   * none, null when it is unknown.
+   */
   readonly after: number | null
-  /** Index of the last command that the restore or recovery has kept, or 0. */
+  /** Index of the last old command that the restored cluster's first snapshot holds, or 0. */
   readonly through: number
-  /** The ranges of the old log (first and last index) that are certain to hold the same entries on every machine. */
+  /** The index ranges (first and last) of the old cluster's log that hold the same entries on every machine. */
   readonly sure: readonly (readonly [number, number])[]
 }
 
 export interface KeptCommands extends KeptRange {
   /**
-   * Indexes of the old cluster's commands that were skipped after the restore point. The restored store does not know
-   * of these skips.
+   * Indexes of the old cluster's commands that an operator skipped after the time to which the cluster was restored.
+   * The restored store does not know of these skips.
    */
   readonly skipped: ReadonlySet<number>
   /**
-   * Index of the last command in the application's state in the cluster's first snapshot. Null without such a state.
+   * Index of the last command that the application's state in the restored cluster's first snapshot includes. Null if
+   * that snapshot has no such state.
    */
   readonly statePosition: number | null
   isStored(): boolean
@@ -402,12 +412,12 @@ export interface Beginning {
 
 /** What the node tells delivery about application versions, differences between instances, and repairs. */
 export interface InstanceRules {
-  /** The id of this node, which its snapshots carry. */
+  /** The id of this node. It is written into each snapshot of the application, to name the snapshot's source. */
   readonly member: NodeId
   /**
-   * Records in the log that this instance is restored from another member's snapshot. Call it before any snapshot
-   * replaces the state. Resolves with that entry's index if the instance now counts as differing from the other
-   * instances, otherwise with null. Rejects without a majority.
+   * Records in the log that this node's application is restored from another member's snapshot. Call it before any
+   * snapshot replaces the state. Resolves with the record's log index if the application now counts as differing from
+   * the other instances, otherwise with null. Rejects without a majority.
    */
   recordCopy(snapshot: { readonly index: number; readonly takenBy: NodeId | null }): Promise<number | null>
   /** The application version that is in force at this index. */
@@ -417,15 +427,16 @@ export interface InstanceRules {
    * but no client gets its results.
    */
   readonly isSetAside: boolean
-  /**
-   * The command whose result on a replay differed from its earlier result, so that delivery must stop. Otherwise null.
-   */
+  /** Index of a command that gave another result when it was replayed, which stops delivery. Otherwise null. */
   readonly stoppedAt: number | null
   /** The entry at which the instances are asked for their digests, or 0. */
   readonly digestIndex: number
-  /** An earlier digest to check again when a replay of the same application version reaches its index. */
+  /**
+   * A saved hash of the application's state. When a replay with the same application version reaches its index, the
+   * hash is computed again and compared.
+   */
   readonly replayedDigest: TakenDigest | null
-  /** Receives each digest that the application has computed, and clears `replayedDigest`. */
+  /** Receives each state hash that the application has computed, to save it or to compare it after a replay. */
   digested(taken: TakenDigest): void
   /**
    * The repair in progress, which replaces this instance's state with another member's. `hasSnapshot` says that the
@@ -433,10 +444,14 @@ export interface InstanceRules {
    */
   readonly repair: { readonly index: number; readonly hasSnapshot: boolean } | null
   /**
-   * Compares a batch's results with the earlier ones. Returns the index of a command that must stop delivery, or null.
+   * Compares the results of replayed commands with the results that they gave before. Returns the index of a command
+   * whose different result must stop delivery, or null.
    */
   compare(commands: readonly Entry[], results: readonly string[], isDeterministic: boolean): number | null
-  /** Call it when the application has reported its position. That may clear `stoppedAt`. */
+  /**
+   * Takes the index of the last command that the application reports as applied. If that is before `stoppedAt`,
+   * delivery may continue.
+   */
   located(position: number): void
   /** Call this when a repair has replaced the application's state with another member's. */
   replaced(): void
@@ -445,7 +460,7 @@ export interface InstanceRules {
 /** The hashes of the application's results, as application/result-hashes.ts encodes them. */
 export interface Past {
   readonly hashes: Uint8Array
-  /** The command whose result on a replay differed from its earlier result, or null. */
+  /** Index of a command that gave another result when it was replayed, which stops delivery. Otherwise null. */
   readonly stoppedAt: number | null
 }
 
@@ -458,7 +473,7 @@ export interface TakenDigest {
 }
 
 export interface PastDigest extends TakenDigest {
-  /** Whether the last replay gave a different digest at the same index. */
+  /** Whether the application's state had a different hash at this index after the last replay of the log. */
   readonly hasDiffered: boolean
 }
 
@@ -468,7 +483,7 @@ export interface PastStore {
   load(): Past | null
   /** Replaces what was saved before, in the order of the calls. Never rejects. */
   save(past: Past | null): Promise<void>
-  /** The digest of the last call of `saveDigest`, also from an earlier run. `save` does not change it. */
+  /** The state hash that `saveDigest` saved last, even in an earlier process. `save` does not change it. */
   readonly digest: PastDigest | null
   /** Saves the digest for the next start. Never rejects. */
   saveDigest(digest: PastDigest): Promise<void>
@@ -487,7 +502,10 @@ export interface Caches {
 /** What delivery reads from the log and the store. */
 export interface DeliverySource {
   readonly beginning: Beginning
-  /** The old cluster's commands that a restore or a recovery has kept. Null if none, or once the log is compacted. */
+  /**
+   * Commands from before a restore or a recovery, which the application may still need to apply. Null if there are
+   * none, or once the log is compacted.
+   */
   readonly kept: KeptCommands | null
   readonly rules: InstanceRules
   /**
@@ -531,7 +549,7 @@ export interface DeliveryEvents {
   rewound(appliedIndex: number): void
   /** A snapshot has restored the application to this index. The results of the commands up to there are unknown. */
   restored(appliedIndex: number): void
-  /** Delivery has learned results of earlier commands from a snapshot. */
+  /** A snapshot has supplied the application's results for earlier commands, which this node did not know. */
   resultsLearned(): void
   /** The application has answered a request with commands, or has failed to. */
   answered(attempt: DeliveryAttempt): void
@@ -551,16 +569,13 @@ export type ApplicationResult =
  * proposals, ordinary read barriers and leadership wait for hooks, but must not wait for a listener.
  */
 export interface Receiver {
-  /**
-   * The store has applied everything through this index, so commands up to there may be delivered. The index never
-   * decreases.
-   */
+  /** Allows delivery of the commands through `index`, which the store has applied. The index never decreases. */
   commit(index: number): void
   /** Why delivery does not continue, as a sentence. Null when it does. */
   readonly blocked: string | null
   /**
-   * The request that the application has not answered yet: its first command, if it has any, and since which monotonic
-   * time.
+   * The open request to the application: the index of its first command, if any, and the monotonic time at which it was
+   * sent. Null if no request is open.
    */
   readonly unanswered: { readonly index: number | null; readonly sinceMs: number } | null
   /**
@@ -569,9 +584,9 @@ export interface Receiver {
    */
   readonly stopsAt: number | null
   /**
-   * Resolves with what the application has done with a command whose skip is being decided. It first waits until no
-   * request with the command is in flight, and for the application's position, if it reports one. Rejects when the
-   * application does not answer.
+   * Resolves with what the application has done with a command that an operator wants to skip. First waits until no
+   * request with the command is in flight, and asks the application for its last applied index, if it reports one.
+   * Rejects when the application does not answer.
    */
   stateOfCommand(index: number): Promise<'applied' | 'rejected' | 'waiting'>
   close(): Promise<void>
@@ -603,7 +618,7 @@ export interface HookReceiver extends Receiver {
   confirm(): Promise<void> | null
   /** The application's result for the command at this index, which has an idempotency key. */
   answerTo(index: number): ApplicationResult
-  /** Adds results that other nodes know. Returns whether any of them was new. */
+  /** Adds the application's results for commands, as other nodes know them. Returns whether any result was new. */
   learn(results: readonly KeptResult[]): boolean
   /**
    * The application's state at exactly this index, which must not be before `appliedIndex`. Resolves when delivery
@@ -612,8 +627,8 @@ export interface HookReceiver extends Receiver {
    */
   snapshotAt(index: number): Promise<AsyncIterable<Uint8Array> | null>
   /**
-   * A snapshot from another node has become the newest one. Delivery takes the results from it, and restores an
-   * application that lacks commands.
+   * Call this when a snapshot from another node has been installed. Delivery reads the commands' results from that
+   * snapshot, and restores the application if it lacks commands.
    */
   installed(): void
 }
@@ -624,11 +639,13 @@ export interface ListenerSource
     DeliverySource,
     'beginning' | 'kept' | 'read' | 'firstIndex' | 'isSkipped' | 'isHeld' | 'confirmCommitted'
   > {
-  /** The last command before `firstIndex`, or 0 when none is known to exist. Null when its index is unknown. */
+  /**
+   * Index of the last command before the log's first entry. 0 if none is known to exist, null if its index is unknown.
+   */
   readonly commandBeforeLog: number | null
-  /** The last command before `firstIndex` that is not skipped, if that is known. Otherwise `commandBeforeLog`. */
+  /** Like `commandBeforeLog`, but leaves out the commands that an operator has skipped, if that is known. */
   readonly unskippedBeforeLog: number | null
-  /** Whether it is known that no command lies between this index and `firstIndex`. */
+  /** Whether the log is known to still hold every command after `index`, so that compaction has removed none. */
   hasAllCommandsAfter(index: number): boolean
   /** The commit index that is on disk, and so is known after a restart. */
   readonly savedCommitIndex: number
@@ -655,7 +672,7 @@ export interface Listener extends Receiver {
   readonly progress: ListenerProgress
   /**
    * The listener has acknowledged every command through this index, or was told that it missed them. The index is 0
-   * until the listener acknowledges such a gap, and while the position that it reports is unusable.
+   * until the listener has acknowledged the notice of missed commands, and while it reports an unusable position.
    */
   readonly acknowledgedIndex: number
   /** Sends the commands after this position again. Rejects with RedeliveryError. */
@@ -671,8 +688,8 @@ export type NodeEvent =
   /** One write of entries, term or vote has become durable. */
   | { readonly type: 'saved'; readonly durationMs: number; readonly entries: number }
   /**
-   * Proposals of this node's clients that were committed in one step. The latency is that of the oldest proposal, since
-   * its arrival.
+   * Proposals of this node's clients that were committed together. `latencyMs` is the time since the oldest of these
+   * proposals arrived.
    */
   | { readonly type: 'committed'; readonly proposals: number; readonly latencyMs: number }
   | { readonly type: 'applied'; readonly commands: number }
@@ -692,8 +709,9 @@ export type NodeEvent =
       readonly sentence: string
     }
   /**
-   * A finding about an instance of the application has begun, changed or ended. `may-differ`: that instance is not
-   * deterministic. `replay-differs`: this node's instance differs from its past. `failed`: the comparison has a bug.
+   * A difference between instances of the application has begun, changed or ended. `may-differ`: an instance is not
+   * deterministic. `replay-differs`: this node's instance gave other results on a replay. `failed`: the comparison has
+   * a bug.
    */
   | {
       readonly type: 'instancesCompared'

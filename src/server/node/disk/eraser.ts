@@ -19,7 +19,8 @@ interface Neighbours {
   readonly installation: Installation
   readonly listeners: { needing(index: number): readonly { readonly id: string; readonly isStuck: boolean }[] }
   /**
-   * Forgets the text of the application's answers before `index`. Resolves when no such text is being saved to disk.
+   * Drops the application's recorded answers before `index`, which may quote erased data. Resolves when no such text is
+   * being saved to disk.
    */
   readonly forgetAnswers: (index: number) => Promise<void>
 }
@@ -33,8 +34,8 @@ export class Eraser implements Duty {
   readonly #core: Uses
   readonly #neighbours: Neighbours
   /**
-   * The last erasure of files on this node. `copies` are the paths that still hold old data, which only an operator may
-   * delete.
+   * The index and time of the last removal of old files on this node. `copies` are the paths that still hold old data,
+   * which only an operator may delete.
    */
   #erased = { index: 0, copies: [] as readonly string[], atMs: 0 }
   #isRemoving = false
@@ -61,6 +62,7 @@ export class Eraser implements Duty {
       : { index, delay: this.#core.gate.erasureDelay ?? this.#whyFilesRemain() ?? this.#delayOfAudit() }
   }
 
+  /** Advances an unfinished erasure: requests a snapshot, and removes the old files once the log is compacted. */
   tick(nowMs: number): void {
     const { snapshotTaker, installation, forgetAnswers } = this.#neighbours
     const index = this.#index
@@ -82,8 +84,8 @@ export class Eraser implements Duty {
   }
 
   /**
-   * The index through which files must be erased. In a restored cluster, it also covers the cluster's first snapshot,
-   * if that snapshot may hold commands from before the erasure.
+   * The index through which files must be erased. In a restored cluster, the index is raised to cover the first
+   * snapshot, if that snapshot may hold commands from before the erasure.
    */
   get #index(): number {
     const { store, beginning, firstIndex, kept } = this.#core
@@ -92,6 +94,7 @@ export class Eraser implements Duty {
     return erasureIndex <= keptFrom ? erasureIndex : Math.max(erasureIndex, beginning.index + 1)
   }
 
+  /** Returns why this node still has files with data that must be erased, or null if none is left. */
   #whyFilesRemain(): ErasureDelay | null {
     if (this.#core.firstIndex <= this.#index) return this.#whyLogIsNotCompacted()
     const { index, copies } = this.#erased

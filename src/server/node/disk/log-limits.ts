@@ -7,7 +7,7 @@ type Options = Pick<NodeOptions, 'raft' | 'snapshots' | 'storage'>
 
 const defaultEntryBytes = 8 * 1024
 
-/** Size of new entries that triggers a snapshot. Such snapshots write at most half as many bytes as the log does. */
+/** Returns how many bytes of new entries trigger a snapshot: at least twice the newest snapshot's size. */
 export function thresholdBytes({ snapshots, storage }: Options): number {
   const { threshold, entryBytes = defaultEntryBytes } = snapshots
   return 2 * Math.max(threshold * entryBytes, storage.newestSnapshot?.sizeBytes ?? 0)

@@ -24,6 +24,7 @@ export class PastWatch implements Duty {
     this.#core = core
   }
 
+  /** Tells storage how long to keep compacted entries, every ten seconds and whenever the list of backups changes. */
   tick(nowMs: number): void {
     const isWanted = this.#isWanted
     const { store, options } = this.#core
@@ -33,8 +34,8 @@ export class PastWatch implements Duty {
     this.#checkedMs = nowMs
     this.#lastBackups = store.backups
     const { kept = [] } = store.backups
-    // Prefer this member's newest backup, because a restore on this machine finds only the backups that were saved on
-    // it.
+    // Keep the log after this member's newest backup, if it has one: a restore on this machine finds only the backups
+    // that were saved here.
     const newest = kept.findLast(({ member }) => member === nodeName(options.id)) ?? kept.at(-1)
     options.storage.keepPast({ isWanted, oldestMs: this.#core.unixMs() - keepMs, backupIndex: newest?.index })
   }

@@ -30,9 +30,8 @@ export class Saves {
   }
 
   /**
-   * The term and the last log index that this process has made durable, or 0. Raft's own values may be lower than those
-   * already sent to peers. Messages leave as soon as their save ends, but Raft learns of it only in the next loop
-   * iteration.
+   * The term and the last log index that this process has made durable, or 0. Handshakes report these values, because
+   * Raft's own may be behind what this node has acknowledged. Raft learns of a finished write one loop iteration later.
    */
   get durable(): { readonly term: number; readonly lastIndex: number } {
     return { term: this.#durableTerm, lastIndex: this.#durableIndex }
@@ -59,7 +58,7 @@ export class Saves {
     else for (const message of messages) this.#core.options.transport.send(message)
   }
 
-  /** Id of the newest durable save. Null when it is the same as at the last call. */
+  /** Returns the id of the newest durable disk write, or null if no write has finished since the last call. */
   takeSaved(): number | null {
     if (!this.#hasChanged) return null
     this.#hasChanged = false

@@ -45,8 +45,8 @@ const longRest = { factor: 40, maxMs: 2000, entriesPerMs: 2.5 }
  */
 const maxRestMs = 60 * 60 * 1000
 /**
- * After a failed snapshot, the next attempt waits for this share of the threshold in new entries or bytes. On a full
- * disk, there may be no new entries, so it waits only for `retryMs`.
+ * After a failed snapshot, the next attempt waits for new entries: this fraction of the count or size that triggers a
+ * snapshot. On a full disk, there may be no new entries, so the attempt waits only for `retryMs`.
  */
 const retryShare = 0.1
 const retryMs = 1000
@@ -75,6 +75,7 @@ interface Wait {
   readonly giveUp: (error: SnapshotError) => void
 }
 
+/** Takes this node's snapshots, one at a time: when they are due, and on request. */
 export class SnapshotTaker implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
@@ -85,15 +86,13 @@ export class SnapshotTaker implements Duty {
   /** After a failed attempt, a snapshot is not due by size until `#logBytes` has reached this value. */
   #notBeforeBytes = 0
   #restUntilMs = Number.NEGATIVE_INFINITY
-  /**
-   * An earlier end of the pause between snapshots. It applies when a snapshot is due by the size of the new entries.
-   */
+  /** When the pause between snapshots ends early, if the new entries are large enough to trigger a snapshot. */
   #shortRestUntilMs = Number.POSITIVE_INFINITY
   #startedMs = 0
   #requiredIndex = 0
   /** Size of the entries that were applied since the newest snapshot of this node began. */
   #logBytes = 0
-  /** Set while the snapshot waits for the application's state. */
+  /** When the snapshot began to wait for the application's state, and how to cancel that wait. Otherwise null. */
   #wait: Wait | null = null
   #problem: string | null = null
   readonly #turns: SnapshotTurns
@@ -121,6 +120,7 @@ export class SnapshotTaker implements Duty {
     return 'Snapshots and backups do not hold the state of the application, because it has no snapshot hook: add the hook, or back up the application separately'
   }
 
+  /** Whether this node has an application, but the newest snapshot does not hold its state. */
   get #lacksApplicationState(): boolean {
     const { beginning, options } = this.#core
     // The snapshot with which the cluster began may be empty, so a missing state is not reported for it.
@@ -166,9 +166,9 @@ export class SnapshotTaker implements Duty {
     return this.#problem
   }
 
-  /** Requests a snapshot through this entry, for an erasure. 0 withdraws the request. */
+  /** Requests a snapshot through `index`, so that the log files with deleted data can be erased. 0 withdraws that. */
   requireThrough(index: number): void {
-    // The operator may have fixed the cause of an earlier failure.
+    // On a new request, forget the last snapshot failure: the operator may have fixed its cause.
     if (index > this.#requiredIndex) this.#problem = null
     this.#requiredIndex = index
   }
@@ -183,6 +183,7 @@ export class SnapshotTaker implements Duty {
     return this.#isDueByBytes ? Math.min(this.#restUntilMs, this.#shortRestUntilMs) : this.#restUntilMs
   }
 
+  /** Whether the entries since the last snapshot are large enough in total to trigger the next snapshot. */
   get #isDueByBytes(): boolean {
     return this.#logBytes >= Math.max(thresholdBytes(this.#core.options), this.#notBeforeBytes)
   }
@@ -208,9 +209,8 @@ export class SnapshotTaker implements Duty {
     const { storage, snapshots, delivery } = this.#core.options
     if (storage.isFull) return this.#newestIndex + 1
     if (this.#isDueAfterUpgrade || this.#isDueByBytes) return this.#newestIndex + 1
-    // The newest snapshot may predate the application, so take another to get the application's state. The first
-    // snapshot of a recovered cluster may hold only commands. A joining instance that is already past those commands
-    // then needs a new snapshot too.
+    // If the newest snapshot lacks the application's state, take another without waiting for the threshold. A recovered
+    // cluster's first snapshot may hold only old commands. It is replaced too once the application has applied past it.
     const isAfterKept = this.#hasOnlyCommands && (delivery?.appliedIndex ?? 0) > this.#newestIndex
     const mayAsk = (this.#lacksApplicationState || isAfterKept) && !this.#isHookMissing && delivery?.blocked === null
     if (mayAsk && this.#applicationDifference() === null) return Math.max(this.#newestIndex + 1, this.#notBefore)
@@ -226,8 +226,8 @@ export class SnapshotTaker implements Duty {
     const { store, options } = this.#core
     const { delivery, clock } = options
     const reported = delivery?.instance.report?.upgradedAt
-    // The first snapshot after `restore --until` may hold commands from before the upgrade, so require a later
-    // snapshot.
+    // Require a snapshot later than the cluster's first. After `restore --until`, the first snapshot may still hold
+    // commands from before the application's upgrade.
     const upgradedAt = reported === undefined ? 0 : Math.max(reported, this.#core.beginning.index + 1)
     if (upgradedAt <= this.#newestIndex || upgradedAt > store.appliedIndex || delivery?.blocked !== null) return false
     return this.#problem === null || clock.monotonicMs() - this.#startedMs >= retryAfterUpgradeMs
@@ -245,7 +245,7 @@ export class SnapshotTaker implements Duty {
       this.#mustGoOn()
       const { newestSnapshot } = this.#core.options.storage
       if (newestSnapshot !== null && newestSnapshot.lastIncluded.index >= wanted) return newestSnapshot
-      // The snapshot in progress may have begun before the wanted index, so check again after it.
+      // Wait for the snapshot in progress, and then check again: that snapshot may end before the wanted index.
       if (this.#taking !== null) await this.#taking.catch(() => {})
       else if (this.#unsaved !== null && this.#mayWaitForSync(polls++)) await this.#pause()
       else return await this.#begin(isBackup ? 'backup' : 'request')
@@ -339,6 +339,7 @@ export class SnapshotTaker implements Duty {
     return this.#core.options.storage.newestSnapshot?.lastIncluded.index ?? 0
   }
 
+  /** Cancels a snapshot that has waited too long for the application's state. Called while the disk is full. */
   #cancelSlowSnapshot(nowMs: number): void {
     if (this.#wait === null || nowMs - this.#wait.sinceMs < patienceOnFullDiskMs) return
     // Do not count the wait for the application, which may have lasted hours, as part of the snapshot's duration. The
@@ -376,8 +377,8 @@ export class SnapshotTaker implements Duty {
       this.#reusable.taken(file, inputs)
       const durationMs = clock.monotonicMs() - this.#startedMs
       this.#restUntilMs = clock.monotonicMs() + this.#restMs(durationMs)
-      // Large entries would exceed the log's byte limit during the full pause, so a snapshot that is due by size waits
-      // less. It does not wait at all on a node without an application, which needs no time to apply commands.
+      // Shorten the pause for a snapshot that the size of the new entries triggers, or the log would exceed its byte
+      // limit. A node without an application skips the pause, because it needs no time to apply commands.
       this.#shortRestUntilMs = clock.monotonicMs() + (options.delivery === null ? 0 : durationMs * restFactor)
       this.#problem = null
       this.#logBytes -= logBytes
@@ -403,7 +404,7 @@ export class SnapshotTaker implements Duty {
     return Math.min(Math.max(durationMs * restFactor, storage.isFull ? 0 : longMs), maxRestMs)
   }
 
-  /** Why the store has applied no entry. */
+  /** Returns a clause that says why the store has applied no entry, so that no snapshot can be taken. */
   #whyNothing(): string {
     if (this.#core.raft.log.lastIndex === 0) return 'the log is empty'
     const reason = 'this node has reached no majority since it started, so it does not know which entries are committed'
@@ -411,8 +412,8 @@ export class SnapshotTaker implements Duty {
   }
 
   /**
-   * Writes a snapshot: the store immediately, and the application's state once delivery has reached the same entry.
-   * That may take long.
+   * Writes a snapshot: the store immediately, and the application's state once the application has applied the same
+   * entry. The wait for the application may be long.
    */
   async #write(metadata: SnapshotMetadata, reused: AsyncIterable<Uint8Array> | null): Promise<SnapshotFile> {
     const { store, options } = this.#core
@@ -460,8 +461,8 @@ export class SnapshotTaker implements Duty {
     const part = await Promise.race([application, givenUp]).finally(() => {
       this.#wait = null
     })
-    // Fail if the application suddenly offers no state: the newest snapshot must stay, because the log may no longer
-    // hold the commands that built its state. A proxy or another release of the application may have answered.
+    // Fail if the application suddenly offers no state, for example because a proxy or another release has answered.
+    // The newest snapshot must stay, because the log may no longer hold the commands that built its state.
     if (part === null && delivery !== null && this.#hasState) {
       const sentence = 'the application no longer offers its state, and the newest snapshot is the only copy of it'
       throw new SnapshotError('snapshot-failed', `Cannot take a snapshot: ${sentence}`)
@@ -492,6 +493,7 @@ function refusal(index: number, why: string): SnapshotError {
   return new SnapshotError('snapshot-failed', `Cannot take a snapshot through ${index}: ${why}`)
 }
 
+/** Wraps any error in a SnapshotError, with the code `storage-full` if the disk is full. */
 function asSnapshotError(error: unknown): SnapshotError {
   if (error instanceof SnapshotError) return error
   if (error instanceof StorageFullError) return new SnapshotError('storage-full', error.message, { cause: error })

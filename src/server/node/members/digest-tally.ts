@@ -19,7 +19,7 @@ export interface Witness {
 /** The members that have the same digest at the same index. */
 type Group = readonly Witness[]
 
-/** How a member has compared with the majority. */
+/** When a member's digest (the hash of its state) last matched the majority's, and since when it differs. */
 interface Standing {
   /** `index` is the last index at which the member was compared. `equalIndex` is the last at which it matched. */
   readonly index: number
@@ -28,7 +28,7 @@ interface Standing {
   readonly differentIndex: number | null
 }
 
-/** The stores differ, and no digest has a majority. */
+/** A disagreement in which the members' state hashes (digests) differ, and no hash has a majority. */
 interface Split {
   /** The first index at which the digests differed without a majority. */
   readonly index: number
@@ -81,6 +81,7 @@ export class DigestTally {
     }
   }
 
+  /** Forgets the comparison results of all nodes that are not in `ids`, the current members. */
   #forgetAllBut(ids: ReadonlySet<NodeId>): void {
     for (const id of this.#standings.keys()) if (!ids.has(id)) this.#standings.delete(id)
     if (this.#split === null) return

@@ -52,7 +52,7 @@ const retryMs = 500
 
 interface Known {
   readonly incarnation: string
-  /** The newest run (one start of its process) that the member has reported. */
+  /** The newest start of its process that the member has reported in a handshake. */
   run: Run
   /**
    * Whether the member's current run has passed this process's check for lost data. A run is one start of the member's
@@ -140,7 +140,7 @@ export class KnownPeers {
     } else if (term === acknowledged.term && index > acknowledged.index) acknowledged.index = index
   }
 
-  /** Number of the newest run that the member has reported, or 0. */
+  /** Returns how many times the member's process has started on its data directory, as last reported, or 0. */
   runOf(id: NodeId): number {
     return this.#known.get(id)?.run.number ?? 0
   }
@@ -155,7 +155,7 @@ export class KnownPeers {
     await this.#saved.catch(() => {})
   }
 
-  /** Returns a clause if the member reports another, older or copied data directory than before. Otherwise null. */
+  /** Describes the mismatch if the member now reports a different, older or copied data directory. Otherwise null. */
   #otherDirectory({ incarnation, run }: Known, shown: Standing): string | null {
     const { id: own } = this.#options
     if (shown.incarnation !== incarnation)
@@ -168,9 +168,7 @@ export class KnownPeers {
     return `reports run ${number} of a copied data directory: its run ${run.number} is ${then}, but it reported ${run.id} to ${own} before`
   }
 
-  /**
-   * Returns a clause if the member's term or log is behind what it has reported or acknowledged before. Otherwise null.
-   */
+  /** Describes the loss if the member's term or log is behind what it has reported or acknowledged. Otherwise null. */
   #lessThanBefore(known: Known, shown: Standing): string | null {
     const { id: own } = this.#options
     if (known.isWhole && shown.run.number === known.run.number) return null
@@ -203,12 +201,14 @@ export class KnownPeers {
     return known
   }
 
+  /** Raises the highest term that is remembered for a peer, and schedules a save. */
   #raiseTerm(known: Known, term: number): void {
     if (term <= known.currentTerm) return
     known.currentTerm = term
     this.#noteUnsaved()
   }
 
+  /** Schedules a write of the known peers to disk within `lazySaveMs`. */
   #noteUnsaved(): void {
     this.#hasUnsaved = true
     if (this.#cancelTimer !== null || this.#closed) return
@@ -228,7 +228,7 @@ export class KnownPeers {
     })
     this.#saved = saved
     this.#waiting = saved
-    // `#store` reports the failure.
+    // Prevent an unhandled rejection. `#store` already reports a failed disk write through `onFailure`.
     saved.catch(() => {})
     return saved
   }
@@ -259,7 +259,7 @@ export class KnownPeers {
   }
 }
 
-/** Id of the run with this number, which is the given run or an earlier one. Null when the id is no longer kept. */
+/** Returns the id of process start number `wanted`, from this start's history. Null if that id is no longer kept. */
 function idOf({ number, id, former }: Run, wanted: number): string | null {
   return wanted === number ? id : (former[number - wanted - 1] ?? null)
 }

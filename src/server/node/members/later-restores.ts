@@ -28,8 +28,8 @@ const maxAheadMs = 60_000
 export class LaterRestores {
   readonly #core: Uses
   /**
-   * The last time at which this cluster had a leader. It is raised to the start time of any restored cluster known at
-   * that moment, whose clock may be ahead.
+   * The last time at which this cluster had a leader. It is at least the start time of each restored cluster that was
+   * known then, because such a cluster's clock may be ahead.
    */
   #ledAtMs = 0
 
@@ -38,9 +38,9 @@ export class LaterRestores {
   }
 
   /**
-   * Whether a probe's answer comes from a member's machine that now runs a cluster that was restored later. `isNamed`
-   * says that MEMBERS or JOIN lists the address. Otherwise the address must be the member's own, because an unrelated
-   * machine may use the same name.
+   * Whether a probe's answer comes from a member's machine that now runs another cluster, restored after this one
+   * began. `isNamed` says that MEMBERS or JOIN lists the address. Otherwise the address must be the member's own,
+   * because an unrelated machine may use the same name.
    */
   isRestore({ id, founding }: Visited & { type: 'member' }, peerAddress: string, isNamed: boolean): boolean {
     const { members, options } = this.#core
@@ -54,15 +54,16 @@ export class LaterRestores {
   }
 
   /**
-   * Records that this node has a leader now. `restores` has the beginning of each known restored cluster. They all
-   * count as earlier than this leader, even if their clocks are ahead.
+   * Records that this node has a leader now, so that no known restored cluster blocks later elections. `restores` holds
+   * the entry after which each such cluster's log begins, which encodes its start time.
    */
   noteLeader(restores: readonly EntryId[]): void {
     this.#ledAtMs = restores.reduce((ms, after) => Math.max(ms, timeOfBeginning(after)), this.#core.unixMs())
   }
 
   /**
-   * Whether this node must not stand for election because of the restored cluster whose log begins after this entry.
+   * Whether this node must stay out of elections because of the restored cluster whose log begins after `after`. That
+   * is so if this cluster has had no leader and no entry since the restore.
    */
   mustWaitFor(after: EntryId): boolean {
     const { raft } = this.#core

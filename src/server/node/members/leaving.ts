@@ -29,8 +29,8 @@ export async function leave(core: Uses, timeoutMs: number): Promise<string | nul
 }
 
 /**
- * Whether this node has left the cluster. A peer's refusal also confirms that, because the peer may disconnect before
- * it has sent the new configuration.
+ * Whether this node has left the cluster. A peer's notice that this node is no longer a member counts too, because the
+ * peer may disconnect before it sends the new configuration.
  */
 function hasLeft({ raft, isLeavingConfirmed }: Uses): boolean {
   return isLeavingConfirmed || hasDeparted(raft.log.configurationAt(raft.commitIndex).configuration, raft.id)

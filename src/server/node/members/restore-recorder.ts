@@ -23,6 +23,7 @@ export class RestoreRecorder implements Duty {
     this.#writeEntry = writeEntry
   }
 
+  /** Writes a log entry if another cluster with the same name began after this cluster's last entry. */
   tick(nowMs: number): void {
     const { raft, store } = this.#core
     // Wait until this cluster's clock has passed the other cluster's start time, which may be in the future. An entry

@@ -62,8 +62,8 @@ export type Strength = Pick<FoundCluster, 'digest' | 'after' | 'voters' | 'confi
 
 const visitEveryMs = 1000
 /**
- * Pause before an address is probed again when no other cluster was found there. The leader probes sooner if a node
- * connects from that address.
+ * Pause before the next probe of an address that has a known member or is not listed in MEMBERS or JOIN. It applies if
+ * no other cluster was found there. The leader probes sooner if a node connects from that address.
  */
 const ignoreCallerMs = 10_000
 /** Minimum pause before a non-voter probes a member in return for that member's probe. */
@@ -72,8 +72,8 @@ const maxCallers = 8
 /** How long the first election after a start waits for the probes that look for another cluster. */
 const firstRoundMs = 2000
 /**
- * How long the first election waits for the probes when only a restored cluster could stop this one. Without the wait,
- * the election could end before the answer arrives.
+ * How long the first election waits for probes that may find a cluster restored on a member's machine. Without the
+ * wait, the election could end before the answer arrives.
  */
 const restoreRoundMs = 1000
 const decideEveryMs = 200
@@ -85,8 +85,8 @@ const minHoldMs = 5000
 /** Whether the other cluster continues if both have a majority. */
 export function isStronger(other: Strength, own: Strength): boolean {
   if (other.digest === own.digest)
-    // Both sides are the same cluster. A node that ran alone from an old disk image may have a high configuration
-    // index, but never more voters.
+    // Both sides are the same cluster, so the newer configuration wins. Check the voters too: a node that ran alone
+    // from an old disk image may have a higher configuration index, but never more voters.
     return other.configurationIndex > own.configurationIndex && other.voters >= own.voters
   if (other.voters !== own.voters) return other.voters > own.voters
   if (other.after.index !== own.after.index) return other.after.index > own.after.index
@@ -94,7 +94,9 @@ export function isStronger(other: Strength, own: Strength): boolean {
   return other.digest > own.digest
 }
 
-/** Whether the `missing` machines could be the majority of another cluster with at least as many voters as this one. */
+/**
+ * Whether the `missing` (unconnected) machines could be the majority of another cluster with at least `voters` voters.
+ */
 export function couldBeWeaker(voters: number, missing: number): boolean {
   return 2 * missing - 1 >= voters
 }
@@ -141,7 +143,7 @@ export class Rivals implements Duty {
   readonly #membership: Membership
   readonly #restores: LaterRestores
   readonly #places = new Map<string, Place>()
-  /** Addresses of departed members that are being added again. Such a node calls often, and one request is enough. */
+  /** Addresses of former members that are being added again. Such a node connects often, but one request suffices. */
   readonly #readmitting = new Set<string>()
   readonly #holdMs: number
   #startedMs = 0
@@ -149,7 +151,7 @@ export class Rivals implements Duty {
   #isFirstRound = true
   /** Why this node must not lead now. */
   #reason: string | null = null
-  /** The cluster that continues instead of this one, or another one that a member has found. */
+  /** The other cluster with the same name that was found, preferably one that accepts writes instead of this one. */
   #other: FoundCluster | null = null
   #others: readonly FoundCluster[] = []
 
@@ -171,10 +173,12 @@ export class Rivals implements Duty {
     this.tick(nowMs)
   }
 
+  /** Returns 0 if an address must be probed immediately, otherwise Infinity: the regular ticks suffice. */
   dueMs(): number {
     return this.#nextMs === 0 ? 0 : never
   }
 
+  /** Starts the probes for other clusters that are due, and decides again whether this node may lead. */
   tick(nowMs: number): void {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
@@ -196,22 +200,22 @@ export class Rivals implements Duty {
     if (raft.role.name === 'leader' && hasCalled && nowMs >= visitedMs + visitEveryMs) return true
     if (nowMs < dueMs) return false
     if (!isManaged || raft.leader === null) return true
-    // `dueMs` is 0 after a connection from a machine that did not answer or has left the cluster. That machine is
-    // probed immediately.
+    // Do not treat the address as a member's while `dueMs` is 0, so that the probe is not put off. `dueMs` is reset to
+    // 0 when a machine connects that did not answer before, or that has left the cluster.
     const isOfMember = dueMs > 0 && members.some(({ id }) => id === member)
     if (isVoter(raft.log.configuration.configuration, raft.id)) return isNamed || hasCalled || !isOfMember
-    // Only voters lead, so the other members need not look for another cluster with the same name.
+    // A non-voter never leads, so it need not search for other clusters. It probes only nodes that have connected.
     return hasCalled && (!isOfMember || nowMs >= dueMs + ignoreMemberMs)
   }
 
   /**
-   * Schedules a probe of this address, from which a node that is not a connected member has called. MEMBERS may not
-   * name the address.
+   * Schedules a probe of an address from which an unknown or unconnected node has dialed this node. The address need
+   * not be in MEMBERS.
    */
   called(peerAddress: string): void {
     const known = this.#places.get(peerAddress)
     if (known !== undefined) {
-      // A call from a machine that was silent means that it has just started, so probe it at once.
+      // Probe immediately only if the connecting machine did not answer before (it has just started), or has left.
       known.hasCalled = true
       if (!known.isSilent && !this.#hasDeparted(known.member)) return
       known.dueMs = this.#nextMs = 0
@@ -224,7 +228,7 @@ export class Rivals implements Duty {
     this.#add(peerAddress, false)
   }
 
-  /** What this node tells others about its cluster. */
+  /** This cluster's size and progress, as this node reports them to a node that probes it. */
   get own(): ClusterState {
     const { raft, voters } = this.#core
     return {
@@ -240,7 +244,7 @@ export class Rivals implements Duty {
     return this.#strongest(this.#foundHere(nowMs))
   }
 
-  /** The other clusters that this node or a member has found within the last seconds. */
+  /** The other clusters with the same name that this node or another member has found within the last seconds. */
   get others(): readonly FoundCluster[] {
     return this.#others
   }
@@ -248,7 +252,8 @@ export class Rivals implements Duty {
   /** The other cluster with the same name that the status shows, and which of the two continues. Null if none. */
   get status(): OtherCluster | null {
     const restore = this.#awaitedRestore
-    // A member that only lags also sees no leader. Its status must not advise giving up a cluster that has a leader.
+    // Report the restored cluster only if no connected member has a leader either. Otherwise this node may only lag,
+    // and the status would advise giving up a working cluster.
     if (restore !== null && !this.#reachesLeader) {
       const hasQuorum = this.#others.some((one) => one.digest === restore.digest && one.hasQuorum)
       return { ...restore, hasQuorum, continues: 'there', isRestore: true, isNewerState: false }
@@ -271,6 +276,7 @@ export class Rivals implements Duty {
     return this.#knownRestores.find(({ after }) => this.#restores.mustWaitFor(after)) ?? null
   }
 
+  /** The restored clusters that probes have found on the machines of this cluster's members. */
   get #knownRestores(): readonly Found['cluster'][] {
     return [...this.#places.values()].flatMap(({ found }) => (found?.isRestore ? [found.cluster] : []))
   }
@@ -339,7 +345,8 @@ export class Rivals implements Duty {
     place.isSilent = visited === null
     // After a failed probe, keep the previous answer. It expires in `#foundHere`.
     if (visited !== null) this.#answered(place, visited, nowMs)
-    // Probe a known member less often. Otherwise two unconnected members would probe each other every second.
+    // Probe less often where a member of this cluster answered. Otherwise two unconnected members would probe each
+    // other every second.
     const isSettled = this.#core.isManaged && visited !== null && place.member !== null
     if ((!place.isNamed || isSettled) && place.found === null) place.dueMs = nowMs + ignoreCallerMs
   }
@@ -355,8 +362,8 @@ export class Rivals implements Duty {
     const isSame = founding.digest === this.#strength.digest
     if (isSame) place.member = id
     if (isSame && id !== options.id && members.some((member) => member.id === id) && !this.#isMet(place)) {
-      // Connect to the member if it or this node has no leader. A node without a leader may not know any of the current
-      // voters.
+      // Connect to the probed member if either side has no leader. A node without a leader may not know any of the
+      // current voters, and can learn them over this connection.
       if (cluster?.hasQuorum === false || !this.own.hasQuorum) this.#contacts.reach([id], ignoreCallerMs)
       options.transport.dialAt(id, peerAddress)
     }
@@ -370,17 +377,19 @@ export class Rivals implements Duty {
     place.found = { cluster: found, heardMs: nowMs, quorumMs: hasQuorum ? nowMs : earlierMs, isRestore }
   }
 
+  /** Whether the configuration lists this node as a former member that may return. */
   #hasDeparted(id: NodeId | null): boolean {
     return id !== null && hasDeparted(this.#core.raft.log.configuration.configuration, id)
   }
 
+  /** Asks the cluster to add the former member at this address again, unless such a request is in progress. */
   #readmit(peerAddress: string): void {
     if (this.#readmitting.has(peerAddress)) return
     this.#readmitting.add(peerAddress)
     this.#membership
       .change({ kind: 'add', peerAddress, isForced: false }, this.#holdMs, false)
       .catch((error) => {
-        // A refused change needs no retry here, because the departed node calls again.
+        // A refused membership change needs no retry here: the former member connects again, which repeats it.
         if (!(error instanceof MembershipError)) this.#core.fail(error)
       })
       .finally(() => this.#readmitting.delete(peerAddress))
@@ -408,6 +417,7 @@ export class Rivals implements Duty {
     this.#core.enqueue({ type: 'standBack', reason })
   }
 
+  /** Whether `other` is a newer state of this cluster, although this node's disk lists it as the only voter. */
   #provesDiskWasReverted(other: FoundCluster): boolean {
     const { raft } = this.#core
     const isAlone = isOnlyVoter(raft.log.configuration.configuration, raft.id)
@@ -430,7 +440,7 @@ export class Rivals implements Duty {
     return `${why}, with ${id} at ${peerAddress}`
   }
 
-  /** Whether a stronger or a restored cluster may be among the machines that this node has not asked yet. */
+  /** Whether the first election must still wait for probes, which may find another cluster that takes precedence. */
   #isUnsure(nowMs: number): boolean {
     if (!this.#isFirstRound) return false
     const missing = [...this.#places.values()].filter((place) => place.isNamed && !this.#isMet(place))
@@ -462,6 +472,7 @@ export class Rivals implements Duty {
     return stronger.find(({ isStarting }) => !isStarting) ?? stronger[0] ?? found[0] ?? null
   }
 
+  /** Whether the other cluster has a majority and outranks this cluster, which must then stop accepting writes. */
   #mustGiveWayTo(other: FoundCluster): boolean {
     return other.hasQuorum && isStronger(other, this.#strength)
   }

@@ -18,7 +18,7 @@ interface Page {
 
 /** Limit for one read, so that a long range without commands does not block the event loop. */
 const maxEntries = 10_000
-/** The most entries at the end of a recovered log that are treated as possibly never committed. */
+/** Upper limit on how many entries at the end of a recovered log are treated as possibly never committed. */
 const maxUnsureEntries = 1_000_000
 
 /**
@@ -58,9 +58,9 @@ export async function readCommitted(
  * among those commands.
  *
  * The end of a recovered log may never have been committed, so another machine may have other commands at its indexes.
- * A page that ends there therefore returns an unused index as its position. The indexes are shifted so that the last
- * kept command maps to the beginning of the new log. For an earlier recovery, they are shifted by half of the unused
- * gap before the next part of the log.
+ * A page that ends there therefore returns a shifted position, which no real entry uses and so cannot be confused. The
+ * shift maps the old cluster's last command to the beginning of the new log. For an earlier recovery, the shift is half
+ * of the unused gap before the next part of the log.
  */
 async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<CommittedRead | null> {
   const { after, limit, maxBytes } = page
@@ -74,8 +74,8 @@ async function readKept(core: Uses, kept: KeptCommands, page: Page): Promise<Com
   })
   const movedBy = isShifted ? shift : gaps.find(({ end, next, half }) => after > end + half && after < next)?.half
   if (movedBy === undefined && !(isSure && (after >= kept.from || after === kept.after))) return null
-  // A restored cluster that an operator later undid may have used indexes in this unused range. So accept a shifted
-  // index only if it maps back to a command from before the restore.
+  // Accept a shifted position only if it maps back to a command from before the restore. Otherwise it may be a real
+  // index of another restored cluster, which an operator has since undone.
   if (movedBy !== undefined && (await kept.read(after - movedBy, 0))[0]?.index !== after - movedBy) return null
   const entries = (await kept.read(after - (movedBy ?? 0) + 1, maxBytes)).slice(0, Math.max(limit, 1))
   if (entries.length === 0 && !kept.isStored()) return null
@@ -95,6 +95,7 @@ function addCommand(commands: LoggedCommand[], entry: Entry, { store, kept }: Us
   commands.push({ index, term, timestampMs, kind, payload, key, traceparent, skipped, ...(schedule && { schedule }) })
 }
 
+/** Returns the error for a read from a position of another cluster, or of this cluster before a restore. */
 function positionOfOtherCluster(index: number, firstIndex: number): CompactedError {
   const sentence =
     `Cannot read the log after ${index}: this position is from another cluster, or from this one before it was restored. ` +

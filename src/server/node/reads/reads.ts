@@ -39,6 +39,7 @@ interface Question {
   readonly through: number
 }
 
+/** Serves linearizable reads with ReadIndex or the leader's lease, and holds reads until their index is applied. */
 export class Reads implements Duty {
   readonly runsOn = 'every node'
   readonly #core: Uses
@@ -48,7 +49,7 @@ export class Reads implements Duty {
    */
   readonly #asking: IndexWaits
   readonly #waits: Readonly<Record<Reader, IndexWaits>>
-  /** Barriers that wait for the listener. */
+  /** Reads with `wait=delivered` that wait until the listener (APP_WEBHOOK_URL) has acknowledged their index. */
   readonly #delivered: IndexWaits
   /** Clients that follow the log, and wait for the next commit. */
   readonly #followers: IndexWaits
@@ -57,17 +58,20 @@ export class Reads implements Duty {
    * for it. Otherwise no answer would count when every round trip takes longer than the repeat interval.
    */
   #questions: Question[] = []
-  /** Whether the next ReadIndex request must wait for the answer to the newest one. */
+  /** Whether a ReadIndex request is open, so that the next request must wait for its answer. */
   #isPatient = false
   #lastReadId: number
   #lastArrival = 0
-  /** Number of the last read that a quorum has confirmed, and the index in the answer. */
+  /** The newest ReadIndex answer: the sequence number of the last read that it covers, and its read index. */
   #confirmed = { through: 0, index: 0 }
   #lastReadMs = Number.NEGATIVE_INFINITY
   #lastLocalMs = Number.NEGATIVE_INFINITY
   #answeredMs = Number.NEGATIVE_INFINITY
 
-  /** `firstReadId` is random, because an answer to an earlier process may still arrive. */
+  /**
+   * `firstReadId` starts the ids of ReadIndex requests. It is random, because an answer to an earlier process may still
+   * arrive.
+   */
   constructor(core: Uses, firstReadId: number) {
     const { maxPendingProposals: maxWaiting } = core.options.limits
     this.#core = core
@@ -124,6 +128,7 @@ export class Reads implements Duty {
     if (this.#delivered.newest > 0) this.#delivered.update(this.#deliveredIndex, this.#nowMs)
   }
 
+  /** Throws ReadError if this node's application is out of service because it differs from a majority. */
   #throwIfOutOfService(): void {
     if (this.#core.gate.isClosed) throw new ReadError(...this.#core.gate.refusal('read'))
   }
@@ -156,6 +161,7 @@ export class Reads implements Duty {
     return this.#followers.newest > 0 || nowMs - this.#lastLocalMs < usedForMs || this.awaitsEntries
   }
 
+  /** Records the time of a client's read, so that the node does not count as idle. */
   #noteUse(): void {
     const nowMs = this.#nowMs
     // Wake an idle node, which may have put off fetching or applying entries.
@@ -205,7 +211,7 @@ export class Reads implements Duty {
     if (this.#asking.oldest <= this.#lastArrival) this.#core.schedule()
   }
 
-  /** Ends the waits that are over. Call this when the reader has applied more entries, or time has passed. */
+  /** Ends the reads whose index the store or application (`reader`) has applied, and those that have timed out. */
   release(reader: Reader): void {
     const index = this.#core.appliedIndex(reader)
     this.#waits[reader].update(index, this.#nowMs)
@@ -217,6 +223,7 @@ export class Reads implements Duty {
     this.#isPatient = false
   }
 
+  /** Returns when the next read times out, or an unanswered ReadIndex request must be repeated. */
   dueMs(): number {
     const { store, application } = this.#waits
     const repeatMs = (this.#questions.at(-1)?.askedMs ?? never) + this.#core.options.raft.heartbeatIntervalMs
@@ -244,6 +251,7 @@ export class Reads implements Duty {
     return this.#core.options.clock.monotonicMs()
   }
 
+  /** Waits for the answer to a ReadIndex request, and returns its index. Rejects with ReadError at the deadline. */
   async #askQuorum(deadlineMs: number): Promise<number> {
     this.#lastArrival += 1
     const confirmed = this.#asking.wait(this.#lastArrival, 0, deadlineMs, () => {
@@ -286,8 +294,8 @@ export class Reads implements Duty {
   }
 
   /**
-   * The application must confirm its position after the read has arrived. Otherwise the read could return old data from
-   * an application that was restarted unnoticed.
+   * Waits until the application confirms, after this read's arrival, that it has applied `index`. Otherwise the read
+   * could return old data from an application that was restarted unnoticed.
    */
   async #confirmApplication(index: number, deadlineMs: number): Promise<void> {
     const { delivery, clock } = this.#core.options

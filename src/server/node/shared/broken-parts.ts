@@ -44,13 +44,14 @@ export class BrokenParts {
     this.#report = report
   }
 
+  /** The ids of the parts of the status, metrics or logging that currently count as broken by a bug. */
   get names(): readonly WatchingPart[] {
     return [...new Set([...this.#failures.values()].map(({ part }) => part))]
   }
 
   /**
-   * Runs `work` and returns its result, or undefined if it throws. After an error, the part counts as broken until the
-   * same `step` succeeds. A success of another step does not clear the error.
+   * Runs `work` and returns its result, or undefined if it throws. After an error, the status shows `part` as broken
+   * until work with the same `step` label succeeds, at least `brokenForMs` later.
    */
   run<Result>(part: WatchingPart, work: () => Result, step = ''): Result | undefined {
     try {
@@ -64,6 +65,7 @@ export class BrokenParts {
     }
   }
 
+  /** Forgets the error under `key` after a success, unless that error is younger than `brokenForMs`. */
   #clearOldFailure(key: string): void {
     const failure = this.#failures.get(key)
     if (failure !== undefined && this.#monotonicMs() - failure.atMs >= brokenForMs) this.#failures.delete(key)

@@ -72,13 +72,13 @@ interface Ports {
 
 export interface NodeOptions extends Ports {
   readonly id: NodeId
-  /** Incarnation of the data directory. */
+  /** Random id of the data directory. An emptied directory gets a new one. */
   readonly incarnation: string
   /** Index of the configuration that added this node, or 0 for a founding member. */
   readonly joinedIndex: number
   /** The index after which this cluster's log begins, for example after a restore. Default: 0. */
   readonly beginning?: Beginning
-  /** The addresses to probe for members and other clusters, and what identifies this cluster. */
+  /** The addresses to probe for members and other clusters, and the values that tell this cluster from others. */
   readonly discovery: Discovery
   /** Identifies this run of the process, among all runs on the same data directory. */
   readonly run: Run
@@ -95,7 +95,7 @@ export interface NodeOptions extends Ports {
     readonly entryBytes?: number
     /** Maximum rate at which a snapshot is sent to one follower. */
     readonly bytesPerSecond: number
-    /** Size of the chunks that are sent. The default is 256 KiB, which is also the maximum. */
+    /** Size of the chunks in which a snapshot is sent. The default is 256 KiB, which is also the maximum. */
     readonly chunkBytes?: number
   }
   readonly limits: {
@@ -128,7 +128,10 @@ export interface NodeOptions extends Ports {
 
 /** How this node finds other clusters. */
 export interface Discovery {
-  /** Identifies how this cluster was founded, to tell it from other clusters with the same name. See Visited. */
+  /**
+   * A hash of this cluster's founding, and the entry after which its log begins. They tell it from other clusters with
+   * the same name.
+   */
   readonly founding: { readonly digest: string; readonly after: EntryId }
   /** Where other members may be: MEMBERS or JOIN, without this node. */
   readonly addresses: readonly string[]
@@ -136,12 +139,12 @@ export interface Discovery {
   readonly founders?: readonly string[]
 }
 
-/** What the core needs from the node's main loop. A turn is one iteration of that loop. */
+/** The node's main loop, as the shared `Core` object drives it. A turn is one iteration of that loop. */
 export interface Turns {
   turn(): void
-  /** When the next tick is planned. */
+  /** Monotonic time at which the node's background work is next planned to run. */
   readonly nextTickMs: number
-  /** Asks for a tick soon. */
+  /** Runs the node's background work soon, ahead of its planned time. */
   hurry(): void
   /** The node has stopped: ends everything that is in progress. */
   abandon(): void
@@ -168,8 +171,8 @@ export class Core {
   /** The replicated store. Only applying/store-applier.ts changes or replaces it. */
   store: Store
   /**
-   * Commands from before this cluster's log began, loaded with the store. Read them through `kept`, which checks that
-   * they are still usable.
+   * The old cluster's commands from before a restore or a recovery, loaded with the store. Read them through `kept`,
+   * which checks that they are still usable.
    */
   loadedKept: KeptCommands | null = null
   readonly #loop: Turns
@@ -198,8 +201,8 @@ export class Core {
   }
 
   /**
-   * The commands from before this cluster's log began. Null when there are none, or the log no longer continues them.
-   * See DeliverySource.
+   * The old cluster's commands from before a restore or a recovery, which the application may still need. Null when
+   * there are none, or once the log is compacted.
    */
   get kept(): KeptCommands | null {
     const kept = this.loadedKept
@@ -211,7 +214,7 @@ export class Core {
     return 1 + Math.floor(this.options.random() * (2 ** 48 - 1))
   }
 
-  // The inbox
+  // Raft's pending inputs, and waking the main loop
 
   /** Queues an input for Raft, which gets it in the next loop iteration. */
   enqueue(input: Input): void {
@@ -354,6 +357,7 @@ export class Core {
     return [...members, ...committed.filter(({ id }) => members.every((member) => member.id !== id))]
   }
 
+  /** The members of the newest configuration in the log, which may not be committed yet. */
   get members(): readonly Member[] {
     return this.raft.log.configuration.configuration.members
   }
@@ -386,8 +390,8 @@ export class Core {
   }
 
   /**
-   * Returns the current cluster time. Only the leader may call this, because followers learn the time only from
-   * entries.
+   * Returns the cluster time: how long the cluster has had a leader. Only the leader may call this, because followers
+   * learn that time only from entries.
    */
   clusterTimeMs(nowMs: number): number {
     const { role } = this.raft

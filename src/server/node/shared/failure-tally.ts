@@ -20,8 +20,8 @@ export interface SavedTally {
 const windowMs = 10_000
 const markEveryMs = 500
 /**
- * How long calls still count as failing when no call follows the last failure. Without calls, nothing shows that the
- * fault has ended.
+ * How long a kind of request still counts as failing when no request follows the last failure. Without requests,
+ * nothing shows that the fault has ended.
  */
 const quietMs = 50_000
 /** Prefix for an error from an earlier process. The restart may have fixed its cause, so it must not look new. */
@@ -35,7 +35,7 @@ export class FailureTally {
   #lastError = ''
   /** Samples of the failure and success totals, oldest first. Only the first sample may be older than `windowMs`. */
   #marks: Mark[] = []
-  /** The totals at the last moment when most calls of the past `windowMs` had failed. Null if that has not happened. */
+  /** The success and failure totals when most calls of the past `windowMs` were last found to fail. Otherwise null. */
   #verdict: Mark | null = null
 
   readonly succeeded = (): void => {
@@ -81,8 +81,8 @@ export class FailureTally {
   }
 
   /**
-   * Restores the state that an earlier process saved at `savedMs`. The downtime counts towards the expiry of a failure
-   * report, but not as time in which calls failed.
+   * Restores the failure counts that an earlier process saved at `savedMs`. The node's downtime ages the old failures,
+   * but does not count as time in which calls failed.
    */
   restore({ successes, last, lastError, marks, verdict }: SavedTally, savedMs: number, nowMs: number): void {
     this.#successes = successes

@@ -26,7 +26,9 @@ interface Uses {
   readonly readLog: DeliverySource['read']
 }
 
-/** Reasons that are appended to error messages when the gate withholds a result or a snapshot. */
+/**
+ * Reasons for error messages when a result or a snapshot is withheld because the application differs from a majority.
+ */
 export const whyResultIsWithheld = 'the instance that gave it has been set aside since'
 export const whyNoSnapshotIsTaken = 'the application is being repaired. Try again afterwards'
 
@@ -34,9 +36,9 @@ const maxReadBytes = 1024 * 1024
 
 interface Watch {
   readonly commitIndex: number
-  /** When the commit index last advanced, or no entry was waiting to be committed. */
+  /** When commits last made progress: the commit index advanced, or no entry was waiting to be committed. */
   readonly committedMs: number
-  /** The last time at which another healthy voter was available to send a snapshot in place of this leader. */
+  /** The last time at which another healthy voter could have sent a snapshot in place of this leader. */
   readonly otherSourceMs: number
 }
 
@@ -44,8 +46,8 @@ interface Watch {
 export class Gate {
   readonly #core: Uses
   /**
-   * Tracks whether the cluster needs this node's snapshot. Null unless this node leads while its application is set
-   * aside.
+   * Tracks whether the cluster needs this node's snapshot. Null unless this node leads while its application is out of
+   * service for differing from a majority.
    */
   #watch: Watch | null = null
   #closedTurns = 0
@@ -62,7 +64,7 @@ export class Gate {
     return this.#core.options.delivery !== null && Boolean(this.#core.options.past)
   }
 
-  /** What the log says about this node's instance. */
+  /** The store's record of this node's application, such as whether it differs from the others or is being repaired. */
   get instance(): AppInstance {
     return instanceOf(this.#core.store.application, this.#core.options.id)
   }
@@ -74,8 +76,8 @@ export class Gate {
   }
 
   /**
-   * A counter that grows while the gate is closed. Read it together with application state, and pass it to
-   * `hasClosedSince` before you send that state.
+   * A counter that grows while the application is out of service. Read it together with application state, and pass it
+   * to `hasClosedSince` before you send that state.
    */
   get ticket(): number {
     return this.#closedTurns
@@ -111,7 +113,7 @@ export class Gate {
     return this.isCompared && instanceOf(records, options.id).finding?.isSetAside === true
   }
 
-  /** The error for a request that the closed gate refuses. `attempt` is a verb, such as "read". */
+  /** Returns the error for a request while the application is out of service. `attempt` is a verb, such as "read". */
   refusal(attempt: string): [code: 'set-aside', message: string] {
     const why = `the application of ${nodeName(this.#core.options.id)} differs from the majority, and is set aside`
     return ['set-aside', `Cannot ${attempt}: ${why}. Use another node, and run \`raft-sidecar why\``]
@@ -141,7 +143,9 @@ export class Gate {
     return progress?.step === 'waiting' && progress.index === this.orderedSnapshot?.index
   }
 
-  /** Records whether the gate is closed, and whether commits are stuck. Call this after each turn of the loop. */
+  /**
+   * Records whether the application is out of service, and whether commits are stuck. Call it in each loop iteration.
+   */
   observe(): void {
     const { raft, store, options } = this.#core
     if (this.isClosed) this.#closedTurns++
@@ -170,8 +174,8 @@ export class Gate {
     if (this.#watch === null) return true
     const { committedMs, otherSourceMs } = this.#watch
     const neededSinceMs = voters.includes(id) ? Math.min(committedMs, otherSourceMs) : otherSourceMs
-    // Wait two election timeouts first. Another voter may only be restarting, and this snapshot would overwrite a
-    // correct application.
+    // Withhold the snapshot until it has been needed for two election timeouts. Another voter may only be restarting,
+    // and this snapshot would overwrite a correct application.
     return options.clock.monotonicMs() - neededSinceMs < 2 * options.raft.electionTimeoutMaxMs
   }
 

@@ -30,8 +30,9 @@ export const largestDefaultBytes = 1024 * MiB
 const defaultStepBytes = 16 * MiB
 
 /**
- * Returns the heap size from which the store's limit is derived. On a small machine, the young generation is smaller
- * than `youngBytes`. Without this correction, the --max-old-space-size that we advise would still look too small.
+ * Returns the heap size from which the store's limit is derived. With --max-old-space-size, it adds the full
+ * `youngBytes`, although a small machine has a smaller young generation. Otherwise the size that we advise would still
+ * look too small.
  */
 export function usableHeapBytes(heapLimitBytes: number, nodeOptions: string): number {
   const givenBytes = givenOldSpaceBytes(nodeOptions)
@@ -53,8 +54,8 @@ function givenOldSpaceBytes(nodeOptions: string): number {
 
 /** The largest MAX_STORE_BYTES that fits this heap, including the extra room that lets running jobs finish. */
 function largestLimitBytes(heapLimitBytes: number): number {
-  // Allow at least an eighth of the heap, because a very small machine has a smaller young generation than
-  // `youngBytes`.
+  // Allow at least an eighth of the heap. On a very small machine, `youngBytes` overestimates V8's young generation,
+  // and subtracting it would leave too little.
   return Math.max((heapLimitBytes - youngBytes - besideStoreBytes) / heapPerLimitByte, heapLimitBytes / 8)
 }
 
@@ -83,8 +84,8 @@ export function derivedHeapMiB(given: {
 }): number | null {
   if (given.maxStoreBytes <= Math.min(largestLimitBytes(given.heapLimitBytes), given.heapLimitBytes / 2)) return null
   const availableMiB = Math.floor((given.memoryBytes - youngBytes - besideHeapBytes) / MiB)
-  // The default heap limit includes the young generation. It is not subtracted, because its size is unknown on a small
-  // machine.
+  // Use the whole default heap limit as the minimum old space. The young generation is not subtracted, because its size
+  // is unknown on a small machine.
   const defaultMiB = Math.ceil(given.heapLimitBytes / MiB)
   if (availableMiB < defaultMiB) return null
   return Math.min(Math.max(neededHeapMiB(given.maxStoreBytes), defaultMiB), availableMiB)

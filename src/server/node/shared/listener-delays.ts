@@ -2,7 +2,7 @@
 
 import type { Listener } from '../ports.ts'
 
-/** A timeout is blamed on the receiver only if the receiver was silent this long: half of the default timeout. */
+/** A timeout is blamed on the application only if it left a request unanswered this long: half the default timeout. */
 export const minStarvedMs = 2500
 /** How long the status reports that a request with `wait=delivered` has timed out. */
 const starvingForMs = 30_000
@@ -21,7 +21,7 @@ export class ListenerDelays {
   #hasWaitedInGap = false
   #awaitedMs = Number.NEGATIVE_INFINITY
 
-  /** A call with `wait=delivered` begins. */
+  /** Records that a request with `wait=delivered` has begun, for `isAwaited`. */
   awaited(nowMs: number): void {
     this.#awaitedMs = nowMs
   }
@@ -32,8 +32,8 @@ export class ListenerDelays {
   }
 
   /**
-   * Returns why `wait=delivered` cannot succeed, or null. A listener that has acknowledged nothing counts as stuck only
-   * after such a request has timed out.
+   * Returns why `wait=delivered` cannot succeed, or null. A listener that may lack earlier commands is reported only
+   * after a `wait=delivered` request has timed out for that reason.
    */
   whyStuck({ acknowledgedIndex }: Listener): string | null {
     return this.#hasWaitedInGap && acknowledgedIndex === 0 ? openGap : null

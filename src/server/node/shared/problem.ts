@@ -21,7 +21,7 @@ export interface Problem {
   readonly severity: 'critical' | 'warning'
   /** The other member that the problem is about. Null when it is about this node or the whole cluster. */
   readonly member: NodeId | null
-  /** More members without a vote that have the same problem. Absent when there are none. */
+  /** Further members that have the same problem as `member`. Absent when there are none. */
   readonly others?: readonly NodeId[]
   /** What is wrong, in one or two sentences. */
   readonly what: string
@@ -40,7 +40,7 @@ export interface Problem {
 }
 
 export interface FoundProblem extends Problem {
-  /** How long the problem has existed. 0 when this is unknown: then it begins now. */
+  /** How long the problem has existed. 0 if that is unknown, so that the problem counts as beginning now. */
   readonly ageMs: number
 }
 
@@ -64,6 +64,7 @@ export function warning(
   return { name, severity: 'warning', member: null, what, next, fails, ageMs: 0 }
 }
 
+/** Returns the count with the singular or plural noun, such as "1 queue" or "3 queues". */
 export function plural(count: number, one: string, many: string): string {
   return `${count} ${count === 1 ? one : many}`
 }

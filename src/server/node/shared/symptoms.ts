@@ -50,6 +50,7 @@ function lacksRoom(answer: unknown): boolean {
   return 'transactions' in result ? result.transactions.every(isStoreFull) : isStoreFull(result)
 }
 
+/** Whether the store's result for a write is the error `store-full`. */
 function isStoreFull(result: object): boolean {
   return 'code' in result && result.code === 'store-full'
 }
@@ -115,7 +116,7 @@ export class Symptoms {
     this.#tallies[kind].failed(message, this.#clock.monotonicMs())
   }
 
-  /** The application or the listener has answered a batch. `error` is null when it has taken the batch. */
+  /** Counts a delivery of commands to the application or the listener. `error` is null if it succeeded. */
   delivered(error: string | null): void {
     if (error === null) this.#tallies.deliveries.succeeded()
     else this.#tallies.deliveries.failed(error, this.#clock.monotonicMs())
@@ -131,6 +132,7 @@ export class Symptoms {
     for (const tally of Object.values(this.#tallies)) tally.forgetError()
   }
 
+  /** Whether most calls of this kind have been failing for ten seconds. */
   isFailing(kind: CallKind, nowMs: number): boolean {
     return this.#tallies[kind].lastingError(nowMs) !== null
   }

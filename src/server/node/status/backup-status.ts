@@ -18,8 +18,8 @@ export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
   return {
     newest: newest && aged(newest),
     lastFailure: lastFailure && aged(lastFailure),
-    // Leave out old failures, because their machine may be gone. If all machines stop trying, the age of the newest
-    // backup shows that.
+    // Leave out old backup failures, because the machine that reported them may be gone. If no machine tries any more,
+    // the age of the newest backup reveals that.
     failing: failing
       .map(aged)
       .filter(({ ageMs }) => ageMs <= (maxAgeMs ?? 0))
@@ -44,6 +44,6 @@ function earliestRestore({ store, options, members }: Uses, baseIndex: number): 
   // Prefer this member's backups, which a restore on this machine can find. Ignore the backups of former members, which
   // may be gone with their machines.
   const backup = usable.find(({ member }) => member === own) ?? usable.find(({ member }) => names.has(member))
-  // `atMs` is when the backup was reported, which is later than the backup's last entry.
+  // Name the time at which the backup was reported: it is after the backup's last entry, so a restore can reach it.
   return backup ? { time: new Date(backup.atMs).toISOString(), index: backup.index, member: backup.member } : null
 }

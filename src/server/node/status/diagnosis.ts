@@ -105,6 +105,7 @@ export function findProblems(status: NodeStatus, settings: DiagnosisSettings): r
   })
 }
 
+/** Runs every problem check on the status. A bug in one group of checks does not hide the other groups' problems. */
 function collectProblems(
   status: NodeStatus,
   settings: DiagnosisSettings,
@@ -143,8 +144,8 @@ function collectProblems(
 }
 
 /**
- * Drops `application-blocked` and `application-behind` for applications that are stopped or outdated, because their
- * advice would be wrong.
+ * Drops `application-blocked` and `application-behind` for members that also have `replay-differs` or
+ * `application-outdated`. That problem is the cause, so the advice of the dropped problems would be wrong.
  */
 function withoutFollowUpProblems(problems: readonly FoundProblem[], own: string): FoundProblem[] {
   const causes = problems.filter(({ name }) => name === 'replay-differs' || name === 'application-outdated')

@@ -32,8 +32,9 @@ export function describeFailed(all: readonly Queue[], beginningIndex: number): R
       const { name, jobs, settings } = queue
       const children = sample.filter(({ details }) => details.parent?.isPinned)
       const needed = children.filter((child) => failureUseOf(queues, child) !== 'parent-ended')
-      // Count the failed children whose parent has ended. `releasedFailures` misses those of a shelved parent
-      // (cancelled until its own parent is retried), so add them from the sample.
+      // Count the failed children whose parent has ended. `releasedFailures` counts only those already detached from
+      // their parent. Add the sampled children that are still attached, such as those of a temporarily cancelled
+      // parent.
       const ignoredFailures = jobs.releasedFailures + children.length - needed.length
       const parents = needed[0]?.details.parent?.queue
       const isAbove = aboveFailureJobs.has(name) || (parents !== undefined && aboveFailureJobs.has(parents))
@@ -61,7 +62,7 @@ function sampleOf({ jobs }: Queue): readonly Job[] {
   return next === undefined ? oldest : [...oldest, ...failed.from(next)]
 }
 
-/** Adds the queues of the jobs whose retry would run this child again. */
+/** Adds to `names` the queues of this child job's ancestors, because retrying an ancestor would run the child again. */
 function addAncestors(queues: ReadonlyMap<string, Queue>, child: Job, names: Set<string>): void {
   let place = child.details.parent
   for (let depth = 0; place?.isPinned && depth < maxDepth; depth++) {

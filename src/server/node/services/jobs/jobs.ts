@@ -34,6 +34,7 @@ export class Jobs implements Service {
     }
   }
 
+  /** Makes the store record the job changes of these entries, for the history and for watching requests. */
   beforeApply(entries: readonly Entry[]): void {
     const { brokenParts, store } = this.#core
     brokenParts.run('history', () => this.history.applying(entries[0]?.timestampMs ?? 0), 'applying')
@@ -41,10 +42,12 @@ export class Jobs implements Service {
     this.watchers.record(store.queues)
   }
 
+  /** Passes the job changes that the store has just recorded to the watching requests. */
   afterApply(): void {
     this.watchers.tell(this.#core.store.queues)
   }
 
+  /** Clears the job history, because a snapshot has replaced the store and the entries before it were never seen. */
   storeReplaced(): void {
     this.#core.brokenParts.run('history', () => this.history.restart(), 'applying')
   }

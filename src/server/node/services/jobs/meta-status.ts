@@ -4,6 +4,7 @@ import { loadOf } from '../../../store/jobs/job-limits.ts'
 import type { Queue } from '../../../store/jobs/queue.ts'
 import type { StoreStatus } from '../../contract.ts'
 
+/** Finds the jobs whose meta (progress, log lines and saved steps) has the most entries and the most bytes. */
 export function describeLargestMeta(queues: readonly Pick<Queue, 'name' | 'jobs'>[]): Pick<StoreStatus, 'largestMeta'> {
   let entries = { queue: '', id: '', used: 0 }
   let bytes = entries

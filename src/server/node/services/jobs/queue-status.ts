@@ -60,6 +60,7 @@ function rankOf(queue: QueueStatus): number {
   return waiting + running + blocked > 0 ? 2 : 3
 }
 
+/** Returns one queue's status: its job counts, sizes and workers, and whether it is stuck, failing or full. */
 function describeQueue(
   queue: Queue,
   sessions: StoreView['sessions'],

@@ -20,12 +20,12 @@ export interface MetaReads {
   leftBytes: number
 }
 
-/** Cache for `mostTries`. It is never stale, because a job that changes becomes a new object. */
+/** Caches each job's highest count of step failures. It is never stale, because a changed job is a new object. */
 const knownTries = new WeakMap<Job, number>()
 
 /**
- * Returns the highest failure count among the steps that the job still retries, or 0 if the byte budget in `reads` is
- * used up.
+ * Returns the highest failure count among the steps that the job still retries. Returns 0 once this status has used up
+ * `reads`, its budget of bytes for reading jobs.
  */
 export function mostTries(job: Job | undefined, reads: MetaReads): number {
   const meta = job?.details.meta

@@ -7,8 +7,8 @@
 import { CronDate, CronPattern } from 'croner'
 
 /**
- * Options for the cron parser. `sloppyRanges` accepts steps such as 0/15. With `no-wildcard`, each hour in a list such
- * as 2,14 runs once when the clocks change.
+ * Options for the cron parser. `sloppyRanges` accepts steps such as 0/15. With `no-wildcard`, a list of hours such as
+ * 2,14 counts as fixed times, each of which runs exactly once on a day with a clock change.
  */
 const syntax = { sloppyRanges: true, fixedTimeRule: 'no-wildcard' } as const
 const dayMs = 86_400_000
@@ -72,8 +72,8 @@ function daysOfMonth(pattern: CronPattern, year: number, month: number): readonl
 }
 
 /**
- * The first due time of a local day that is not before `fromMs`. When the clocks change, a fixed time runs once: at
- * the change if they skip it, and the first time if they repeat it. An interval runs whenever the clocks show it.
+ * Returns a local day's first due time that is not before `fromMs`. A fixed time that a clock change skips runs at the
+ * change. A fixed time that occurs twice runs only the first time. An interval runs whenever the local time matches.
  */
 function dueOnDay(pattern: CronPattern, timezone: string, midnightMs: number, fromMs: number): number | null {
   const firstWith = (offsetMs: number, earliestMs: number) => {

@@ -24,8 +24,8 @@ const skippedReportMs = 3_600_000
 export class ScheduleWatch {
   readonly #rounds: Rounds
   /**
-   * Caches why this machine cannot read a schedule's timing, or null if it can. A timing stays the same object between
-   * runs.
+   * Caches why this machine cannot read a schedule's timing, or null if it can. The key stays valid, because a schedule
+   * keeps its `timing` object when it runs.
    */
   readonly #unreadable = new WeakMap<Timing, string | null>()
   readonly #ambiguous = new WeakMap<Timing, string | null>()
@@ -67,7 +67,7 @@ export class ScheduleWatch {
       const { name, timing, startMs, resumedMs = 0, job } = schedule
       if (!this.#ambiguous.has(timing)) this.#ambiguous.set(timing, ambiguityOf(timing))
       if (dueMs === Number.POSITIVE_INFINITY) this.#explainEnd(schedule, looks)
-      // Measure the delay from the schedule's start or the end of its pause, if that is later than the due time.
+      // Count lateness from the due time, or from the schedule's start or the end of its pause if that is later.
       const lateMs = Math.round(unixMs - Math.max(dueMs, startMs, resumedMs))
       if (lateMs <= maxLateMs || schedule.isPaused) return
       count++
@@ -81,8 +81,8 @@ export class ScheduleWatch {
   }
 
   /**
-   * Finds out why a schedule has no next due time. It searches from the schedule's start, because a schedule whose last
-   * date has passed is not a problem.
+   * Records why a schedule has no next due time, if its cron expression is at fault. The search begins at the
+   * schedule's start, because a schedule whose last date has passed is not a problem.
    */
   #explainEnd({ timing, startMs }: Schedule, looks: Looks): void {
     if (timing.kind !== 'cron' || this.#unreadable.has(timing) || looks.left <= 0) return
@@ -90,6 +90,7 @@ export class ScheduleWatch {
     this.#unreadable.set(timing, timingProblem(timing, startMs))
   }
 
+  /** Counts the schedules that skipped due times in the last hour, and names the latest. Forgets older skips. */
   #findSkipped(schedules: StoredSchedules, unixMs: number): Findings['skipped'] {
     let latest: { readonly name: string; readonly agoMs: number } | null = null
     for (const [name, skippedMs] of this.#skippedMs) {
@@ -114,6 +115,7 @@ function dueIn(entry: Entry): Due | null {
   return command?.op === 'due' ? command : null
 }
 
+/** Counts the schedules whose timing has a fault in `reasons`, and returns the first as an example. Null if none. */
 function summarizeReasons(all: readonly Schedule[], reasons: WeakMap<Timing, string | null>): Findings['unreadable'] {
   const found = all.filter(({ timing }) => typeof reasons.get(timing) === 'string')
   const [first] = found

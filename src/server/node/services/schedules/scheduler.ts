@@ -14,7 +14,7 @@ type Uses = Pick<Core, 'raft' | 'store' | 'unixMs'>
 
 /** A due time counts as missed when it lies more than this far in the past. */
 export const maxLateMs = 60_000
-/** Limits for one tick, so that heartbeats are not delayed. */
+/** Limits on cron searches per pass and on appended bytes per tick, so that heartbeats are not delayed. */
 const maxLooks = 30
 const maxBytes = 1024 * 1024
 /** Overhead that is counted for each entry in addition to its data. So a tick appends at most 1,024 entries. */
@@ -25,13 +25,14 @@ interface DueSchedule {
   readonly dueMs: number
 }
 
+/** Runs the schedules on the leader, by appending a log entry for each due time. */
 export class Scheduler implements Duty {
   readonly runsOn = 'ready leader'
   readonly #core: Uses
   readonly #routing: Routing
   readonly #dueTimes: DueTimes
   readonly #rounds: Rounds
-  /** Caches that no schedule is due before `untilMs`. The cache is valid until any schedule changes. */
+  /** Remembers that no schedule is due before `untilMs`, to skip the search until then or until a schedule changes. */
   #idle: { readonly schedules: Schedules; readonly changeCount: number; readonly untilMs: number } | null = null
   #appended = { term: 0, index: 0 }
 
@@ -42,10 +43,12 @@ export class Scheduler implements Duty {
     this.#rounds = new Rounds(dueTimes)
   }
 
+  /** Returns the monotonic time at which the next schedule may be due. */
   dueMs(nowMs: number): number {
     return this.#core.store.schedules.size === 0 ? never : nowMs + this.#idleUntilMs - this.#core.unixMs()
   }
 
+  /** Appends entries for the schedules that are due, once the store has applied the entries of the previous tick. */
   tick(nowMs: number): void {
     const { store, raft } = this.#core
     if (store.schedules.size === 0 || raft.proposalRefusal !== null) return
@@ -87,8 +90,8 @@ export class Scheduler implements Duty {
   }
 
   /**
-   * Proposals for as many due times as fit into one tick. The store never refuses a due job, so the jobs of this tick
-   * are counted against its limits here.
+   * Returns proposals for as many due times as fit into one tick. Leaves out jobs for which the store or the queue has
+   * no room, because the store itself never refuses a scheduled job.
    */
   #proposalsFor(due: readonly DueSchedule[], unixMs: number): readonly Proposal[] {
     const { sizeBytes, maxBytes: maxStoreBytes, queues } = this.#core.store
@@ -124,8 +127,8 @@ export class Scheduler implements Duty {
       let time: Due = { name, dueMs, throughMs: dueMs }
       if (dueMs <= missedThroughMs && missed === 'skip') time = { name, dueMs: null, throughMs: missedThroughMs }
       else if (dueMs <= missedThroughMs) {
-        // Merge missed due times only if there are at least two, because the status reports a merged run as skipped
-        // times.
+        // Merge missed due times into one run only if there are at least two. The status warns of skipped times after
+        // any merged run, which would be wrong for one late run.
         const secondMs = this.#dueTimes.after(schedule, dueMs, looks)
         if (secondMs === undefined) return
         if (secondMs <= missedThroughMs) time = { name, dueMs, throughMs: missedThroughMs }

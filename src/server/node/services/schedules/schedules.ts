@@ -10,6 +10,7 @@ import { Scheduler } from './scheduler.ts'
 
 type Uses = Pick<Core, 'brokenParts' | 'raft' | 'store' | 'unixMs'>
 
+/** Combines the scheduler, which runs schedules on the leader, with the check that reports their problems. */
 export class ScheduleService implements Service {
   readonly scheduler: Scheduler
   readonly watch: ScheduleWatch
@@ -22,6 +23,7 @@ export class ScheduleService implements Service {
     this.watch = new ScheduleWatch(dueTimes)
   }
 
+  /** Records for the status which schedules skipped due times in these entries. */
   afterApply(entries: readonly Entry[]): void {
     const { brokenParts, store } = this.#core
     brokenParts.run('status.schedules', () => this.watch.applied(entries, store.schedules), 'applied')

@@ -44,6 +44,7 @@ interface Stream {
   readonly jobs: Map<string, Map<string, number>>
 }
 
+/** One client session on this node: sends the client its locks and jobs, and ends the session on a timeout. */
 export class LocalSession {
   readonly #core: Uses
   readonly #routing: Routing
@@ -52,7 +53,7 @@ export class LocalSession {
   #confirmedMs = Number.NEGATIVE_INFINITY
   /** The session ends at this time, unless a stream or a ping arrives before it. */
   #endMs: number
-  /** True when the client closed a stream that needs no pings, which means that the client's process has ended. */
+  /** True once a client that sends no pings has closed its stream, which means that its process has ended. */
   #isDead: true | undefined
   /** Locks that are lost, each with the time at which this node frees it. */
   readonly #lost = new Map<string, GrantedLock & { readonly reason: LostReason; readonly freeMs: number }>()
@@ -66,6 +67,7 @@ export class LocalSession {
     this.#endMs = this.#nowMs + freeAfterMs
   }
 
+  /** Whether the client's event stream is connected to this session. */
   get isAttached(): boolean {
     return this.#stream !== null
   }
@@ -104,7 +106,7 @@ export class LocalSession {
     this.tick(this.#endMs)
   }
 
-  /** Returns whether a stream of the session expects pings. */
+  /** Records a client's ping, which keeps its session alive. Returns false if no live stream expects pings. */
   ping(number: number): boolean {
     const stream = this.#stream
     if (stream === null || stream.pingMs === Number.POSITIVE_INFINITY || this.#nowMs >= this.#endMs) return false
@@ -143,6 +145,7 @@ export class LocalSession {
     return Math.min(this.#validUntilMs(stream), this.#endMs - freeAfterMs + silentAfterMs)
   }
 
+  /** Ends the session if it has timed out. Otherwise frees lost locks when due, and reports a silent client. */
   tick(nowMs: number): void {
     const own = { session: this.#id, run: this.#core.options.run.number }
     if (nowMs >= this.#endMs) {
@@ -165,8 +168,8 @@ export class LocalSession {
     const { store } = this.#core
     if (store.version < since.silentSessions || !this.isOpenHere) return
     const isSilent = nowMs - (this.#endMs - freeAfterMs) >= silentAfterMs
-    // Clear the silent mark only after a recent confirmation. Otherwise the leader would mark the session as silent
-    // again.
+    // Mark the session as active again only if a quorum has confirmed it recently. Otherwise the leader would again
+    // mark it as silent, which stops its new jobs.
     const isHeard = this.#stream?.state === 'valid' && nowMs - this.#confirmedMs < silentAfterMs
     if (isSilent !== store.sessions.isSilent(this.#id) && (isSilent || isHeard))
       this.#propose({ op: 'silence', sessions: [this.#id], isSilent })
@@ -178,7 +181,8 @@ export class LocalSession {
   }
 
   /**
-   * Tells the client how long its session stays valid. A new or doubted stream also gets its current locks and jobs.
+   * Tells the client how long its session stays valid. A client that has just connected, or whose session was not
+   * confirmed in time, also gets its current locks and jobs.
    */
   #extend(stream: Stream): void {
     // Check that the session is still open, because a snapshot may have replaced the store before `compareAll` has run.
@@ -207,7 +211,10 @@ export class LocalSession {
     for (const held of [...stream.locks.values()]) this.#lose(stream, held, 'unconfirmed')
   }
 
-  /** Tells a new stream what the session holds. Returns false while the session cannot continue. */
+  /**
+   * Sends a newly connected client its locks and running jobs. Returns false if the session has ended, or must first be
+   * resumed after this node's restart.
+   */
   #sync(stream: Stream): boolean {
     const { store, beginning, options } = this.#core
     const session = store.sessions.get(this.#id)
@@ -228,6 +235,7 @@ export class LocalSession {
     return true
   }
 
+  /** Tells the client that its locks are lost and its session has ended, and drops its event stream. */
   #endStream(): void {
     const stream = this.#stream
     if (stream === null) return
@@ -264,6 +272,7 @@ export class LocalSession {
     }
   }
 
+  /** Tells the client if the store has granted, revoked or released its request `id` for this lock. */
   #reportLockChange(stream: Stream, lock: string, id: string): void {
     this.#doubtIfLate(stream)
     const name = pair(lock, id)
@@ -303,6 +312,7 @@ export class LocalSession {
     this.#stream?.listener.event({ type: 'released', lock, claim, fencingToken })
   }
 
+  /** Tells the client if the store has given it this job, or has cancelled its running attempt. */
   #reportJobChange({ jobs, listener }: Stream, queue: string, id: string): void {
     const found = this.#core.store.queues.get(queue)
     const job = found?.jobs.get(id)
@@ -379,10 +389,12 @@ function runLeftMsOf({ details, runs }: Job, settings: QueueSettings, now: Now):
   return Math.max(runs.clusterTimeMs + (ownMs ?? settings.maxRunMs) - now.clusterTimeMs, 0)
 }
 
+/** Returns the extra job fields for a client that fetches jobs itself: priority, start time and lost attempts. */
 function takenJobDetails({ priority, atMs, runs }: Job) {
   return { priority, startedMs: atMs, lost: runs.history.filter(({ outcome }) => outcome === 'lost').length }
 }
 
+/** Converts the store's record of a lock request into the form in which the client sees a granted lock. */
 function heldLockOf({ lock, id, token }: Claim): GrantedLock {
   return { lock, claim: id, fencingToken: token }
 }

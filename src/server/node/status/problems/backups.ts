@@ -61,6 +61,7 @@ export function restoreProblems({ pausedByRestore: { queues, schedules } }: Stor
   return [warning('paused-by-restore', what, next)]
 }
 
+/** Returns a warning if a queue has deleted failed jobs within the last day because it exceeded `maxFailed`. */
 export function droppedJobProblems({ queues }: StoreStatus): readonly FoundProblem[] {
   const [first, ...others] = queues.filter(({ droppedFailed }) => (droppedFailed?.ageMs ?? Infinity) < droppedReportMs)
   if (first === undefined) return []

@@ -6,8 +6,8 @@ import { type FoundProblem, list, type ReadyCheck, warning } from '../../shared/
 import { oneOfEachKind } from './members.ts'
 
 /**
- * The /readyz checks that fail when a part is broken, because they need that part. Other broken parts fail no check:
- * every node has the same bug, so all nodes would become unready.
+ * The /readyz checks that fail when a bug breaks the part of the status on which they depend. Bugs in other parts fail
+ * no check: every node has the same bug, so all nodes would become unready.
  */
 const checksOf: { readonly [Part in WatchingPart]?: readonly ReadyCheck[] } = {
   status: ['storage', 'caught-up', 'application'],
@@ -25,11 +25,13 @@ export function ownBrokenParts(status: NodeStatus, parts: readonly WatchingPart[
   const { id, leader, holdsQuorum } = status
   const isLeaderless = leader === null || (leader.self && !holdsQuorum)
   const fails = parts.flatMap((part) => checksOf[part] ?? [])
-  // Fail the `leader` check only when no leader works, because that check also says that writes fail.
+  // Despite the broken status, fail the `leader` check only without a working leader: its failure says that writes
+  // fail.
   if (isLeaderless && (parts.includes('status') || parts.includes('status.cluster'))) fails.push('leader')
   return [{ ...warning('part-broken', describe(id, parts), next, fails), parts }]
 }
 
+/** Returns a warning if other members report that a bug breaks their status, metrics or logging. */
 export function brokenPartsOfOthers({ members }: NodeStatus): readonly FoundProblem[] {
   return oneOfEachKind(
     members.flatMap(({ id, self, report }) =>

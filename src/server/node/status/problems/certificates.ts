@@ -13,10 +13,13 @@ const subjects: Readonly<Record<DueCertificate['kind'], string>> = {
   authority: 'The certificate authority',
 }
 
-/** The certificates of a cluster usually expire together, so the members share one problem of each kind. */
+/**
+ * Returns the problems of certificates that are invalid or expire soon. Members with the same problem are merged into
+ * one, because a cluster's certificates usually expire together.
+ */
 export function certificateProblems({ members, leader }: NodeStatus): readonly FoundProblem[] {
-  // Reverse the list, so that a problem of the certificate authority comes first. A new certificate for the node alone
-  // would not fix it.
+  // Reverse each member's certificates, so that a problem of the certificate authority comes first. A new certificate
+  // for the node alone would not fix that problem.
   const found = members.flatMap(({ id, report }) =>
     (report?.dueCertificates ?? []).toReversed().map((due) => ({ ...problemOf(id, due), member: id })),
   )
@@ -30,10 +33,11 @@ export function certificateProblems({ members, leader }: NodeStatus): readonly F
 export interface CredentialState {
   /** Why the node does not use the credential files that are on disk now. Null when it uses them. */
   readonly problem: string | null
-  /** Why the certificate in use fails a handshake with itself. */
+  /** Why the node's certificate fails a test handshake against the node's own credentials. Null if it passes. */
   readonly flaw: string | null
 }
 
+/** Returns a warning if this node cannot use its credential files, or if other members may refuse its certificate. */
 export function credentialProblems(
   { id, members }: NodeStatus,
   state?: CredentialState | null,
@@ -44,7 +48,7 @@ export function credentialProblems(
     return [warning('credentials-unusable', what, next)]
   }
   const others = members.filter(({ self }) => !self)
-  // Peers may trust other authorities than this node does, so one working connection disproves the flaw.
+  // Report a failed self-test of the certificate only if no peer is reachable: peers may trust other authorities.
   if (!state?.flaw || others.length === 0 || others.some(({ reachable }) => reachable)) return []
   return [warning('credentials-unusable', `The other members may refuse ${id}. ${sentence(state.flaw)}`, next)]
 }

@@ -30,6 +30,7 @@ export function notAMember({ id, leader, members, mayReturn, uptimeMs }: NodeSta
   return critical('not-a-member', what, next, withoutLeader)
 }
 
+/** Returns the problems with the leader and the majority, and with another cluster of the same name. */
 export function clusterProblems(status: NodeStatus): readonly FoundProblem[] {
   const { otherCluster = null } = status
   if (otherCluster === null) return leaderProblems(status)
@@ -46,7 +47,7 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
     const next = `To continue with the restored cluster, stop ${id}, run \`raft-sidecar reset\` there, and start it again. To give up that cluster's writes instead, stop each of its nodes, run \`raft-sidecar reset --undo\` there, and start it again. If that cluster is gone permanently, restart ${id}.`
     return critical('other-cluster', what, next, withoutLeader)
   }
-  // The other cluster's nodes may be waiting for this cluster, so it is too early to advise giving up any data.
+  // Give no advice to reset while the other cluster is still starting: it is not yet known which cluster continues.
   if (isStarting && !isNewerState) {
     const what = `${found} at ${peerAddress} belongs to another cluster with the same name, which is starting. ${id} accepts no writes until it knows which of them continues.`
     return critical('other-cluster', what, 'Keep all data, and look again in a few seconds.', withoutLeader)
@@ -64,8 +65,8 @@ function givesWay({ id }: NodeStatus, other: OtherCluster): FoundProblem {
 /** Returns the warning about another cluster with the same name that does not stop this cluster. */
 function besides(status: NodeStatus, { id, peerAddress, continues, isEarlier }: OtherCluster): FoundProblem {
   const what = `${id} at ${peerAddress} belongs to another cluster with the same name`
-  // If the other cluster is older, the operator may be halfway through undoing a restore. The usual advice would then
-  // do the opposite of what the operator wants, so mention `reset --undo`.
+  // If the other cluster is older, the operator may be halfway through undoing a restore. Advice to reset its nodes
+  // would then keep the wrong cluster, so mention `reset --undo`.
   const undo = isEarlier
     ? ` If this cluster comes from a restore or a recovery that you want to undo, stop ${status.id} instead, run \`raft-sidecar reset --undo\` there, and start it again.`
     : ''
@@ -78,6 +79,7 @@ function besides(status: NodeStatus, { id, peerAddress, continues, isEarlier }: 
   return warning('other-cluster', `${what}, and neither has a majority.`, next + undo)
 }
 
+/** Returns the critical problem if this node knows no leader, cannot reach it, or leads without a majority. */
 function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
   const { id, leader, holdsQuorum, members } = status
   const { voters, missing, reachable, needed } = countVoters(members)
@@ -125,7 +127,7 @@ function bootWait(members: readonly MemberStatus[]): string | null {
   return `${cause} So the election waits for one more voter, for another ${seconds} s (BOOT_WAIT_MS).`
 }
 
-/** The cluster has a leader, as another member says, but this node hears nothing from it. */
+/** Returns the problem if another member knows a leader from which this node hears nothing. Otherwise null. */
 function leaderElsewhere({ id, members }: NodeStatus): FoundProblem | null {
   const witness = members.find(({ self, reachable, report }) => !self && reachable && isOther(id, report?.leader))
   const leader = members.find((member) => member.id === witness?.report?.leader)
@@ -156,6 +158,7 @@ function whyMissing(id: string, missing: readonly MemberStatus[]): string {
   ].join(', and ')
 }
 
+/** Returns the numbers of all voters, of reachable voters and of a majority, and lists the unreachable voters. */
 export function countVoters(members: readonly MemberStatus[]) {
   const voters = members.filter((member) => member.role === 'voter')
   const missing = voters.filter((member) => !member.reachable)
