@@ -9,6 +9,7 @@ import { goesToJournal } from './server/config/service-manager.ts'
 
 const isNode = process.argv[2] === 'run' && process.argv.length === 3
 
+/** Checks the version of Node.js, and then runs a sidecar node or a command of the command line. */
 async function main(): Promise<void> {
   const { node } = process.versions
   if (isOlder(node, neededNode)) {
@@ -43,7 +44,7 @@ main().catch((error: unknown) => {
   // The journal stores each line with its own priority; 3 is an error.
   console.error(goesToJournal(2) ? text.replace(/^/gm, '<3>') : text)
   const exitCode = isExpected ? error.exitCode : exitCodes.software
-  // A node comes here only if its code cannot be loaded. server/sidecar/ending.ts handles its later failures.
+  // `raft-sidecar run` fails here only before its code is loaded. server/sidecar/ending.ts handles later failures.
   if (isNode && !process.stdout.isTTY)
     console.log(JSON.stringify({ level: 'fatal', time: new Date(), event: 'fatal', exitCode, msg: text }))
   process.exit(exitCode)

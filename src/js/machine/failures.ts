@@ -1,13 +1,16 @@
-// Remembers what commands and timers have thrown, for their callers and for the node's status. A command's result
-// cannot carry the error's message, which differs between releases of Node. So snapshots carry the codes of recent
-// errors.
+// Remembers what commands and timers have thrown, for their callers and for the node's status. Results must be equal on
+// all nodes, so they omit error messages, which differ between releases of Node. Snapshots carry the names and codes of
+// recent errors, so that a repeated call still learns the cause.
 
 import { type FailedCommand, type Failures, type MachineReport, reportLimits } from '../../common/machine-report.ts'
 import type { CommandMeta } from '../client/hooks.ts'
 import { thrownText, timerError } from './log-commands.ts'
 import type { SavedError } from './snapshots/format.ts'
 
-/** Number of command errors that are kept. A repeated call whose error has been dropped rejects without the cause. */
+/**
+ * Number of command errors that are kept. A call that is repeated after its error was dropped still rejects, but
+ * without that error as its cause.
+ */
 const maxKeptErrors = 10_000
 const reportForMs = 24 * 60 * 60 * 1000
 
@@ -18,12 +21,13 @@ export interface Throw {
   readonly isAtomic: boolean
 }
 
-/** `atMs` is the time of the command, so that a replay does not report old failures as new. */
+/** A value with the time of the command that has caused it, so that a replay does not report old failures as new. */
 interface Dated<Value> {
   readonly value: Value
   readonly atMs: number
 }
 
+/** The recent errors that the machine's commands and timers have thrown. */
 export class FailureLog {
   readonly #report: (error: unknown) => void
   readonly #startedMs = Date.now()
@@ -65,6 +69,7 @@ export class FailureLog {
     )
   }
 
+  /** Adds the errors from a snapshot, which have no messages. An error that is still in memory keeps its message. */
   restore(errors: readonly SavedError[]): void {
     for (const saved of errors) {
       const { name, code = name } = saved.error
@@ -95,6 +100,7 @@ export class FailureLog {
   }
 }
 
+/** Whether the failure is less than 24 hours old. */
 function isRecent({ atMs }: { readonly atMs: number }): boolean {
   return Date.now() - atMs < reportForMs
 }
@@ -113,7 +119,7 @@ function nameAndCodeOf(error: unknown): SavedError['error'] {
   }
 }
 
-/** Returns the summary with one more failure. The count starts again after 24 hours without a failure. */
+/** Returns the failure count plus one, and the newest failure. After 24 hours without a failure, the count restarts. */
 function addFailure(before: Dated<Failures> | null, { value: last, atMs }: Dated<FailedCommand>): Dated<Failures> {
   const count = before !== null && atMs - before.atMs < reportForMs ? before.value.count : 0
   return { value: { count: count + 1, last }, atMs }

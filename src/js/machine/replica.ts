@@ -44,6 +44,7 @@ function failure(code: NonNullable<LogResult['error']>): Fields {
   return `,"error":"${code}"`
 }
 
+/** One copy of the user's state machine, to which the log's commands are applied. */
 export class Replica {
   readonly #rules: Rules
   readonly #observer: Observer
@@ -68,12 +69,13 @@ export class Replica {
     return this.#damage !== null
   }
 
+  /** The machine's state, timers and pending jobs, or null before `begin`. Throws if a command was applied in part. */
   get contents(): Readonly<Contents> | null {
     if (this.#damage !== null) throw this.#damage
     return this.#contents
   }
 
-  /** The size of the state, and of the largest buffer of jobs that have yet to reach their queue (outbox). */
+  /** The size of the state, and of the largest outbox. An outbox holds added jobs until they reach their queue. */
   get usage(): MachineUsage {
     const outboxes = [...(this.#contents?.outboxes.values() ?? [])]
     return {
@@ -112,17 +114,18 @@ export class Replica {
     this.#size = { stateBytes: contents === null ? 0 : stateBytesIn(snapshot), entries: 0 }
   }
 
-  /** Makes these the current contents, and wraps their state for rollback if commands are atomic. */
+  /** Replaces the machine's state, timers and pending jobs. With atomic commands, it wraps the state for rollback. */
   #adopt(contents: Contents | null): void {
     if (!contents?.isAtomic) this.#atomic = null
     else if (this.#atomic?.state !== contents.state) this.#atomic = this.#makeAtomic(contents.state)
     this.#contents = contents
   }
 
+  /** Runs the timers that are due, and then the command. Returns the result's fields. Null is an invalid command. */
   #apply(command: LogCommand | null, nowMs: number, versionInForce: number): Fields {
     const contents = this.contents
     if (contents === null) return command?.machine === 'begin' ? this.#begin(command) : failure('unknown-command')
-    // This check comes before any change, so that `raft-sidecar skip` can still leave the command out.
+    // Throw if this release lacks the command. Nothing has changed yet, so `raft-sidecar skip` can still leave it out.
     if (command !== null && command.machine === undefined) this.#find(contents, command.call)
     this.#effects = 0
     try {
@@ -192,7 +195,7 @@ export class Replica {
     }
   }
 
-  /** Returns the field `timer` of the result. */
+  /** Runs the commands of these timers. Returns the result's field `timer`, which names the first timer. */
   #runTimers(contents: Contents, timers: Iterable<Timer>, nowMs: number): Fields {
     const overdue = contents.isAtomic ? new OverdueTimers() : null
     let first: string | undefined

@@ -39,6 +39,8 @@ class AddedJob(Answer):
 
 
 class JobInfo(Answer):
+    """A job's state, data and history, as `get` and `list` return them."""
+
     queue: str
     id: str
     name: str | None
@@ -118,7 +120,7 @@ class Item(Answer):
 
 
 class TransactionResult(Answer):
-    """If a condition did not hold, nothing was changed, and `failed.condition` is its position."""
+    """The answer to `transaction`. If a condition failed, nothing changed, and `failed.condition` is its position."""
 
     succeeded: bool
     index: int
@@ -128,5 +130,7 @@ class TransactionResult(Answer):
 
 
 class Event(NamedTuple):
+    """One event of the stream of a queue, a job or the cluster."""
+
     type: str
     data: Answer

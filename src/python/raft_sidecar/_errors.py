@@ -42,7 +42,7 @@ class CompactedError(SidecarError):
 
 
 class JobError(Exception):
-    """A handler raises it to choose the pause before the next attempt: a duration, or "never".
+    """The error that a handler raises to choose the pause before the next attempt: a duration, or "never".
 
     A step that has failed permanently raises a JobError in every run, with the message of its original error.
 
@@ -87,7 +87,10 @@ class JobSuspended(BaseException):
 
 
 class ChildrenError(Exception):
-    """Some children are not done. `failed` has the `position` and `error` of each, and `results` has None for them."""
+    """Some child jobs have failed, or were cancelled or deleted.
+
+    `failed` has the `position` and `error` of each such child. `results` has None at their positions.
+    """
 
     def __init__(self, step: str, failed: list[Answer], results: list[Any]) -> None:
         named = "; ".join(f"position {child.position}: {child.error[:300]}" for child in failed[:3])
@@ -122,7 +125,10 @@ def changed(error: SidecarError, message: str | None = None, **fields: Any) -> S
 
 
 def after_earlier(earlier: SidecarError | None, later: SidecarError) -> SidecarError:
-    """Combines the errors of two attempts. A refusal of the later one says nothing about what the earlier one did."""
+    """Returns the later attempt's error, but keeps an earlier attempt's outcome `unknown` or `committed`.
+
+    The earlier attempt may have applied the write, even if the later attempt was refused.
+    """
     is_about_the_write = later.outcome == "committed" or later.code in ("command-skipped", "condition-failed")
     if is_about_the_write or earlier is None or earlier.outcome not in ("unknown", "committed"):
         return later

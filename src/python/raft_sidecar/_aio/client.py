@@ -42,7 +42,8 @@ class AsyncSidecar:
 
     `url` is `http://host:port` or `unix:/path`, or several as a list or with commas. By default it is RAFT_SIDECAR_URL,
     or http://127.0.0.1:4001. `token` is by default the credential API_TOKEN of a systemd service.
-    `on_error(error, job)` replaces the logger `raft_sidecar`. Give `pings` for a proxy between two unix sockets.
+    `on_error(error, job)` replaces the logger `raft_sidecar`. Set `pings=True` behind a proxy between two unix sockets,
+    so that the session is kept alive by pings, and not by its connection.
     An `https:` address is verified by the authorities of the system, or by the context `ssl`.
     Pass that `ssl.SSLContext` for a private authority or a client certificate.
 
@@ -50,9 +51,10 @@ class AsyncSidecar:
     `to_json(value)` returns a simpler value, and `from_json(type, value)` makes the object again.
     Every reader of a job sees its data, so let the handler look up secrets.
 
-    These two hooks get only what the client does not know, such as a set or a timedelta. A hook declines by returning
-    the value unchanged, and the client then raises an error. `to_json` runs on the client's event loop, so it must not
-    block or query a database. A handler or step whose result cannot become JSON fails its job without a retry.
+    `to_json` and `from_json` get only types that the client does not know, such as a set or a timedelta. They decline
+    by returning the value unchanged, and the client then raises an error. `to_json` runs on the client's event loop, so
+    it must not block or query a database. A handler or step whose result cannot become JSON fails its job without a
+    retry.
     """
 
     def __init__(
@@ -106,12 +108,13 @@ class AsyncSidecar:
         return AsyncQueue(self._cores, name, data, result)
 
     async def queues(self, *, consistency: Consistency = "linearizable", timeout: Duration = TIMEOUT) -> list[Answer]:
+        """Returns the counts and settings of all queues."""
         return list(
             map(Answer, (await self._cores().caller.call(read_of("/v1/queues", consistency), timeout))["queues"])
         )
 
     async def run_until_signal(self) -> None:
-        """Waits for SIGTERM or SIGINT. Then it stops all workers of this client, each with its grace, and returns."""
+        """Waits for SIGTERM or SIGINT. Then stops all workers of this client, each within its grace period."""
         stop = StopBySignal(self._cores())
         with signals.stop_on_signals(stop, signals.require_main_thread()):
             await stop.wait()
@@ -125,7 +128,8 @@ class AsyncSidecar:
         timeout: Duration = TIMEOUT,
     ) -> TransactionResult:
         """Makes all changes, such as {"add_job": "mails", "data": 1}, together if all conditions hold."""
-        # Omit the trace if the application gives the key. A repeat must have the same bytes, also in another trace.
+        # Omit the trace context if the application gives the idempotency key. A repeat with that key must have the same
+        # bytes, even if it runs in another trace.
         trace = current_trace() if idempotency_key is None else None
         conditions, converted = list(map(api_fields, only_if)), [traced(api_fields(one), trace) for one in changes]
         line = self._cores.json.dumps({"if": conditions, "then": converted} if conditions else {"then": converted})
@@ -140,7 +144,7 @@ class AsyncSidecar:
     async def run_locked(
         self, name: str, work: Callable[[AsyncHeldLock], Awaitable[T]], *, wait: Duration | None = None
     ) -> T:
-        """Like `lock`, but work that has lost its lock waits in line and runs again."""
+        """Runs `work` while holding the lock. If the lock is lost, waits for it again and reruns `work`."""
         while True:
             held = None
             try:
@@ -154,6 +158,7 @@ class AsyncSidecar:
     async def locks(
         self, prefix: str = "", *, page_size: int | None = None, timeout: Duration = TIMEOUT
     ) -> AsyncGenerator[Answer, None]:
+        """Yields the locks whose names begin with `prefix`."""
         request = Request("GET", "/v1/locks", {"prefix": prefix or None, "limit": page_size})
         async for lock in self._cores().caller.pages(request, "locks", timeout):
             yield Answer(lock)
@@ -171,6 +176,7 @@ class AsyncSidecar:
         await self._cores().session.ended(id)
 
     async def sessions(self, *, timeout: Duration = TIMEOUT) -> list[Answer]:
+        """Returns the open sessions of all clients."""
         return list(map(Answer, (await self._cores().caller.call(Request("GET", "/v1/sessions"), timeout))["sessions"]))
 
     # Schedules
@@ -239,13 +245,17 @@ class AsyncSidecar:
         return bool((await self._cores().caller.write(request, timeout))["count"])
 
     async def resume_schedule(self, name: str, *, timeout: Duration = TIMEOUT) -> bool:
-        """Resumes a schedule, and returns whether it was paused. Its option `missed` decides about the missed runs."""
+        """Resumes a schedule, and returns whether it was paused.
+
+        The schedule's option `missed` decides whether a run that was missed during the pause still happens.
+        """
         request = Request("POST", f"/v1/schedules/{segment(name)}/resume")
         return bool((await self._cores().caller.write(request, timeout))["count"])
 
     async def schedules(
         self, *, page_size: int | None = None, timeout: Duration = TIMEOUT
     ) -> AsyncGenerator[Answer, None]:
+        """Yields all schedules."""
         async for schedule in self._cores().caller.pages(
             Request("GET", "/v1/schedules", {"limit": page_size}), "schedules", timeout
         ):
@@ -279,7 +289,7 @@ class AsyncSidecar:
         body: str | bytes = bytes(command) if "content-type" in headers else self._cores.json.dumps(command)
 
         def alone(_line: str, left: float) -> Awaitable[Any]:
-            """Sends this command in its own request, outside any batch. `left` is the timeout in seconds."""
+            """Sends the command in its own request, outside any batch. `left` is the remaining timeout in seconds."""
             request = proposal_request("/v1/commands", wait, version)
             request.body, request.headers = body, headers
             return core.caller.write(request, left, key)
@@ -333,7 +343,9 @@ class AsyncSidecar:
         wait: Literal["delivered"] | None = None,
         timeout: Duration = TIMEOUT,
     ) -> Answer:
-        """Makes later reads linearizable in the application of the first node in `url`, if that application has hooks.
+        """Waits until a node's application has all earlier commands, so that later reads from it are linearizable.
+
+        The node is the first in `url`. By default, the call waits only for an application with hooks.
 
         `wait="delivered"` also waits for a listener. The answer's `position` is then the listener's last command.
         A read is linearizable if it finds at least that position in the listener's database.
@@ -363,6 +375,7 @@ class AsyncSidecar:
         return (await self._leader(True, timeout) or Answer()).get("self") is True
 
     async def status(self, *, timeout: Duration = 5) -> Answer:
+        """Returns the status of a node and its cluster, as in GET /v1/status."""
         return Answer(await self._cores().caller.once(Request("GET", "/v1/status"), timeout))
 
     def events(self) -> AsyncGenerator[Event, None]:
@@ -370,7 +383,7 @@ class AsyncSidecar:
         return subscribe(self._cores().caller, Request("GET", "/v1/events"))
 
     async def _leader(self, is_for_first: bool, timeout: Duration) -> Answer | None:
-        """Returns the leader, or None. With `is_for_first`, only the node at the first address is asked."""
+        """Returns the leader, or None. With `is_for_first`, only the first node in `url` is asked."""
         try:
             return Answer(
                 await self._cores().caller.once(Request("GET", "/v1/leader", is_for_first=is_for_first), timeout)

@@ -26,7 +26,7 @@ P = ParamSpec("P")
 
 
 class AsyncJob(BaseJob[Data]):
-    """A running job. When its outcome no longer counts, `cancelled` is set, and the handler's task is cancelled."""
+    """A running job. If the attempt is aborted, as by a timeout, `cancelled` is set and its task is cancelled."""
 
     def __init__(self, attempt: Attempt) -> None:
         super().__init__(attempt)
@@ -103,13 +103,14 @@ class AsyncJob(BaseJob[Data]):
         Returns their results in this order, or raises the error of the first one in this order that has failed. A
         failed branch does not stop the others, so run a step that you cannot undo after `together`.
 
-        If a branch ends with an error of a step that is not saved, the attempt fails. No further step begins, not even
-        in an `except`. Within the work of a step, that work fails instead.
+        If a step's error is not saved and ends a branch, the attempt fails. No further step begins, not even in an
+        `except`. If `together` runs inside a step, that step's work fails instead of the attempt.
 
         Give functions, such as `lambda: job.step("pack", pack)`. A cancellation of the caller cancels all branches.
         """
 
         async def run(branch: Branch) -> None:
+            """Runs the branch's function, and stores its result or error in `branch`."""
             branch.enter()
             try:
                 result = branch.function()
@@ -140,13 +141,14 @@ class AsyncJob(BaseJob[Data]):
 
     @contextlib.contextmanager
     def _calling(self) -> Iterator[Steps]:
-        """Yields the attempt's steps, and counts the block as an open call, to detect calls that overlap."""
+        """Yields the attempt's steps. The block counts as a running step or wait, for the warning about overlaps."""
         with (steps := self._attempt.steps).together.calling():
             yield steps
 
     def _abort(self) -> None:
+        """Tells the handler that its attempt is aborted: sets `cancelled`, and cancels the handler's task."""
         self.cancelled.set()
-        # A suspended job or the handler's own task needs no cancellation, because the handler's call raises an error.
+        # Do not cancel a suspended handler, or one that has caused the abort itself. Its step or wait raises an error.
         is_suspended = self.reason is not None and self.reason.code == "job-suspended"
         if self._task is not None and self._task is not asyncio.current_task() and not is_suspended:
             self._task.cancel()

@@ -137,7 +137,7 @@ class AsyncQueue(Generic[Data, Result]):
         around: Callable[[AsyncJob[Data]], AbstractContextManager[Any]] | None = None,
         stop_on_signals: bool = True,
     ) -> AsyncWorker:
-        """Starts a worker on the running event loop. A dict has a handler for each name of a job.
+        """Starts a worker on the running event loop. `handler` is a function, or a dict of functions by job name.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` wraps each run.
         Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
@@ -149,6 +149,7 @@ class AsyncQueue(Generic[Data, Result]):
         """
 
         async def run(chosen: AsyncHandler[Data, Result], attempt: Attempt) -> Any:
+            """Runs the chosen handler for one attempt, inside `around`, and returns its checked result."""
             job: AsyncJob[Data] = AsyncJob(attempt)
             job.data = self._data_of(job.data)
             with nullcontext() if around is None else surrounded(around(job)):
@@ -189,7 +190,10 @@ class AsyncQueue(Generic[Data, Result]):
                 await stop.wait(worker)
 
     async def result(self, id: Name, *, timeout: Duration | None = None) -> Result:
-        """Waits until the job is done. Raises `job-failed`, `job-cancelled`, `job-not-found`, or `job-pending`."""
+        """Returns the job's result when it is done.
+
+        Raises `job-failed`, `job-cancelled` or `job-not-found`, or `job-pending` after the timeout.
+        """
         return self._result_of(await self._wait_for_result(id, timeout))
 
     async def get(
@@ -225,7 +229,7 @@ class AsyncQueue(Generic[Data, Result]):
     async def children(
         self, id: Name, *, step: str | None = None, page_size: int | None = None, timeout: Duration = TIMEOUT
     ) -> AsyncGenerator[Answer, None]:
-        """The children of a job, by step and position, until that job is done."""
+        """Yields a job's children, ordered by step and position. A job that is done lists no children."""
         request = Request("GET", f"{self._path_of(id)}/children", {"step": step, "limit": page_size})
         async for child in self._cores().caller.pages(request, "children", timeout):
             yield Answer(child)
@@ -279,7 +283,10 @@ class AsyncQueue(Generic[Data, Result]):
         return SentMessage({key: one for key, one in answer["results"][0].items() if key in ("status", "unread")})
 
     async def retry(self, id: Name, *, timeout: Duration = TIMEOUT) -> int:
-        """Gives a failed job all its attempts again, or ends the pause after a failed attempt. Returns 1 or 0."""
+        """Gives a failed job all its attempts again, or ends the backoff after a failed attempt.
+
+        Returns the number of retried jobs: 1 or 0.
+        """
         return int((await self._cores().caller.write(Request("POST", f"{self._path_of(id)}/retry"), timeout))["count"])
 
     async def remove(self, id: Name, *, timeout: Duration = TIMEOUT) -> bool:
@@ -314,12 +321,12 @@ class AsyncQueue(Generic[Data, Result]):
         return QueueInfo(await self._cores().caller.call(read_of(self._settings, consistency), timeout))
 
     async def configure(self, /, *, timeout: Duration = TIMEOUT, **settings: Any) -> Answer:
-        """Settings that are not named stay as they are. None removes a limit."""
+        """Changes the queue's settings. Settings that are not named stay as they are. None removes a limit."""
         request = Request("PUT", self._settings, body=dumps(api_fields(settings, keeps_none=True)))
         return Answer(await self._cores().caller.write(request, timeout))
 
     async def pause(self, *, timeout: Duration = TIMEOUT) -> Answer:
-        """No job starts until `resume`. Running jobs continue."""
+        """Pauses the queue: no job starts until `resume`. Running jobs continue."""
         return await self.configure(paused=True, timeout=timeout)
 
     async def resume(self, *, timeout: Duration = TIMEOUT) -> Answer:
@@ -330,10 +337,12 @@ class AsyncQueue(Generic[Data, Result]):
         return await self._cores().caller.delete(self._settings, timeout)
 
     async def _wait_for_result(self, id: Name, timeout: Duration | None) -> Any:
+        """Waits until the job is done, and returns its result as plain JSON."""
         limit = math.inf if timeout is None else seconds(timeout)
         return await self._cores().results.wait(self.name, _id_of(id), limit)
 
     def _check_data(self, data: Any) -> None:
+        """Raises WrongTypeError if the data does not fit the queue's type, or if JSON would change it."""
         if data is not _UNCHANGED:
             self._json.round_trips.check_data(self.name, self._data_type, data)
 
@@ -356,6 +365,7 @@ class AsyncQueue(Generic[Data, Result]):
         return result
 
     def _path_of(self, id: Name) -> str:
+        """Returns the URL path of the job with this id."""
         return f"{self._jobs}/{segment(_id_of(id))}"
 
     def _adds_of(
@@ -374,6 +384,7 @@ class AsyncQueue(Generic[Data, Result]):
         return adds
 
     async def _add_all(self, adds: Sequence[Fields], timeout: Duration) -> builtins.list[AddedJob]:
+        """Sends the `addJob` changes in order, in as many transactions as they need."""
         added: builtins.list[AddedJob] = []
         for part in parts_of([(self._json.dumps(add), add.get("id")) for add in adds]):
             answer = await self._cores().transactions.send(f'{{"then":[{",".join(part)}]}}', timeout)
@@ -391,6 +402,7 @@ class AsyncQueue(Generic[Data, Result]):
         caller, request.query = self._cores().caller, _query_of(call, filters)
 
         async def attempt(limit: float) -> JobCount | SidecarError:
+            """Sends the request once. Returns an error that may have had an effect, because raising it would retry."""
             try:
                 return JobCount(await caller.attempt(request, limit))
             except SidecarError as error:

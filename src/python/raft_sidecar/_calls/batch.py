@@ -57,6 +57,10 @@ class Batch:
         return None
 
     async def _attempt(self, limit: float, may_split: bool) -> None:
+        """Sends the batch once, and delivers each line's final answer. Raises if the request or a line needs a retry.
+
+        Also raises for a permanent error of the whole request.
+        """
         address = self._caller.address_for(self._request)
         try:
             answer = await self._caller.attempt(self._request, limit)
@@ -71,7 +75,8 @@ class Batch:
             self._was_accepted |= error.status != 0 and error.outcome != "not_applied"
             for at in self._open:
                 self._note(at, error)
-            # The batch may exceed the sidecar's limit on pending commands. Stop, so that each line can be sent alone.
+            # With `may_split`, stop retrying after a 429, so that each line can be sent alone. The batch as a whole may
+            # exceed the sidecar's limit on pending commands.
             if may_split and error.status == 429 and not self._has_results and self.errors[0].outcome == "not_applied":
                 return
             raise
@@ -80,7 +85,8 @@ class Batch:
             result = results[at]
             if "code" in result:
                 result = error_of(result, _STATUSES.get(result["code"], 503))
-                # A refused line may still take effect when the request is repeated for another line.
+                # Keep a refused line unanswered, because it may still take effect when the batch is repeated for
+                # another line.
                 if result.code != "command-skipped" and (result.outcome != "committed" or is_transient(result)):
                     self._note(at, result)
                     continue

@@ -48,6 +48,7 @@ class Caller:
         self._longest_attempt, self._grace = (2, 1) if addresses.are_several else (10, 2)
 
     def close(self) -> None:
+        """Interrupts the requests in progress, closes all connections, and refuses later requests."""
         self.is_closed = True
         for connection in self._busy:
             connection.interrupt()
@@ -56,6 +57,7 @@ class Caller:
                 connection.close()
 
     def report(self, error: BaseException) -> None:
+        """Passes the error to the application's `on_error`, or else to the logger."""
         report(self.on_error, error)
 
     def report_outage(self, error: BaseException) -> None:
@@ -88,6 +90,7 @@ class Caller:
         return bool((await self.write(Request("DELETE", path), timeout))["existed"])
 
     async def pages(self, request: Request, field: str, timeout: Duration, is_slow: bool = False) -> AsyncIterator[Any]:
+        """Yields the items in `field` of each page of a listing, and fetches the pages as they are needed."""
         while True:
             page = await self.call(request, timeout, is_slow)
             for item in page[field]:
@@ -114,7 +117,8 @@ class Caller:
                 error = raised
             failure = after_earlier(failure, error)
             pause = self.pause_after(error, failures)
-            # `set-aside` means that a node's application has diverged. Another node may help, but waiting does not.
+            # Give up when all nodes in turn answer `set-aside`: their applications have diverged, and waiting does not
+            # help.
             set_aside = set_aside + 1 if error.code == "set-aside" else 0
             if set_aside == len(self.addresses.all):
                 raise failure
@@ -134,6 +138,7 @@ class Caller:
             return await self._ask(self.address_for(request), request, query, limit)
 
     def address_for(self, request: Request) -> Address:
+        """Returns the node to send this request to: the first address if the request needs it, or the current one."""
         return self.addresses.all[0] if request.is_for_first else self.addresses.current
 
     async def once(self, request: Request, timeout: Duration) -> Any:
@@ -149,6 +154,7 @@ class Caller:
         return await self._ask(self.addresses.current, request, {}, seconds(timeout))
 
     async def _ask(self, address: Address, request: Request, query: dict[str, Any], limit: float) -> Any:
+        """Sends the request once to this address, and returns the parsed JSON of the answer."""
         outcome = None if request.method == "GET" else "unknown"
         async with self.open(address, request, query, limit + self._grace, outcome) as connection:
             body = await connection.read_all()
@@ -172,8 +178,8 @@ class Caller:
             if self.is_closed:
                 raise ConnectionAbortedError
             connection.limit(max(started + limit - monotonic(), 0.1))
-            # During a long request, watch whether the node is cut off from the leader. A session is exempt, because it
-            # cannot move to another node.
+            # During a long request, watch whether the node is cut off from the leader, so that the call can fail over.
+            # A session's stream is exempt, because it cannot move to another node.
             if self.addresses.are_several and limit > _GUARDED_FROM and request.path != "/v1/sessions":
                 guard = spawn(self._interrupt_if_lost(address, connection))
             await connection.ask(message)
@@ -222,6 +228,7 @@ class Caller:
         return True
 
     async def _connection_to(self, address: Address, limit: float) -> Connection:
+        """Returns an idle connection to the address, or opens a new one within `limit` seconds."""
         if self.is_closed:
             raise ConnectionAbortedError
         idle = self._idle.get(address.name)
@@ -262,7 +269,7 @@ class Caller:
             problem = loads(body)
             if isinstance(problem["code"], str) and isinstance(problem["detail"], str):
                 error = error_of(problem, status)
-        # The client asks only for routes of its own release, so the node may be older. Its error does not say so.
+        # An unknown route suggests that the node is older than this client. The node's error does not say so.
         if error.code == "method-not-allowed" or error.details.get("reason") == "unknown-path":
             error = changed(error, f"{error} If the node runs an earlier release than this client, upgrade it.")
         if (retry_after := connection.headers.get("retry-after", "")).isdecimal():

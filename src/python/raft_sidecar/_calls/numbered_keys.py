@@ -1,6 +1,7 @@
 """Idempotency keys of the form ~CLIENT.NUMBER.FLOOR.
 
-The floor is the oldest request in progress, so the cluster can forget all earlier ones.
+NUMBER counts the client's requests. FLOOR is the number of its oldest request in progress, so the cluster can forget
+the keys of all earlier requests.
 """
 
 from __future__ import annotations
@@ -29,6 +30,8 @@ class _Series:
 
 
 class NumberedKeys:
+    """Gives each write an idempotency key that consists of the client's id and the request's number."""
+
     def __init__(self) -> None:
         self._series = _Series()
 

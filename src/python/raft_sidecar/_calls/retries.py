@@ -36,7 +36,7 @@ def is_away(error: SidecarError) -> bool:
 
 
 def is_transient(error: SidecarError) -> bool:
-    """Whether the same request may succeed later. A request that proposes something must carry its key."""
+    """Whether the same request may succeed later. A write may be repeated only with its idempotency key."""
     return (
         error.code in _PASSING or is_from_proxy(error) or (error.status in (429, 503) and error.retry_after is not None)
     )

@@ -1,7 +1,7 @@
 """One attempt of a job, and how its outcome reaches the cluster.
 
-A handler that has succeeded never gets another attempt from here: its outcome is kept until it is accepted, or it fails
-the job for good.
+This code never asks for a retry of a handler that has succeeded. It resends the result until the cluster accepts it. If
+the result can never be stored, the job fails permanently.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Attempt:
 
     patience: Patience
     spoiled_jobs: SpoiledJobs
-    """Held jobs whose handler the worker must not run again. All its attempts share this and `patience`."""
+    """Held (paused) jobs whose handler the worker must not run again. The worker's attempts share this object."""
 
     def __init__(self, job: dict[str, Any], caller: Caller, transactions: Transactions) -> None:
         self.job, self.caller, self.transactions = job, caller, transactions
@@ -68,7 +68,7 @@ class Attempt:
         """Keys of the warnings that the worker has already reported, so that each is reported once."""
         self.version = 1
         self.worker_version: int | None = None
-        """The worker's workflow version, or None. Only with a version are jobs bound to it, and held on a mismatch."""
+        """The worker's workflow version, or None. Only a worker with a version pauses jobs whose steps do not fit."""
         self.has_returned = False
         self.mark: object | None = None
         """The object that marks asyncio tasks as belonging to this handler."""
@@ -83,15 +83,18 @@ class Attempt:
 
     @property
     def errors(self) -> StepErrors:
+        """The errors that this attempt's steps and waits have raised. Created on first use."""
         self._errors = self._errors or StepErrors(self.report, self.warned)
         return self._errors
 
     @property
     def steps(self) -> Steps:
+        """The object that runs this attempt's steps and waits. Created on first use."""
         self._steps = self._steps or Steps(self, self.errors)
         return self._steps
 
     def report(self, error: BaseException) -> None:
+        """Passes the error and the job to the application's `on_error`, or else to the logger."""
         report(self.on_error, error, Answer(self.job))
 
     def abort(self, reason: SidecarError) -> None:
@@ -112,7 +115,10 @@ class Attempt:
             self.abort(reason)
 
     def add_changes(self, changes: Sequence[Fields]) -> None:
-        """Adds the changes of `on_finish` to the calling step, or otherwise to the job. Any thread may call it."""
+        """Keeps the changes from `on_finish`, to save them with the calling step or else with the job's result.
+
+        Any thread may call this method.
+        """
         if self._pid != os.getpid():
             raise RuntimeError("Cannot call on_finish in a forked child: return the changes to the handler")
         if trace := current_trace() or self.trace:
@@ -126,6 +132,7 @@ class Attempt:
         self._changes += changes
 
     async def run(self, handler: Handler) -> Outcome:
+        """Runs the handler, unless this worker cannot continue the job. Returns the outcome to send."""
         self.version = version_of(self.job, of_worker := self.worker_version or 1)
         if self.version > of_worker:
             reason = f"it has version {self.version}, and the worker only version {of_worker}"
@@ -153,6 +160,7 @@ class Attempt:
         return outcome
 
     async def _run(self, handler: Handler) -> Outcome:
+        """Calls the handler, waits for its running steps, and turns its result or error into an outcome."""
         result = raised = None
         try:
             if "isUnreadable" in self.job:
@@ -191,9 +199,10 @@ class Attempt:
             return failure
 
     def _end_of(self, raised: BaseException | None) -> Stop | None:
-        """Returns how the handler has ended, if that would end the job, so that skipped steps can be checked first.
+        """Returns how the handler has ended the job: by returning, or by its last failure.
 
-        Returns None if the worker has no version, or if the job continues in any case.
+        `Steps.close` then checks that no saved step was skipped. Returns None if the worker has no workflow version, or
+        if the job will run again anyway.
         """
         if self.worker_version is None or self.reason is not None or _is_shutdown(raised):
             return None
@@ -209,7 +218,7 @@ class Attempt:
         if self._steps is not None:
             await self._steps.report_changed_path(outcome)
         pause = FIRST_PAUSE
-        # A full store may take the job away from this attempt. After `store-full`, that is not reported as well.
+        # Set after `store-full`. A full store may take the job from this attempt, which then needs no second report.
         lacks_room = False
         while self.state == "finishing":
             try:
@@ -219,8 +228,8 @@ class Attempt:
                 error = raised
             is_about_job = error.code in ("job-finished", "job-passed-on")
             if is_about_job and outcome.kind == "done" and any("finishJob" in change for change in self._changes):
-                # The refusal may concern another job that `on_finish` finishes, so send a failure instead. If it
-                # concerns this job, that failure is refused too.
+                # The refusal may concern another job that an `on_finish` change finishes, so report this job as failed.
+                # If the refusal concerns this job, the cluster refuses that failure too.
                 outcome = replacement_of(outcome, error) or outcome
             elif error.code == "job-finished":  # An earlier copy has arrived.
                 self._accepted(outcome)
@@ -251,7 +260,7 @@ class Attempt:
     def _line_of(self, fields: Fields, changes: Sequence[Fields] = ()) -> str:
         """Returns the JSON of the transaction that finishes the job and makes the changes.
 
-        `finishJob` comes first, so that a repeat is refused with `job-finished`.
+        `finishJob` comes first, so that a resent transaction is refused with `job-finished`, not for another change.
         """
         queue, token, job_id = self.key
         return self.caller.json.dumps(

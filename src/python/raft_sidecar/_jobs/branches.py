@@ -1,15 +1,17 @@
-"""Decides which steps and waits every later run of a handler must call too, although threads and timers vary.
+"""Decides which steps and waits every later run of a handler must call again, although threads and timers vary.
 
-The record of such a call gets a mark, `sure` or `threaded`. A later run that skips a marked call has changed its path.
+The saved record of such a call gets a mark, `sure` or `threaded`. If a later run skips a marked call, the handler has
+taken another path.
 
-A call of the handler's own thread is `sure`, if the other threads that have made calls have ended. That is so after
-`with ThreadPoolExecutor()`. Within that block, `as_completed` may choose the call, so it and later calls get no mark.
+A call from the handler's own thread is `sure` if all other threads that have made calls have ended, as after
+`with ThreadPoolExecutor()`. Inside that block, `as_completed` may choose the call, so it and later calls get no mark.
 
-A call of another thread is never sure, because a small or shared pool may start it only after new work has ended. Its
-mark `threaded` binds a later run only while all branches of that run are free to make their calls. The threads of
-`together` have that mark too, because they may share a lock. But they never wait for a pool.
+A call from another thread is only `threaded`, because a small or shared pool may start it only after new steps have
+ended. A later run must repeat it only if none of that run's threads is kept from making its calls. The threads of
+`together` never wait for a pool, but their calls are `threaded` too, because they may share a lock.
 
-Tasks get their outcomes in the saved order, so their calls are sure. But a timeout that cancels a call is not saved.
+Asyncio tasks get their outcomes in the saved order, so their calls are `sure`. After a cancelled call, no call gets a
+mark, because the timeout that has cancelled it is not saved.
 """
 
 from __future__ import annotations
@@ -51,7 +53,7 @@ class Branches:
 
     @contextlib.contextmanager
     def calling(self, handler: threading.Thread | None) -> Iterator[None]:
-        """Surrounds a call in the thread that makes it."""
+        """Notes which thread makes the step or wait in the block, which decides whether later runs must repeat it."""
         thread, is_nested = threading.current_thread(), self._callers.work is not None
         mark: Mark | None = None
         with self._lock:
@@ -82,7 +84,8 @@ class Branches:
     def add_threads(self, threads: Iterable[threading.Thread], handler: threading.Thread | None) -> None:
         """Registers the threads of a `together`. Call it in the thread that calls `together`.
 
-        Only branches of the handler or of another branch are registered. Other threads count as a crowded pool.
+        The threads are registered only if the handler or one of its branches calls `together`. Otherwise later runs
+        need not repeat their calls, as with a pool that has too few threads.
         """
         with self._lock:
             if (caller := threading.current_thread()) is handler or caller in self._of_together:
@@ -110,7 +113,7 @@ class Branches:
     def wait_was_cancelled(self, is_repeatable: bool) -> None:
         """Notes that the current task's wait was cancelled. `is_repeatable` says that every run cancels this wait.
 
-        No run has got past the wait, so the task has no saved call left to repeat.
+        The task is no longer tracked: no run has got past the wait, so the task has no saved step left to repeat.
         """
         self._tasks -= {asyncio.current_task()}
         self.has_cancelled_call |= not is_repeatable
@@ -122,8 +125,9 @@ class Branches:
         """
 
         async def notice() -> None:
+            """Lets the handler's tasks run until they all wait, and notes whether one is still being cancelled."""
             await delivery.until_resting()
-            # The work of a cancelled step may still be cleaning up. Python 3.10 does not show that.
+            # A cancelled step that still cleans up counts as cancelled already. Python 3.10 cannot detect that.
             if sys.version_info >= (3, 11) and any(not task.done() and task.cancelling() for task in self._tasks):
                 self.has_cancelled_call = True
 
@@ -135,7 +139,7 @@ class Branches:
     def confirmed(self, mark: Mark | None) -> Mark | None:
         """Returns the final mark to save with a call, which tells whether later runs must repeat the call.
 
-        A cancellation or an unordered thread that was noticed since the call began invalidates `mark`.
+        A cancelled step, or threads that run beside the handler, can make runs differ. Either invalidates `mark`.
         """
         if self._is_unordered and self._only_warns:
             return mark and "threaded"

@@ -1,8 +1,8 @@
-"""Tells whether a call of the job comes from its handler, or from the work of a step.
+"""Tells whether a call such as `job.on_finish` comes from the handler itself, or from the work of a step.
 
-A change of `on_finish` must be saved with the code that has made it. If a step's change stayed with the handler, a
-replay would skip the step and lose the change. The context of the caller says which it is. But the thread of a pool has
-no context, so its call belongs to the step that the handler is in. If that is not clear, the call is refused.
+A change from `on_finish` inside a step must be saved with that step. Otherwise a replay would skip the step and lose
+the change. A context variable names the calling step. A pool's thread lacks that variable, so its call counts for the
+step that the handler is running. If parallel steps make that unclear, the call is refused.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Callers:
         self._running: dict[Work, Work | None] = {}
         """The steps whose work runs, each with the step that has called it."""
         self._of_handler: set[Work] = set()
-        """The running steps that were called with the handler's context."""
+        """The running steps that the handler has called, directly or nested, and not from a pool's thread."""
         self._thread = threading.local()
 
     @property
@@ -79,7 +79,10 @@ class Callers:
                 self._of_handler.discard(work)
 
     def note_refusal(self) -> None:
-        """Sets `is_refused` on every step that encloses the caller, when a call is refused in a held job."""
+        """Sets `is_refused` on the steps around the caller, so that they save no outcome.
+
+        Call it when a nested step or wait is refused because the job is held (paused).
+        """
         with self._lock:
             for work in self._of_handler if self.is_in_pool else [self.work]:
                 outer = work

@@ -44,9 +44,9 @@ def adds_of(attempt: Owner, step: str, jobs: Iterable[Fields]) -> list[dict[str,
 
 
 def list_of(adds: list[dict[str, Any]]) -> dict[str, Any]:
-    """Returns the summary of the children that later runs compare with.
+    """Returns the count and a hash of the children, by which a later run detects a changed list.
 
-    The order of keys in the data does not count.
+    The order of keys in the children's data does not affect the hash.
     """
     described = [[add["addJob"], add.get("name"), add["data"]] for add in adds]
     digest = hashlib.sha256(json.dumps(described, sort_keys=True).encode()).hexdigest()
@@ -109,6 +109,7 @@ def _is_open(child: dict[str, Any]) -> bool:
 
 
 def results_of(step: str, ended: list[dict[str, Any]]) -> list[Any]:
+    """Returns the results of the ended children. Raises ChildrenError if any child has not succeeded."""
     results = [child.get("result") for child in ended]
     failed = [
         Answer({"error": f"The child was {child['state']}", **child}) for child in ended if child["state"] != "done"

@@ -31,7 +31,7 @@ class Stop(NamedTuple):
     action: str
     detail: str = ""
     step: str | None = None
-    """The call that the handler has reached."""
+    """The name of the step or wait at which the handler has stopped."""
 
 
 class Ending:
@@ -83,6 +83,7 @@ class Ending:
         raise error
 
     async def raise_if_ended(self) -> None:
+        """Raises if the attempt is aborted, or if the job is held (paused)."""
         self._writes.raise_if_aborted()
         if self.is_held:
             self._callers.note_refusal()
@@ -94,9 +95,9 @@ class Ending:
         raise_suspended(_reason_for("the hold"))
 
     async def spare_other_steps(self) -> None:
-        """If the job is held, delays the caller's JobSuspended until the attempt is aborted.
+        """If the job is held (paused), blocks the caller until the running steps are saved and the attempt is aborted.
 
-        Otherwise a task group would cancel the steps that still run.
+        Raising JobSuspended earlier would make a task group cancel those steps.
         """
         if self.is_held and self._attempt.mark is not None and self._callers.is_of_handler:
             await within(math.inf, self._writes.aborted)

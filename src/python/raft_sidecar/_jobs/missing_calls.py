@@ -1,8 +1,8 @@
 """A run of a job with a version may begin no new step until it has repeated the steps and waits of earlier runs.
 
 Suppose that a release adds `check-stock` before `ship`, and forgets to raise its version. An order that has shipped
-reaches `check-stock` while `ship` is missing. The new step waits, `ship` is never called, and the job is held.
-Unchanged code waits too, when one branch has new work and another still replays. But that replay ends the wait.
+reaches `check-stock` before it has repeated `ship`. The new step blocks, so `ship` is never called, and the job is held
+(paused). In unchanged code, a new step blocks only until the parallel branches have repeated their saved steps.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ class MissingCalls:
         for field in ("waits", "threadedWaits"):
             waits = (pin or {}).get(field)
             for name in waits if isinstance(waits, list) else ():
-                # Before cluster version 12, a job that starts over loses its waits, but its pin still lists them.
+                # Ignore a listed wait that the job no longer has. Before cluster version 12, a job that starts over
+                # loses its waits, but its version record (pin) still lists them.
                 if isinstance(name, str) and has_saved(attempt.job, name):
                     ends = (saved.get(prefix, name) for prefix in (records.SUCCESS, records.WAIT_END, records.ANY_END))
                     self._missing["wait", name] = max(number_of(end or {}) for end in ends)
@@ -60,7 +61,10 @@ class MissingCalls:
         self._remove([(kind, name)])
 
     def excuse_threads(self) -> None:
-        """Stops expecting the calls of other threads. Unchanged code may make those only after new work, or never."""
+        """Stops requiring this run to repeat the steps and waits that earlier runs have called from other threads.
+
+        Unchanged code may make those calls only after new steps, or never.
+        """
         self._remove(self._of_threads)
         self._of_threads.clear()
 
@@ -83,6 +87,7 @@ class MissingCalls:
         await self._patience.wait_at(self._awaited[1], limit, has_threads or bool(self._of_threads))
 
     def _remove(self, calls: Iterable[tuple[str, str]]) -> None:
+        """Stops expecting these calls. When no call is missing any more, wakes the steps that wait for `all_made`."""
         for call in calls:
             self._missing.pop(call, None)
             if self._awaited is not None and self._awaited[0] == call:

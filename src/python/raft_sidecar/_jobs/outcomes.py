@@ -25,8 +25,8 @@ MAX_ERROR_LENGTH = 2000
 _MAX_STACK_LENGTH = 8000
 SHORT_ERROR_LENGTH = 100
 """Length to which an error is cut when the sidecar's MAX_COMMAND_BYTES is too small for the whole error."""
-# Error codes after which the worker stops resending a write. The first five are permanent. The others may be temporary,
-# but `max_run` would run the job again while the worker waits.
+# Error codes after which the worker stops resending a write. The first five are permanent. The others may pass, but
+# waiting for that risks the job's timeout (`max_run`), after which the job would run again.
 _FINAL_CODES = frozenset(
     (
         "invalid-command",
@@ -65,7 +65,10 @@ def released() -> Outcome:
 
 
 def failure_of(error: BaseException) -> Outcome:
-    """Returns the outcome for this error, and never raises. Variables are left out, because they may be credentials."""
+    """Returns the failed outcome for this error, and never raises.
+
+    The stack omits the values of variables, because they may be credentials.
+    """
     names = [": ".join(filter(None, (type(one).__name__, text_of(one)))) for one in causes_of(error, False)[:6]]
     if type(error) is JobError:
         names[0] = text_of(error) or names[0]
@@ -122,7 +125,7 @@ def stack_of(error: BaseException) -> str:
         text = "".join(part if len(part) < 600 else f"{part[:600]}…\n" for part in traceback.format_exception(error))
     except Exception:
         return ""
-    # The first cause is at the beginning, and the place of the error at the end.
+    # Cut a long stack in the middle, because its beginning shows the first cause, and its end the place of the error.
     half = _MAX_STACK_LENGTH // 2 - 2
     return text if len(text) <= _MAX_STACK_LENGTH else f"{text[:half]}\n…\n{text[-half:]}"
 

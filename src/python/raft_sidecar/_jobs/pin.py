@@ -27,7 +27,7 @@ class Pin:
     def __init__(self, attempt: Owner, writes: Writes, branches: Branches) -> None:
         self.sure_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
         self.threaded_waits: deque[str] = deque(maxlen=_MAX_LISTED_WAITS)
-        """Names of the waits that were called in the threads of `together`."""
+        """Names of the waits that were called in the threads of `together`, for the job's version record."""
         self._attempt, self._writes, self._branches = attempt, writes, branches
         self._is_saved = PIN in attempt.job.get("meta", ())
         self._saving = asyncio.Lock()
@@ -55,8 +55,9 @@ class Pin:
     def _is_wanted(self) -> bool:
         """Whether to save the job's version.
 
-        The version is not saved for a job that release 0.7 has begun with threads, which has version 1 anyway. With a
-        saved version, later runs would trust the `sure` marks that release 0.7 gave to calls of threads.
+        The version is not saved for a job that release 0.7 has begun with threads, which has version 1 anyway. That
+        release marked the steps of threads as certain to repeat (`sure`). A saved version would make later runs trust
+        those wrong marks.
         """
         if self._attempt.worker_version is None:
             return False

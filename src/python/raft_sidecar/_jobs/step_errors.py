@@ -1,8 +1,8 @@
 """The errors that the steps and waits of one attempt have raised, and what each means if it ends the handler.
 
-A retry of the job should undo a step's saved failure, so that the step runs again. But after `except JobError: refund`,
-that would ship a refunded order. So a saved failure may be undone only if the code that got it has begun no step or
-wait since.
+A retry of the job should delete a step's saved failure, so that the step runs again. But suppose that `ship` has
+failed, and the handler has caught the error and run `refund`. A retry would then ship a refunded order. So a failure is
+deleted only if the code that got it has begun no step or wait since.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Scope:
 
     @property
     def root(self) -> Scope:
-        """The outermost scope around this branch: the handler, or a step's work. Without a branch, this scope."""
+        """The handler or step's work that contains this branch of `together`. Outside a branch, this object itself."""
         return self if self.outer is None else self.outer.root
 
     @property
@@ -90,12 +90,14 @@ class _Origin:
 
 
 class StepErrors:
+    """Records which step has raised each error of an attempt, to decide which steps a retry runs again."""
+
     def __init__(self, report: Callable[[BaseException], None], warned: set[str]) -> None:
         self.handler = Scope()
         self._report, self._warned = report, warned
         self._origins: dict[int, _Origin] = {}
         self._futile: set[str | None] = set()
-        """Failed steps that a retry must not run again, because another branch would fail nonetheless."""
+        """Failed steps that a retry must not run again, because another branch of their `together` fails anyway."""
         self.kinds: set[Kind] = set()
         """The kinds of errors that the handler has met."""
 
@@ -134,9 +136,9 @@ class StepErrors:
         return error
 
     def go_on(self, scope: Scope) -> None:
-        """Notes that the code of `scope` begins a step or a wait, or has succeeded.
+        """Notes that the handler, step or branch in `scope` begins a step or wait, or has succeeded.
 
-        That code may now rely on earlier step failures, so a retry must not run those steps again.
+        That code may have reacted to earlier failed steps, as with a refund. So a retry must not run those steps again.
         """
         scope.calls += 1
         relying: Scope | None = scope
@@ -145,10 +147,10 @@ class StepErrors:
         self.warn_of_unsaved(scope)
 
     def undo_all_or_none(self, errors: list[BaseException], scope: Scope) -> None:
-        """Lets a retry rerun the failed steps of a `together` only if that can undo all `errors` of its branches.
+        """Lets a retry rerun the failed steps of a `together` only if all `errors` come from steps that may rerun.
 
-        Otherwise a retry could ship an order that another branch has refunded. A branch's own error may follow a refund
-        too, so it counts as a failure that no retry undoes.
+        Otherwise a retry could ship an order that another branch has refunded. An error that a branch raises outside a
+        step may follow a refund too, so it also prevents the rerun.
         """
         causes = [self._undoable_origins_of(error, scope) for error in errors]
         if not all(causes):
@@ -177,8 +179,8 @@ class StepErrors:
         step = origins[0].step if origins else None
         if repeatable := self._undoable_origins_of(error, self.handler):
             step = fields["failedStep"] = repeatable[0].step
-            # Undo the other failed steps too. Steps in one `gather` often fail alike, and each would need its own
-            # retry.
+            # Let the retry rerun the other failed steps too. Steps in one `gather` often fail together, and each would
+            # otherwise need its own retry.
             if undone := [entry for entry in self.handler.undoable_entries() if entry != f"{FAILURE}{step}"]:
                 fields["deleteMeta"] = undone
         elif finals := [origin for origin in origins if origin.kind in ("final", "children")]:

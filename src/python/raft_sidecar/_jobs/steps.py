@@ -1,8 +1,9 @@
 """The steps, waits, children and progress of one attempt.
 
-A wait ends the attempt as soon as no other step is in progress. So in a `together` of a step, children and a sleep,
-the step is saved and the children are added first. The cluster learns of the end only when the handler has returned. So
-the job never runs twice at once. Only the store ends a wait, and a later attempt finds its record.
+A wait ends the attempt as soon as no step is in progress. So in a `together` of a step, children and a sleep, the step
+is saved and the children are added first. The cluster learns that the attempt has ended only when the handler has
+returned, so the job never runs twice at once. Only the cluster's store ends a wait, and it saves a record of that for
+the next attempt.
 """
 
 from __future__ import annotations
@@ -39,15 +40,17 @@ from .writes import Owner, Writes
 
 _BUSY_TICK = 0.1
 _BUSY_WAIT_SECONDS = 5
-"""Seconds to wait for a busy thread's next call.
+"""Seconds to wait for a busy thread to repeat a step or wait of an earlier run.
 
-After that, the thread may be waiting for a lock that a new step holds.
+After that, new steps may begin, because the thread may need a lock that a blocked new step holds.
 """
 _NEXT_STEP = 0.01
 """Seconds that a handler gets to begin its next step, before an open wait suspends the job."""
 
 
 class Steps:
+    """Runs the steps, waits and children of one attempt, replays their saved outcomes, and suspends the job."""
+
     def __init__(self, attempt: Owner, errors: StepErrors) -> None:
         self.errors = errors
         self.callers = Callers(attempt)
@@ -68,7 +71,7 @@ class Steps:
         self._waits: dict[Wait, None] = {}
         """The open waits, in the order in which the handler has called them."""
         self._in_progress = 0
-        """Number of calls that are running their work, writing, or waiting to deliver their outcome."""
+        """Number of steps and other calls that run, write, or wait to return their outcome in the saved order."""
         self._returned, self._idle, self._next_call = future(), future(), future()
         self._unsavable: JobError | None = None
         """Set when a step's work has run, but its result cannot be saved. A later step must not undo that work."""
@@ -76,6 +79,7 @@ class Steps:
         self._suspending: asyncio.Task[None] | None = None
 
     def abort(self) -> None:
+        """Wakes the steps and waits that are blocked, so that they raise because the attempt is aborted."""
         settle(self._writes.aborted)
 
     # Steps
@@ -122,7 +126,7 @@ class Steps:
         except Exception as error:
             if work.is_refused:
                 return
-            # The end of the attempt may be the cause of the error, and says nothing about the step.
+            # Do not save an error from a misuse of the job's API, or after an abort, which may have caused the error.
             if self._attempt.reason is not None or self.errors.has_cause(error, "mistake"):
                 raise
             work.is_final = work.is_last(error) or self.errors.has_cause(error, "final")
@@ -169,7 +173,7 @@ class Steps:
         try:
             return self._writes.json.rebuilder.rebuild(self._type_of(work), saved.get("result"), "result")
         except Exception as cause:
-            # A worker of another deployment may have the right type, so only the attempt fails.
+            # Fail only the attempt, not the job, because a worker of another release may declare a fitting type.
             error = JobError(f'Cannot use the saved result of the step "{work.name}": {text_of(cause)}')
             self._unsavable = self.errors.note(error, "unsaved", work.name)
             raise error from cause
@@ -229,7 +233,7 @@ class Steps:
         await self._refuse()
 
     async def _end_of(self, prefix: str, wait: Wait) -> Record:
-        """Returns the saved record of how the wait has ended. Suspends the job if the wait has not ended yet."""
+        """Returns the saved record of how the wait has ended. If there is none yet, suspends the job and raises."""
         if (mark := self._made("wait", wait.name)) == "sure":
             self._pin.sure_waits.append(wait.name)
         elif mark == "threaded" and self.together.scope.outer is not None:
@@ -259,6 +263,10 @@ class Steps:
         await self._refuse()
 
     def _suspend_soon(self) -> None:
+        """Plans to suspend the job for its open waits, or to pause it for skipped steps, if no step is in progress.
+
+        Each call cancels the previous plan.
+        """
         if self._suspending is not None:
             self._suspending.cancel()
         self._suspending = None
@@ -273,6 +281,7 @@ class Steps:
             self._suspending = spawn(self._suspend_for_waits())
 
     async def _suspend_for_waits(self) -> None:
+        """Suspends the job for its open waits, after the other branches have had time to begin their next steps."""
         await asyncio.sleep(_NEXT_STEP)
         await self.together.until_stopped(self._longest_delay)
         await self._delivery.deliver(math.inf)
@@ -291,21 +300,27 @@ class Steps:
     # Branches
 
     async def begin_branches(self, functions: Sequence[Callable[[], Any]]) -> list[Branch]:
+        """Checks the arguments of `together`, and returns a branch for each function. Raises if no step may begin."""
         async with self._checking(None):
             refuse_wrong_branches(functions)
         await self._refuse_if_stopped()
         return self.together.begin(functions)
 
     def end_branch(self, branch: Branch) -> None:
+        """Notes that a branch of `together` has ended, which may let an open wait suspend the job."""
         self.together.end(branch)
         self._suspend_soon()
 
     async def join(self, branches: Sequence[Branch]) -> list[Any]:
-        """Returns the results of the branches. Raises instead if the run has ended, which may have stopped a branch."""
+        """Returns the results of a `together`, or raises its first error.
+
+        If no further step may begin, as after an abort, raises that cause instead, because it may have stopped a
+        branch.
+        """
         await self._refuse_if_stopped()
         return self.together.results_of(branches)
 
-    # The path of a job with a version
+    # Checks that a job with a workflow version repeats the steps of its earlier runs
 
     def _made(self, kind: str, name: str) -> Mark | None:
         """Notes that the handler has made this call. Returns the mark that tells whether later runs must repeat it."""
@@ -345,10 +360,10 @@ class Steps:
 
     @property
     def _stop(self) -> Stop | None:
-        """Where the handler has stopped: at its end, or at a blocked step or a wait. None if it has not stopped."""
+        """Where the handler has stopped: at its end, at a wait, or at a new step that may not begin yet. Else None."""
         if self._end or not (reached := [*self._blocked, *(wait.name for wait in self._waits)]):
             return self._end
-        # Prefer a new call, because another branch may have stopped at a call that earlier runs have made too.
+        # Blame a step or wait that no earlier run has saved, because it shows where the handler has left its old path.
         name = next((name for name in reached if not has_saved(self._job, name)), reached[0])
         return Stop(f"reached {dumps(name)}", step=name)
 
@@ -389,11 +404,12 @@ class Steps:
             own = children.list_of(adds)
         mark, count = self._made("children", name), len(adds)
         if (earlier := self._records.get(records.CHILD_LIST, name)) is not None:
-            # A worker with a higher version may pass a different list. The older job keeps the children that it has.
+            # A job of an older workflow version keeps its saved number of children, because newer code may list others.
             if self._attempt.version < (self._attempt.worker_version or 1) and isinstance(earlier.get("count"), int):
                 count = earlier["count"]
             else:
-                # A worker of another deployment may still make the right list, so only the attempt fails.
+                # Fail only the attempt, not the job, because a worker of another release may pass the saved list. With
+                # a workflow version, the job is held (paused) instead.
                 async with self._checking(name, "unsaved"):
                     children.refuse_other_list(name, earlier, own)
             if self._records.is_open("children", name):
@@ -418,8 +434,8 @@ class Steps:
         try:
             return children.results_of(name, ended)
         except ChildrenError as error:
-            # With a version, failed children count as a saved failure, which no retry undoes once a later call relies
-            # on it. So every run makes the same later calls.
+            # With a workflow version, failed children count as a step's saved failure. Once a later step has begun, no
+            # retry runs them again, so every run takes the same path.
             is_final = self._attempt.worker_version is not None
             scope.undoable.append(name)
             self.errors.note(error, "final" if is_final else "children", name)
@@ -445,6 +461,7 @@ class Steps:
         """Sets the job's progress. A late call does nothing, because it often comes from a timer or another thread."""
 
         async def write(text: str) -> None:
+            """Saves the JSON text as the entry `progress` of the job's meta."""
             await self._transactions.send(self._writes.meta_line("progress", loads(text)), 5)
 
         if not self._is_over:
@@ -454,8 +471,8 @@ class Steps:
             if self.callers.work is not None:
                 await within(PATIENCE, written)
             elif not self._waits and not self._in_progress:
-                # Stop waiting for the write when a step or wait begins. A wait would otherwise suspend the job before
-                # this task has continued.
+                # Stop waiting for the progress write when another task begins a step or wait. Otherwise that wait would
+                # suspend the job while this task is still blocked here.
                 self._next_call = future()
                 await within(PATIENCE, written, self._next_call)
 
@@ -483,11 +500,12 @@ class Steps:
             await self._progress.close()
 
     async def report_changed_path(self, outcome: Outcome) -> None:
+        """Warns if a handler without a workflow version has skipped steps that an earlier run has saved."""
         await self._path.report(outcome, self._writes)
 
     @property
     def _is_over(self) -> bool:
-        """Whether the caller may begin no more steps or waits: the attempt is aborted, held, or has returned."""
+        """Whether the caller may begin no step or wait: the attempt is aborted, paused, or its handler has returned."""
         if self._attempt.reason is not None:
             return True
         if (work := self.callers.work) is not None:  # The work of a step that still runs may call further steps.
@@ -506,11 +524,12 @@ class Steps:
         raise RuntimeError("Cannot continue a job whose handler has returned: await each step and wait")
 
     async def _refuse_if_stopped(self) -> None:
+        """Raises if the caller may begin no more steps or waits, as after an abort or an unsaved error of a branch."""
         if self._is_over or self._unsavable is not None or self.together.scope.root.interruption is not None:
             await self._refuse()
 
     async def _claim(self, call: str, name: str) -> Scope:
-        """Checks that a step or wait may begin, and reserves its name. Returns the scope of the calling code."""
+        """Checks that a step or wait may begin, and that its name is unused. Returns the caller's error tracker."""
         await self._refuse_if_stopped()
         cannot = f"Cannot call {call} with the name {name!r:.200}"
         async with self._checking(name):

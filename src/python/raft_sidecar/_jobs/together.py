@@ -1,8 +1,8 @@
 """`together` ends only when every branch has ended, so no branch outlives an `except` around it.
 
-`together` saves nothing. A failed branch fails again in each run, while the others continue after their waits. An error
-that is not saved is different: the next run repeats the step, which may then succeed. So such an error interrupts the
-caller of `together`. That handler or step may make no further call, and fails in any case.
+`together` saves nothing itself. A branch with a saved failure fails again in each run, while the other branches
+continue after their waits. An unsaved error is different: the next run repeats the step, which may then succeed. So
+after such an error, the handler or step that has called `together` may begin no further step or wait, and fails.
 """
 
 from __future__ import annotations
@@ -25,19 +25,21 @@ from .writes import Owner
 
 _TICK = 0.02
 _TICKS = 50
-"""Ticks (one second in all) to wait for a branch's next call.
+"""How many ticks (one second in all) a suspension waits for a running branch to reach its next step or wait.
 
-A branch that takes longer may be blocked on a lock that a waiting branch holds.
+The limit exists because that branch may be blocked on a lock that a waiting branch holds.
 """
 _UNSAVED_KINDS: tuple[Kind, ...] = ("unsaved", "inner", "mistake")
 
 _branch: ContextVar[Branch | None] = ContextVar("raft_sidecar_branch", default=None)
 _warned: set[tuple[int, str]] = set()
-"""The process id and the queue of each warning that has been given."""
+"""The process id and queue for which overlapping steps were reported, so that the warning appears once."""
 
 
 @dataclass(eq=False)
 class Branch:
+    """One of the functions that `together` runs in parallel, with its result or error."""
+
     function: Callable[[], Any]
     scope: Scope
     outer: Branch | None
@@ -46,7 +48,7 @@ class Branch:
     is_cancelled: bool = False
     """The task that has called `together` was cancelled."""
     stops: int = 0
-    """How many things block this branch: its waits, its steps that wait for the replay, and its own open branches."""
+    """Number of things that this branch waits for: waits, new steps that may not begin yet, and nested branches."""
 
     def enter(self) -> None:
         """Makes this the current branch. Call it in the thread or task of the branch."""
@@ -54,11 +56,11 @@ class Branch:
 
 
 class Together:
-    """The branches of one attempt. Threads may use only `scope` and `calling`."""
+    """Tracks the `together` branches of one attempt. Only `scope` and `calling` may be used off the event loop."""
 
     def __init__(self, attempt: Owner, errors: StepErrors, callers: Callers) -> None:
         self.interrupted = future()
-        """A future that completes when the handler is interrupted."""
+        """Completes when a branch ends with an unsaved error, after which the handler may begin no further step."""
         self._attempt, self._errors, self._callers = attempt, errors, callers
         self._open: set[Branch] = set()
         self._lock = threading.Lock()
@@ -93,6 +95,7 @@ class Together:
                 settle(self.interrupted)
 
     def results_of(self, branches: Sequence[Branch]) -> list[Any]:
+        """Returns the results of the ended branches, or raises the error of the first failed one in their order."""
         for branch in branches:
             branch.scope.pass_on_undoable()
         if errors := [branch.error for branch in branches if branch.error is not None]:
@@ -133,10 +136,14 @@ class Together:
 
     @property
     def has_busy_branch(self) -> bool:
+        """Whether a branch still runs code, and is not blocked in a wait, before a new step, or on nested branches."""
         return any(not branch.stops for branch in self._open)
 
     async def until_stopped(self, limit: float) -> None:
-        """Waits until no branch is busy. It counts ticks, so a blocked loop or a paused process uses up no time."""
+        """Waits until all branches are blocked or have ended, for at most a second or `limit` seconds.
+
+        The time is counted in ticks, so a blocked event loop or a paused process uses none of it.
+        """
         for _ in range(int(min(_TICKS, limit / _TICK))):
             if not self.has_busy_branch:
                 return
@@ -157,6 +164,7 @@ class Together:
                 scope.open_calls -= count
 
     def warn_of_overlap(self) -> None:
+        """Warns, once per process and queue, if steps or waits run in parallel without `together`."""
         if self.scope.open_calls > 1 and (key := (os.getpid(), self._attempt.job["queue"])) not in _warned:
             _warned.add(key)
             problem = "The handler has begun a step or wait while another is open"
@@ -167,6 +175,7 @@ class Together:
 
 
 def refuse_wrong_branches(functions: Sequence[object]) -> None:
+    """Raises TypeError if an argument of `together` is not a function."""
     if (at := next((at for at, one in enumerate(functions) if not callable(one)), None)) is None:
         return
     for coroutine in filter(inspect.iscoroutine, functions):

@@ -40,6 +40,8 @@ class HeldLock(BaseHeldLock):
 
 
 class Keys:
+    """The key-value store, with the calls of AsyncKeys in blocking form."""
+
     def __init__(self, inner: AsyncKeys) -> None:
         self._inner = inner
 
@@ -107,7 +109,7 @@ class Sidecar:
         return Queue(self._inner.queue(name, data=data, result=result))
 
     def run_until_signal(self) -> None:
-        """Waits for SIGTERM or SIGINT. Then it stops all workers of this client, each with its grace, and returns."""
+        """Waits for SIGTERM or SIGINT. Then stops all workers of this client, each within its grace period."""
         bridge = Bridge.current()
         stop = bridge.call(lambda: StopBySignal(self._inner._cores()))
         with signals.stop_on_signals(stop, signals.require_main_thread()):
@@ -120,9 +122,11 @@ class Sidecar:
         taken: list[HeldLock] = []
 
         async def acquire() -> None:
+            """Waits for the lock, and adds it to `taken`, so that it is released even if the caller is interrupted."""
             taken.append(HeldLock(await cores().locks.acquire(name, wait_of(wait))))
 
         async def release() -> None:
+            """Releases the lock, if it was acquired."""
             for held in taken:
                 await cores().locks.release(held._claim)
 
@@ -141,7 +145,7 @@ class Sidecar:
                 bridge.run(release())
 
     def run_locked(self, name: str, work: Callable[[HeldLock], T], *, wait: Duration | None = None) -> T:
-        """Like `lock`, but work that has lost its lock waits in line and runs again."""
+        """Runs `work` while holding the lock. If the lock is lost, waits for it again and reruns `work`."""
         while True:
             held = None
             try:

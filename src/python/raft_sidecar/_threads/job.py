@@ -25,7 +25,7 @@ P = ParamSpec("P")
 
 
 class Job(BaseJob[Data]):
-    """A running job. When its outcome no longer counts, `cancelled` is set. Long work must check that, and stop."""
+    """A running job. If the attempt is aborted, as by a timeout, `cancelled` is set. Long work must then stop."""
 
     def __init__(self, attempt: Attempt, bridge: Bridge) -> None:
         super().__init__(attempt)
@@ -92,18 +92,20 @@ class Job(BaseJob[Data]):
         Returns their results in this order, or raises the error of the first one in this order that has failed. A
         failed branch does not stop the others, so run a step that you cannot undo after `together`.
 
-        If a branch ends with an error of a step that is not saved, the attempt fails. No further step begins, not even
-        in an `except`. Within the work of a step, that work fails instead.
+        If a step's error is not saved and ends a branch, the attempt fails. No further step begins, not even in an
+        `except`. If `together` runs inside a step, that step's work fails instead of the attempt.
 
         Each thread gets a copy of the `contextvars` context. Every run gets the same outcomes, but in any order.
         """
         steps = self._bridge.call(lambda: self._attempt.steps)
 
         def end(branch: Branch, error: BaseException | None) -> None:
+            """Stores the branch's error, if any, and tells the event loop that the branch has ended."""
             branch.error = error
             self._bridge.post(lambda: steps.end_branch(branch))
 
         def run(branch: Branch) -> None:
+            """Runs the branch's function in the current thread, and stores its result or error in `branch`."""
             branch.enter()
             try:
                 branch.result = branch.function()
@@ -147,13 +149,14 @@ class Job(BaseJob[Data]):
         """Sets the job's progress. Call it as often as you like: the newest value is written twice a second."""
 
         async def write() -> None:
+            """Sets the progress on the client's event loop."""
             await self._attempt.steps.progress(value)
 
         self._bridge.run(write())
 
     @contextlib.contextmanager
     def _calling(self) -> Iterator[Steps]:
-        """Yields the attempt's steps, and records the block as an open call of the current thread."""
+        """Yields the attempt's steps, and notes that the current thread is in a step or wait during the block."""
         steps = self._bridge.call(lambda: self._attempt.steps)
         with steps.branches.calling(self._thread), steps.together.calling():
             yield steps

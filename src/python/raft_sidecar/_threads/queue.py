@@ -33,15 +33,19 @@ Handler: TypeAlias = Callable[[Job[Data]], Result]
 
 
 class _BoundAdd(Protocol[Added, P]):
+    """The type of `queue.add`, whose `data` has the queue's data type."""
+
     def __call__(self, data: Added | None = None, *args: P.args, **kwargs: P.kwargs) -> AddedJob: ...
 
 
 class _Add(Protocol[P]):
+    """The type of `Queue.add` on the class: a descriptor that takes the type of `data` from the queue."""
+
     def __get__(self, queue: Queue[Data, Any], owner: object) -> _BoundAdd[Data, P]: ...
 
 
 def _with_data_type(add: Callable[Concatenate[Any, Any, P], AddedJob]) -> _Add[P]:
-    """Returns `add` unchanged, but tells type checkers that `data` has the queue's type. `blocking` cannot do so."""
+    """Returns `add` unchanged, but typed so that `data` has the queue's type, which the wrapper `blocking` loses."""
     return cast("_Add[P]", add)
 
 
@@ -110,7 +114,9 @@ class Queue(Generic[Data, Result]):
         around: Callable[[Job[Data]], AbstractContextManager[Any]] | None = None,
         stop_on_signals: bool = True,
     ) -> Worker:
-        """Starts a worker in the background, with a thread for each slot. A dict has a handler for each name of a job.
+        """Starts a worker in the background, with a thread for each slot.
+
+        `handler` is a function, or a dict of functions by job name.
 
         What a handler returns is the result, and what it raises fails the attempt. `around(job)` wraps each run.
         Give a workflow a `version` from 1, and raise it whenever its steps or waits change. Each job keeps the version
@@ -129,10 +135,12 @@ class Queue(Generic[Data, Result]):
             signals.delay_sigterm()
 
         async def run(chosen: Handler[Data, Result], attempt: Attempt) -> Any:
+            """Runs the chosen handler for one attempt in a pool thread, and returns its result."""
             job: Job[Data] = Job(attempt, bridge)
             ended, context = future(), contextvars.copy_context()
 
             def in_thread() -> None:
+                """Calls the handler inside `around`, and passes its result or error back to the event loop."""
                 outcome: tuple[Any, BaseException | None]
                 job._thread = threading.current_thread()
                 try:
@@ -150,6 +158,7 @@ class Queue(Generic[Data, Result]):
             return result
 
         def begin() -> Worker:
+            """Creates and starts the worker. It must run on the client's event loop."""
             inner = AsyncWorker(
                 self._inner._cores(),
                 self.name,
@@ -195,7 +204,10 @@ class Queue(Generic[Data, Result]):
             bridge.run(stop.wait(worker._inner))
 
     def result(self, id: Name, *, timeout: Duration | None = None) -> Result:
-        """Waits until the job is done. Raises `job-failed`, `job-cancelled`, `job-not-found`, or `job-pending`."""
+        """Returns the job's result when it is done.
+
+        Raises `job-failed`, `job-cancelled` or `job-not-found`, or `job-pending` after the timeout.
+        """
         return self._inner._result_of(Bridge.current().run(self._inner._wait_for_result(id, timeout)))
 
     add = _with_data_type(blocking(AsyncQueue.add))
@@ -223,6 +235,7 @@ def off_loop(on_error: OnError | None) -> OnError | None:
     """Wraps `on_error` to run in a pool thread. It may block, which on the event loop would stall the session."""
 
     def pass_on(error: BaseException, job: Any) -> None:
+        """Calls `on_error` in a pool thread, with a copy of the current context."""
         context = contextvars.copy_context()
         Bridge.current().pool.submit(lambda: context.run(report, on_error, error, job))
 

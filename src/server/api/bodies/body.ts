@@ -40,8 +40,8 @@ export function readProposal(
       else reject(refusal)
     }
     if (announcedBytes > limitBytes) throw tooLarge()
-    // `pace` calls this synchronously if this turn of the event loop has budget left. A later start is slower, because
-    // Node then buffers the body first.
+    // Starts to read the body. The rate limiter `pace` calls this synchronously if this turn of the event loop has
+    // budget left. A later start is slower, because Node then buffers the body first.
     const begin = () => {
       const refusal = node.admit(announcedBytes)
       if (refusal === null) readBody(raw, limitBytes, tooLarge, bodies, take, reject)
@@ -166,6 +166,7 @@ const bodyTypes: Readonly<Record<string, BodyType>> = {
   'text/plain': 'text',
 }
 
+/** Whether this parameter of a content-type is anything but a charset other than UTF-8. */
 function allowsUtf8(parameter: string): boolean {
   const [name = '', value = ''] = parameter.split('=')
   return name.trim() !== 'charset' || /^\s*"?utf-?8"?\s*$/.test(value)

@@ -1,4 +1,4 @@
-// Reads a request whose JSON holds values of the user. They stay text, because a parser would round their numbers.
+// Parses a JSON request that contains the user's values. Those values stay text, because parsing would round numbers.
 
 import { isUtf8 } from 'node:buffer'
 import type { Static, TObject } from 'typebox'
@@ -63,7 +63,8 @@ function takeTexts(source: JsonSource, names: readonly string[] | 'all') {
     }
     if (end < 0) break
     at = spaceEnd(bytes, end)
-    // Only a comma or a brace may follow. Any other byte could become part of the index that replaces the value.
+    // Stop unless a comma or a brace follows the value. A digit, for example, would merge with the number that replaces
+    // the value, and make invalid JSON valid.
     if (bytes[at] !== comma && bytes[at] !== closeBrace) break
     outline += source.slice(copied, start) + texts.length
     texts.push(onOneLine(source.slice(start, end)))
@@ -85,6 +86,7 @@ interface Mistake extends Pick<ProblemDetails, 'reason' | 'field'> {
   readonly words: string
 }
 
+/** Returns what is wrong with a value that does not fit the schema, naming the first wrong or missing field. */
 function describeSchemaMismatch({ properties, required }: TObject, value: unknown): Mistake {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return { words: 'is not a JSON object' }
   for (const [name, field] of Object.entries(value)) {

@@ -11,7 +11,7 @@ import { messageText } from '../../../common/channel-messages.ts'
 /** What a call needs from its channel. */
 export interface Carrier {
   readonly socket: Socket
-  /** Calls `written` when the text has left the process. */
+  /** Queues the text for the channel's socket, and calls `written` when the text has left the process. */
   send(text: string, written?: () => void): void
   /** Whether the channel has so much unsent text that a large answer should wait. */
   readonly isFull: boolean
@@ -25,6 +25,7 @@ export interface Carrier {
   forget(id: number): void
 }
 
+/** The request of one API call on a channel (a shared connection), in the form of Node's IncomingMessage. */
 export class CallRequest extends Readable {
   readonly method: string
   readonly url: string
@@ -48,6 +49,7 @@ export class CallRequest extends Readable {
 
 type HeaderValue = string | number
 
+/** The answer to one API call on a channel (a shared connection), in the form of Node's ServerResponse. */
 export class CallResponse extends EventEmitter {
   readonly socket: Socket
   statusCode = 200
@@ -148,16 +150,19 @@ export class CallResponse extends EventEmitter {
     this.#close()
   }
 
+  /** Whether the answer has ended or was broken off. */
   get #isOver(): boolean {
     return this.writableEnded || this.destroyed
   }
 
+  /** Returns the next message's JSON head without its closing brace. Only the first has the status and headers. */
   #headFields(): string {
     if (this.#hasBegun) return `{"id":${this.#id}`
     this.#hasBegun = true
     return `{"id":${this.#id},"status":${this.statusCode},"headers":${JSON.stringify(this.#headers)}`
   }
 
+  /** Removes the call from its channel, and emits `close` in the next tick. */
   #close(): void {
     this.#carrier.forget(this.#id)
     // As in Node, the listeners never run in the middle of the code that ends the answer.
@@ -169,8 +174,8 @@ export class CallResponse extends EventEmitter {
 }
 
 /**
- * Calls `answer`, which reads the store and may send a large text. On a channel, it first waits for room. An HTTP
- * connection needs no wait, because it has one answer at a time.
+ * Calls `answer`, which reads the store and may send a large text. On a channel, which many calls share, it first waits
+ * until the send buffer has room. An HTTP connection needs no wait, because it has one answer at a time.
  */
 export function answerWithRoom(reply: FastifyReply, answer: () => FastifyReply): FastifyReply | Promise<FastifyReply> {
   const response: unknown = reply.raw

@@ -11,7 +11,7 @@ import { type Code, internalProblem, outcomeFieldOf, problemText, rowOf } from '
 import type { ApiContext } from '../options.ts'
 import { CallRequest, CallResponse, type Carrier } from './call.ts'
 
-/** Headers that each call inherits from the request that opened the channel. The checks of token and site use them. */
+/** Headers that each call inherits from the request that opened the channel, for the checks of token and origin. */
 const channelHeaders = ['authorization', 'host', 'origin', 'x-forwarded-host', 'sec-fetch-site']
 /**
  * The headers that a call may set. `accept` is left out, so that no route answers with a stream that a channel cannot
@@ -32,8 +32,8 @@ const callHeaders = [
  */
 export const maxCalls = 256
 /**
- * Limit on a channel's unsent text. Above it, no new calls are read, and read requests delay their answers. The events
- * of a session alone stay below this limit.
+ * Limit on a channel's unsent text. Above it, the channel accepts no new calls, and reads of the store delay their
+ * answers. The events of a session alone stay below this limit.
  */
 const maxUnsentLength = 4 * 1024 * 1024
 /** Limit on one socket write. Joined together, the pending answers could exceed the maximum length of a string. */
@@ -47,6 +47,7 @@ interface Call {
   readonly response: CallResponse
 }
 
+/** One client connection that carries many API calls at once. */
 export class Channel implements Carrier {
   readonly socket: Socket
   readonly #context: Pick<ApiContext, 'node' | 'closing' | 'errors'>
@@ -62,7 +63,7 @@ export class Channel implements Carrier {
   #arriving: Call | null = null
   /** Whether the handler of the arriving call has yet to read the part of the body that has arrived. */
   #isBodyWaiting = false
-  /** Time for the timeouts: how long the current call's body has been arriving, or the channel has been idle. */
+  /** How long the current call's body has been arriving, or the channel has been idle. Both have a timeout. */
   #waitedMs = 0
   /** The text of the next socket write. `#written` has the callbacks to run when it is sent. */
   #text = ''
@@ -105,6 +106,7 @@ export class Channel implements Carrier {
     this.#markIdleIfUnused()
   }
 
+  /** Queues the text for the next socket write, and calls `written` after that write. */
   send(text: string, written?: () => void): void {
     // Flush after all promises that are due, so that the answers and jobs of one commit share a write.
     if (this.#text === '') queueMicrotask(this.#flushSoon)
@@ -121,17 +123,20 @@ export class Channel implements Carrier {
     return this.#waitingForRoom.size > 0 || !this.#hasRoom
   }
 
+  /** Calls `answer` once the send buffer has room, unless the call with this id ends first. */
   whenRoom(id: number, answer: () => void): void {
     this.#waitingForRoom.set(id, answer)
     this.#answerSoon()
   }
 
+  /** Resumes reading from the socket, if it was paused until a handler read more of its request's body. */
   readMore(): void {
     if (!this.#isBodyWaiting) return
     this.#isBodyWaiting = false
     this.#applyBackpressure()
   }
 
+  /** Removes a call whose answer has ended. The rest of its request's body is dropped. */
   forget(id: number): void {
     if (this.#arriving !== null && this.#arriving === this.#calls.get(id)) {
       this.#arriving.request.destroy()
@@ -142,6 +147,7 @@ export class Channel implements Carrier {
     if (this.#waitingForRoom.size > 0) this.#waitingForRoom.delete(id)
   }
 
+  /** Whether the channel's unsent text is within `maxUnsentLength`. */
   get #hasRoom(): boolean {
     return this.#earlierLength + this.#text.length + this.socket.writableLength <= maxUnsentLength
   }
@@ -153,6 +159,7 @@ export class Channel implements Carrier {
     setImmediate(guarded(() => this.#answerWaiting(), this.#fail))
   }
 
+  /** Sends the delayed answers, oldest first, while the send buffer has room. */
   #answerWaiting(): void {
     this.#isAnswerPlanned = false
     for (const [id, answer] of this.#waitingForRoom) {
@@ -162,6 +169,7 @@ export class Channel implements Carrier {
     }
   }
 
+  /** Parses bytes from the socket into calls. Invalid framing closes the channel. */
   #read(chunk: Buffer): void {
     if (!this.socket.writable) return
     try {
@@ -214,6 +222,7 @@ export class Channel implements Carrier {
     }
   }
 
+  /** Logs a bug in one call, and answers with 500. An answer that has begun is broken off instead. */
   #failCall(response: CallResponse, method: string, error: unknown): void {
     this.#context.errors.failed('A call on a channel', error)
     if (response.headersSent) response.destroy()
@@ -250,6 +259,7 @@ export class Channel implements Carrier {
     this.#isBodyWaiting = false
   }
 
+  /** Answers a call with this error code, without running its route. */
   #refuse(response: CallResponse, method: string, code: Code, detail: string): void {
     const [status, , retryAfterS] = rowOf(code)
     if (retryAfterS !== undefined) response.setHeader('retry-after', retryAfterS)
@@ -264,7 +274,7 @@ export class Channel implements Carrier {
       if (this.#waitedMs > keepAliveTimeoutMs) this.socket.destroy()
     } else if (this.#waitedMs > requestTimeoutMs) {
       const { request, response } = this.#arriving
-      // A handler that reads no body may have acted already, so its outcome is not known.
+      // The body is overdue. A handler that reads no body may have acted already, so cancel instead of refusing.
       if (request.listenerCount('data') === 0) cancel(this.#arriving)
       else this.#refuse(response, request.method, 'request-timeout', 'The call did not arrive completely within 30 s.')
     }
@@ -293,6 +303,7 @@ export class Channel implements Carrier {
     this.#markIdleIfUnused()
   }
 
+  /** If no call or unsent text remains, marks the socket as idle, and closes it if the API is closing. */
   #markIdleIfUnused(): void {
     if (this.#calls.size > 0 || this.#text !== '') return
     this.#waitedMs = 0
@@ -301,6 +312,7 @@ export class Channel implements Carrier {
   }
 }
 
+/** Breaks off a call's request and answer, and leaves the channel open. */
 function cancel({ request, response }: Call): void {
   response.destroy()
   request.destroy()

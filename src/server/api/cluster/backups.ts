@@ -1,5 +1,5 @@
-// POST /v1/backups takes the outcome of a backup. GET /v1/data-disk says which disk backups must not fill.
-// POST /v1/resume ends the pause after a restore.
+// POST /v1/backups records whether a backup has succeeded. GET /v1/data-disk identifies the node's data disk, so that
+// backups do not fill it. POST /v1/resume resumes the queues and schedules that `restore --paused` has paused.
 
 import { type Static, Type } from 'typebox'
 import type { BackupReport } from '../../store/commands/backup-commands.ts'
@@ -60,6 +60,7 @@ export const DataDiskResponse = Type.Object(
 )
 export type DataDiskResponse = Static<typeof DataDiskResponse>
 
+/** Adds the routes POST /v1/backups, GET /v1/data-disk and POST /v1/resume. */
 export function addBackups(route: AddRoute, context: ApiContext): void {
   route(
     'POST /v1/backups',
@@ -135,6 +136,7 @@ function outcomeOf({ saved, failure }: BackupReportRequest): BackupReport['outco
   throw new Refusal('invalid-parameter', 'A report needs exactly one of `saved`, `copied` and `failure`.')
 }
 
+/** Parses the backup age at which the status warns. Null for `none`, and undefined if the report gives no age. */
 function parseMaxAgeMs({ maxAge }: BackupReportRequest): BackupReport['maxAgeMs'] {
   if (maxAge === undefined) return undefined
   return maxAge === 'none' ? null : durationOf('maxAge', maxAge, 1000)

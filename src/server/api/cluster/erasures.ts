@@ -20,6 +20,7 @@ import { changeProblems, readProblems, requireClusterVersion, writeStore } from 
 export const ErasureResponse = Erasure
 export type ErasureResponse = Erasure
 
+/** Adds the routes that make all members remove deleted data from their files, and that show the progress. */
 export function addErasures(route: AddRoute, context: ApiContext): void {
   const { node } = context
   const common = { role: 'operator', tag: 'cluster', query: WaitQuery } as const

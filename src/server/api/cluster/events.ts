@@ -46,6 +46,7 @@ export const ClusterEvents = Type.Object({
 })
 export type ClusterEvents = Static<typeof ClusterEvents>
 
+/** Adds the route GET /v1/events. */
 export function addEvents(route: AddRoute, context: ApiContext): void {
   const { node } = context
   const events = new NodeEvents(context)
@@ -73,6 +74,7 @@ export function addEvents(route: AddRoute, context: ApiContext): void {
 
 type Parts = Pick<ApiContext, 'node' | 'problems' | 'errors'>
 
+/** Streams this node's changes of leader, members, snapshot and health to the clients of GET /v1/events. */
 export class NodeEvents {
   readonly #parts: Parts
   readonly #listeners = new Set<Readable>()
@@ -132,6 +134,7 @@ export class NodeEvents {
     }
   }
 
+  /** Sends the event `health` to all clients if the results of the health checks have changed. */
   #checkHealth(): void {
     const text = this.#healthText()
     if (text === this.#health) return
@@ -139,6 +142,7 @@ export class NodeEvents {
     this.#sendToAllClients(text)
   }
 
+  /** Returns the event `health`, with the current results of the health checks. */
   #healthText(): string {
     const checks = checksOf(this.#parts.problems())
     return textOf('health', { ready: checks.every(({ ok }) => ok), checks })
@@ -187,7 +191,7 @@ function changeText(change: NodeChange): string | null {
       return textOf('membership', { index: change.index, members: [...change.configuration.members] })
     case 'snapshot':
       return textOf('snapshot', { snapshot: change.snapshot, installedFrom: change.installedFrom })
-    // The application gets this change through its hook.
+    // The stream omits this change, because the application's leadership hook reports it.
     case 'leadership':
       return null
     default:

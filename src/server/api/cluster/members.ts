@@ -72,6 +72,7 @@ const ofMember = {
   headers: ['raft-min-index'],
 } as const
 
+/** Adds the routes that list and change the members, and that set the limit on voters. */
 export function addMembers(route: AddRoute, context: ApiContext): void {
   const { node } = context
 

@@ -45,7 +45,7 @@ function sortLargestFirst(queues: readonly QueueStatus[]): readonly QueueStatus[
 }
 
 /**
- * Wraps `make` in a cache. A status is reused for 2 ms per queue that it lists, so a small status is always current.
+ * Caches the status that `make` builds, for 2 ms per listed queue. So only a large, costly status is reused for long.
  */
 export function sharing<Status extends { readonly queues: readonly unknown[] }>(make: () => Status): () => Status {
   let kept: Status | null = null

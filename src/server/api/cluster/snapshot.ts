@@ -22,6 +22,7 @@ const TakenSnapshotResponse = Type.Object(
 )
 type TakenSnapshotResponse = Static<typeof TakenSnapshotResponse>
 
+/** Adds the routes POST /v1/snapshot and GET /v1/snapshot. */
 export function addSnapshot(route: AddRoute, context: ApiContext): void {
   const { node, cluster, logger, streamIdleTimeoutMs } = context
   const common = {
@@ -74,10 +75,10 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
       const backup = await node.openBackup()
       const { index, term, sizeBytes, warning = null } = backup.snapshot
       const { unconfirmedAfter = null } = backup
-      // Record the download before the first byte is sent. Do so after the snapshot, which must not contain an action
-      // in progress.
+      // Record the download in the audit of actions before the first byte is sent. Do so only after the snapshot is
+      // taken, because a backup must not contain an action in progress.
       await recordEvent(context, request, ['download-backup'])
-      // Reads only what the connection accepts.
+      // The stream reads the file only as fast as the client takes it.
       const parts = Readable.from(partsOf(backup), { objectMode: false, highWaterMark: chunkBytes })
       const interrupted = (error: unknown) => logger.error({ error, index }, 'The download of a backup was interrupted')
       parts.on('error', interrupted).once('close', () => backup.close().catch(interrupted))

@@ -81,6 +81,7 @@ export function describeStatus(
   }
 }
 
+/** Adds the route GET /v1/status. `shown` may remove details from the status, such as the texts of errors. */
 export function addStatus(route: AddRoute, context: ApiContext, shown = (status: NodeStatus) => status): void {
   const { node, cluster, version, problems } = context
   const current = () => {
@@ -110,6 +111,7 @@ export function addStatus(route: AddRoute, context: ApiContext, shown = (status:
   )
 }
 
+/** Adds the route GET /v1/activity, which shows this node's last minutes. */
 export function addActivity(route: AddRoute, { activity }: ApiContext): void {
   route(
     'GET /v1/activity',
@@ -125,6 +127,7 @@ export function addActivity(route: AddRoute, { activity }: ApiContext): void {
   )
 }
 
+/** Adds the route GET /metrics, for Prometheus. */
 export function addMetrics(route: AddRoute, { metrics }: ApiContext): void {
   route(
     'GET /metrics',
@@ -133,7 +136,7 @@ export function addMetrics(route: AddRoute, { metrics }: ApiContext): void {
       role: 'read',
       tag: 'cluster',
       summary: 'Read the metrics for Prometheus',
-      // Prometheus can add parameters, such as `name[]`.
+      // Accept any query, because Prometheus can add parameters, such as `name[]`.
       query: null,
       answers: { 200: plainText('The text format of Prometheus') },
     },

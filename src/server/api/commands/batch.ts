@@ -39,6 +39,7 @@ const BatchCommittedResponse = Type.Object(
   { $id: 'BatchCommitted' },
 )
 
+/** Adds the route POST /v1/commands/batch. */
 export function addBatch(route: AddRoute, context: ApiContext): void {
   const { node, bodies, maxCommandBytes, maxPendingBytes } = context
   // The node refuses a batch that is larger than MAX_PENDING_BYTES.
@@ -104,6 +105,7 @@ export function addBatch(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** Returns the log index of a line's command, or 0 if the command is not known to be committed. */
 function indexOfResult(result: AppliedCommand | ProposalError): number {
   return result instanceof ProposalError ? (result.committed?.index ?? 0) : result.index
 }
@@ -141,6 +143,7 @@ async function answerInPieces(reply: FastifyReply, context: ApiContext, texts: r
   response.end(`${piece}]}`)
 }
 
+/** Returns the JSON result of a batch line that has failed. */
 function failureText({ code, outcome, message, committed }: ProposalError): string {
   const place = committed === null ? {} : { index: committed.index, term: committed.term }
   const failure: BatchFailure = { code, outcome, detail: message, ...place }

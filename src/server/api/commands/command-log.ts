@@ -52,6 +52,7 @@ export const ReadResponse = Type.Object(
 )
 export type ReadResponse = Static<typeof ReadResponse>
 
+/** Adds the route GET /v1/commands. */
 export function addCommandLog(route: AddRoute, context: ApiContext): void {
   const { node, errors, streams } = context
 
@@ -118,8 +119,8 @@ function parseAfterIndex({ after }: ReadQuery): number {
 }
 
 /**
- * Whether this node does not have the last command of the client. Either this node lags, or that command is from
- * another cluster.
+ * Whether the client's last index, `after`, is beyond what this node has applied. Either this node lags, or the index
+ * is from another cluster.
  */
 function isAhead(node: Node, after: number): boolean {
   return after > node.appliedIndex('store')

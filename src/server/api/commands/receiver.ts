@@ -1,4 +1,5 @@
-// `wait=delivered` needs a listener or hooks. Without them, an answer would claim a delivery that never happens.
+// `wait=delivered` needs an application that receives commands, through a listener or hooks. Without one, the answer
+// would claim a delivery that never happens.
 
 import type { Node } from '../../node/contract.ts'
 import { Refusal } from '../http/problem.ts'

@@ -16,6 +16,7 @@ interface Repetition {
   count: number
 }
 
+/** Logs the API's 5xx answers and bugs, with at most one line per 10 s for each kind of error. */
 export class ErrorLog {
   readonly #logger: Logger
   /** How often each kind of error has repeated. The key is the error code, or the name of what has failed. */
@@ -47,7 +48,7 @@ export class ErrorLog {
       this.#logger.error({ event: 'api-error', code, cause: causeOf(code, error), count }, `${what} failed`)
   }
 
-  /** Counts one more error. Returns the errors since the last line, or null when no line is due. */
+  /** Counts an error. Returns the count of its kind since the last log line, or null if that line is too recent. */
   #countOf(kind: string): number | null {
     const nowMs = performance.now()
     const repetition = this.#repetitions.get(kind) ?? { loggedMs: Number.NEGATIVE_INFINITY, count: 0 }

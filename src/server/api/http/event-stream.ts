@@ -19,7 +19,7 @@ export const heartbeat = ':\n\n'
  * reconnects.
  */
 export const opening = 'retry: 1000\n\n'
-/** Bound on what a stream reads ahead of its client, unless one event is larger. */
+/** Limit on the bytes of events that a stream prepares before its client reads them. One event may be larger. */
 export const portionBytes = 64 * 1024
 
 export const eventHeaders = {
@@ -27,7 +27,7 @@ export const eventHeaders = {
   'cache-control': 'no-store',
   // Otherwise the connection would stay open after the stream, and delay the shutdown of the API.
   connection: 'close',
-  // nginx would buffer the events.
+  // Keeps nginx from buffering the events.
   'x-accel-buffering': 'no',
 }
 
@@ -61,8 +61,8 @@ export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
     read() {
       void pushNext()
     },
-    // Abort the wait at once, so that another client can have the stream's slot. A generator would first finish its
-    // wait.
+    // When the client leaves, abort the wait for events at once, so that it stops counting against the limit on
+    // streams. An async generator would first finish its wait.
     destroy(error, done) {
       left.abort()
       done(error)
@@ -138,7 +138,7 @@ export function sendEvents(
   streams.hold(events)
   closing.addEventListener('abort', finish)
   events.once('close', () => closing.removeEventListener('abort', finish))
-  // The client may have left during the wait for raft-min-index.
+  // The client may have left before the stream begins, as while the request waited for `raft-min-index`.
   if (response.destroyed) {
     events.destroy()
     return reply.hijack()

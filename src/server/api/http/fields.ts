@@ -28,6 +28,7 @@ export function durationOf(name: string, text: string, minimumMs = 0): number {
   throw wrong(name, text, `give ${showDuration(minimumMs)} to ${showDuration(limits.durationMs)}`)
 }
 
+/** Formats a duration as text such as `30s`, in a unit that divides it evenly. */
 export function showDuration(durationMs: number): string {
   const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => durationMs > 0 && durationMs % each === 0) ?? [
     's',
@@ -44,7 +45,7 @@ export function timeOf(name: string, text: string): number {
   const form = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(?:Z|([-+ ])(\d\d):?(\d\d)?)$/i
   const [, date = '', time = '', sign, hours = '00', minutes = '00'] = form.exec(text.trim()) ?? []
   const unixMs = Date.parse(`${date}T${time.replace(',', '.')}${sign === '-' ? '-' : '+'}${hours}:${minutes}`)
-  // Date.parse reads 30 February as a day in March.
+  // Compare the date too, because Date.parse accepts 30 February as a day in March.
   if (unixMs > 0 && unixMs <= limits.unixMs && new Date(date).toJSON()?.startsWith(date)) return unixMs
   throw wrong(name, text, 'give a time after 1970 with its zone, such as 2027-01-31T03:00:00Z')
 }
@@ -54,6 +55,7 @@ export function timeOf(name: string, text: string): number {
  */
 let lastTime = { unixMs: Number.NaN, text: '' }
 
+/** Formats Unix milliseconds as an ISO 8601 time in UTC. */
 export function timeText(unixMs: number): string {
   if (unixMs !== lastTime.unixMs) lastTime = { unixMs, text: new Date(Math.min(unixMs, limits.unixMs)).toISOString() }
   return lastTime.text

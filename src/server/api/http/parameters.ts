@@ -40,8 +40,8 @@ export function indexOf(name: string, value: string, minimum = 0): number {
 
 /**
  * Returns the index after which a client resumes a stream, or null if it gives none. The index is in the header
- * Last-Event-ID, or in the query for a client that cannot set headers. It overrides the other parameters, which a
- * browser repeats unchanged.
+ * Last-Event-ID, or in the query for a client that cannot set headers. It overrides parameters such as `after`, because
+ * a browser reconnects with its original URL.
  */
 export function lastEventIdOf(
   { 'last-event-id': header }: IncomingHttpHeaders,
@@ -85,7 +85,7 @@ function durationMsOf(name: string, text: string, minimumMs: number): number {
   throw invalid(name, text, `give ${minimumMs}ms to 60s, with the unit`)
 }
 
-/** NaN when the text is not a whole number. */
+/** Parses a whole number without a sign. Returns NaN for any other text. */
 function wholeNumber(text: string): number {
   return /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN
 }

@@ -171,6 +171,7 @@ export class Refusal extends CodedError<Code> {
   }
 }
 
+/** Returns the refusal `invalid-parameter` for a wrong value of this field. */
 export function wrongValue(field: string, detail: string): Refusal {
   return new Refusal('invalid-parameter', detail, { reason: 'wrong-value', field })
 }
@@ -213,6 +214,7 @@ export function problemOf(error: unknown, request: FastifyRequest): ProblemDetai
   return { detail: refusal.message, code: refusal.code, ...outcomeFieldOf(request.method, 'not_applied'), ...more }
 }
 
+/** Returns the error answer for a read of commands that the log no longer holds. */
 export function compactedProblem({ code, message, firstIndex }: CompactedError): ProblemDetails {
   return { detail: message, code, firstIndex }
 }
@@ -229,6 +231,7 @@ export function internalProblem(method: string): ProblemDetails {
  */
 const codesWithReason: ReadonlySet<Code> = new Set(['invalid-command', 'invalid-parameter', 'not-found'])
 
+/** Returns the JSON body of an error answer (RFC 9457). */
 export function problemText({ detail, code, ...more }: ProblemDetails): string {
   if (codesWithReason.has(code)) more.reason ??= 'other'
   const [status] = codes[code]
@@ -236,6 +239,7 @@ export function problemText({ detail, code, ...more }: ProblemDetails): string {
   return JSON.stringify({ type: 'about:blank', title, status, detail, code, ...more } satisfies ProblemResponse)
 }
 
+/** Answers the request with this error, and with the status and headers that belong to its code. */
 export function sendProblem(reply: FastifyReply, problem: ProblemDetails): void {
   const [status, , retryAfterS] = rowOf(problem.code)
   if (retryAfterS !== undefined) reply.header('retry-after', retryAfterS)
@@ -249,6 +253,7 @@ interface FrameworkError {
   readonly validation?: readonly { readonly instancePath: string; readonly params: Readonly<Record<string, unknown>> }[]
 }
 
+/** Converts Fastify's own error about an invalid request into a Refusal. Returns null for any other error. */
 function refusalOfFastify(error: unknown, request: FastifyRequest): Refusal | null {
   if (!isFrameworkError(error)) return null
   switch (error.code) {
@@ -271,6 +276,7 @@ function isFrameworkError(error: unknown): error is FrameworkError {
   return isOfFastify && 'statusCode' in error && typeof error.statusCode === 'number'
 }
 
+/** Returns the refusal that names the unknown, missing or wrong parameter of a query that fails its schema. */
 function invalidQuery(error: FrameworkError, request: FastifyRequest): Refusal {
   const errors = error.validation ?? []
   const { additionalProperties, requiredProperties } = errors.reduce(

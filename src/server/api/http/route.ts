@@ -1,5 +1,5 @@
-// Adds a route together with its schema and its description. The types of its handler, the validation of its query and
-// the OpenAPI document all come from there.
+// Adds a route together with its schema and its description. This one declaration gives the types of the handler, the
+// validation of the query, and the OpenAPI document.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteHandlerMethod } from 'fastify'
 import { type Static, type TObject, type TSchema, Type } from 'typebox'
@@ -10,7 +10,7 @@ import type { Code } from './problem.ts'
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** Whose applied index the header `raft-index` reports and `raft-min-index` awaits: store or application. */
+    /** Whether the headers `raft-index` and `raft-min-index` mean the applied index of the store or the application. */
     reader?: Reader
     role?: TokenRole | 'none'
   }

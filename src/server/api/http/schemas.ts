@@ -39,7 +39,7 @@ const Duplicate = Type.Optional(
   Type.Literal(true, { description: 'The answer to an earlier request with the same key' }),
 )
 
-/** Place of a committed command in the log. */
+/** The schema fields for the index, term and time of a committed command. */
 export const LogPlace = {
   index: Type.Integer({ examples: [42] }),
   term: Type.Integer({ examples: [3] }),

@@ -20,7 +20,7 @@ import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls
 import { jobNotFound, queueParams } from './job-response.ts'
 
 const childStates = [...jobStates, 'deleted'] as const
-/** Children read per turn of the event loop. It exceeds a page, so an unfiltered page is a consistent view. */
+/** Children read per turn of the event loop. It exceeds the largest page, so an unfiltered page is read in one turn. */
 const linksPerTurn = 1024
 
 export const ChildResponse = Type.Object(
@@ -37,6 +37,7 @@ export const ChildResponse = Type.Object(
 )
 export type ChildResponse = Static<typeof ChildResponse>
 
+/** Adds the route that lists the children of a job. */
 export function addChildren(route: AddRoute, context: ApiContext): void {
   route(
     'GET /v1/jobs/:queue/:id/children',
@@ -110,10 +111,12 @@ async function* partsOf(store: StoreView, from: Pick<FamilyLink, 'family' | 'ste
 
 /** Returns a child's link, with the state, result and error that its parent sees. */
 function childOf({ queues }: StoreView, parent: Job, link: FamilyLink) {
-  // While a child's queue is being deleted, the child may still exist, and its link may not hold its fixed outcome yet.
+  // If the parent has read this step's outcomes, also find a child whose queue is being deleted. Its outcome may not
+  // have been copied into its link yet.
   return { link, ...outcomeOfChild(link, queues.childOf(link, isFixed(parent, link.step))) }
 }
 
+/** Returns one child of the listing as JSON. Its result is copied as text, without parsing. */
 function childJson({ link: { step, position, queue, id }, state, error, result }: ReturnType<typeof childOf>): string {
   const head = JSON.stringify({ step, position, queue, id, state, error })
   return result === undefined ? head : `${head.slice(0, -1)},"result":${result}}`

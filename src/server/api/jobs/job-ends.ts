@@ -27,6 +27,7 @@ interface WatchedQueue {
  */
 const lookAgainMs = 250
 
+/** Lets requests wait until a job has ended. */
 export class JobEnds {
   readonly #node: Node
   readonly #queues = new Map<string, WatchedQueue>()
@@ -75,6 +76,7 @@ export class JobEnds {
     return this.#node.store.queues.get(queue)?.jobs.get(id)
   }
 
+  /** Subscribes to the changes of a queue's jobs, and starts the timer that rechecks awaited jobs. */
   #watchQueue(queue: string): WatchedQueue {
     const stop = this.#node.watchJobs(queue, (job) => this.#endIfOver(queue, job.id, () => job))
     const watched = { byId: new Map(), stop }
@@ -109,6 +111,7 @@ export class JobEnds {
     this.#forget(queue, id)
   }
 
+  /** Removes a job's waiters. The queue's subscription and the timer stop when nothing needs them any more. */
   #forget(queue: string, id: string): void {
     const watched = this.#queues.get(queue)
     if (!watched?.byId.delete(id) || watched.byId.size > 0) return
@@ -120,6 +123,7 @@ export class JobEnds {
   }
 }
 
+/** Returns a promise of the ended job, with the callbacks that resolve and reject it. */
 function newWaiter(): Waiter & { readonly promise: Promise<Job | undefined> } {
   let waiter!: Waiter
   const promise = new Promise<Job | undefined>((ended, failed) => {

@@ -87,7 +87,7 @@ export const JobEvents = Type.Object({
   ...changeEvents,
   /** For the BullMQ backend. What a transaction has sent with `publish`. Only in the stream of a queue. */
   published: Type.Object({ event: Type.String(), data: Type.Unknown() }),
-  /** A job is done or has failed, and no other waits or runs. Only in the stream of a queue. */
+  /** A job is done or has failed, and no other job of the queue waits or runs. Only in the stream of a queue. */
   drained: Type.Object({ queue: Type.String() }),
   /** Begins the stream of a queue: every later change follows. */
   synced: Type.Object({}),
@@ -111,13 +111,15 @@ export function eventsOf({ old, next }: Pick<JobChange, 'old' | 'next'>): readon
   return moved === null ? events : [...events, moved]
 }
 
+/** Returns the event for a job's move into another state, or null if that move has no event. */
 function eventOfStateChange(old: Job, { state, runs }: Job): ChangeEvent | null {
   if (state === 'done' || state === 'failed' || state === 'cancelled') return state
   if (state === 'running') return 'started'
   if (hasEnded(old)) return 'retried'
   if (state === 'blocked') return 'blocked'
   if (old.state !== 'running') return state === 'waiting' ? 'due' : null
-  // Before cluster version 10, a full store keeps no trace of a failed or released attempt.
+  // An attempt that still counts has failed. The history cannot tell, because before cluster version 10 a full store
+  // records no failed or released attempt.
   if (runs.attempts === old.runs.attempts) return 'attempt-failed'
   const last = lastEndOf(runs)
   return last?.token === old.runs.token && last.outcome === 'snoozed' ? 'snoozed' : 'released'
@@ -131,13 +133,14 @@ function isUpdated(old: Job, next: Job): boolean {
   return differ(old.details.meta?.entries, next.details.meta?.entries, 'progress')
 }
 
+/** Returns the job's progress as JSON text, if it has reported any. */
 function progressOf({ details }: Job): string | undefined {
   return details.meta?.entries.get('progress')
 }
 
 /**
- * Returns the JSON data of a job's event. `isGone` means that the store has dropped the job. The event that ends its
- * attempt is then the only way to get the result, so the size limit does not apply.
+ * Returns the JSON data of a job's event. `isGone` means that the store has dropped the job. If the job was running,
+ * this event is then the only source of its result, so `maxValueLength` does not apply.
  */
 export function jobEventJson(queue: string, job: Job, old: Job | null = null, isGone = false): string {
   const { id, group, state, atMs, runs, json, details } = job

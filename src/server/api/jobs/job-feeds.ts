@@ -1,5 +1,5 @@
-// Keeps the recent events of the queues and jobs that have listeners. All listeners of one subject read the same feed,
-// each at its own position, so a slow one holds no events of its own. Without listeners, nothing is watched or kept.
+// Keeps the recent events of each queue or job that has listeners, in a buffer called a feed. Its listeners share the
+// feed, each at its own position, so a slow one needs no copy. Without listeners, a feed is soon dropped.
 
 import { randomBytes } from 'node:crypto'
 import { pushAll } from '../../../common/lists.ts'
@@ -33,8 +33,8 @@ export class Feed {
   /** The last internal error that may have lost an event. It ends the streams that joined this feed before it. */
   failure: { readonly error: unknown } | null = null
   /**
-   * The feed's name, which is part of each position. It is random, so a position is invalid on another node, after a
-   * restart, or across a gap.
+   * The feed's random name, which is part of each position (event id). So a client's position is invalid on another
+   * node, after a restart, or after the feed has missed events.
    */
   #name = newName()
   #dropped = 0
@@ -56,7 +56,7 @@ export class Feed {
     return { text, position: this.#positionAt(at) }
   }
 
-  /** Resolves when the end has moved, the time is over, or the signal aborts. */
+  /** Resolves when the feed gets an event or restarts, after `waitMs`, or when the signal aborts. */
   changed(waitMs: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {
@@ -71,6 +71,7 @@ export class Feed {
     })
   }
 
+  /** Appends an event, and wakes the streams that wait for one. */
   add(type: string, json: string): void {
     const event = eventText(type, json, this.#positionAt(this.#events.length + 1))
     this.#events.push(event)
@@ -92,6 +93,7 @@ export class Feed {
     for (const wake of this.#waiting) wake()
   }
 
+  /** Returns the position (event id) that follows the first `at` kept events. */
   #positionAt(at: number): string {
     return `${this.#name}-${this.#dropped + at}`
   }
@@ -103,6 +105,7 @@ interface WatchedQueue {
   readonly stop: () => void
 }
 
+/** Keeps a buffer of recent events (a feed) for each queue or job that clients stream. */
 export class JobFeeds {
   readonly #node: Pick<Node, 'store' | 'watchJobs'>
   readonly #errors: Pick<ErrorLog, 'failed'>
@@ -143,6 +146,7 @@ export class JobFeeds {
     return feed
   }
 
+  /** Subscribes to a queue's changes, and starts the timer that notices when a snapshot replaces the store. */
   #watch(queue: string): WatchedQueue {
     const feeds: WatchedQueue['feeds'] = new Map()
     const stop = this.#node.watchJobs(
@@ -190,6 +194,7 @@ export class JobFeeds {
     this.#keepLimit()
   }
 
+  /** Adds what a transaction has sent with `publish` to the queue's feed, if the queue has one. */
   #publish(feed: Feed | undefined, { event, json }: Publication): void {
     this.#restartIfStoreReplaced()
     if (feed === undefined) return
@@ -218,6 +223,7 @@ export class JobFeeds {
     this.#drainedAtIndex = index
   }
 
+  /** Adds the event `drained` to the feed of each queue that has run out of waiting and running jobs. */
   #tellDrained(): void {
     if (this.#drained.size === 0) return
     for (const queue of this.#drained) {
@@ -253,6 +259,7 @@ export class JobFeeds {
     }
   }
 
+  /** Deletes a feed without listeners. The queue's subscription and the timer stop when no feed needs them. */
   #close(queue: string, job: string | null, feed: Feed): void {
     const { feeds, stop } = this.#queues.get(queue) as WatchedQueue
     this.#endLingering(feed)
@@ -266,6 +273,7 @@ export class JobFeeds {
     this.#watched = null
   }
 
+  /** Cancels the timer that would delete this feed for lack of listeners. */
   #endLingering(feed: Feed): void {
     clearTimeout(this.#lingering.get(feed)?.timer)
     this.#lingering.delete(feed)
@@ -285,6 +293,7 @@ export class JobFeeds {
   }
 }
 
+/** Returns a random name for a feed, which makes the event ids of other feeds invalid in it. */
 function newName(): string {
   return randomBytes(6).toString('hex')
 }

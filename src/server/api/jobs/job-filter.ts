@@ -100,7 +100,9 @@ export function filterOf(query: FilterQuery, possible: readonly JobState[] = job
   }
 }
 
-/** Whether the filter names nothing but states, or nothing but states and priorities. */
+/**
+ * Whether the filter restricts only the jobs' state. With `most` as `priorities`, it may restrict their priority too.
+ */
 export function hasOnly(filter: JobFilter, most: 'states' | 'priorities'): boolean {
   const { name, group, unique, error, search, fromMs, toMs, minPriority, maxPriority } = filter
   if (
@@ -113,10 +115,12 @@ export function hasOnly(filter: JobFilter, most: 'states' | 'priorities'): boole
   return most === 'priorities' || (minPriority === -limits.count && maxPriority === limits.count)
 }
 
+/** Parses a job's priority. `name` is the parameter that a refusal names. */
 export function priorityOf(name: string, text: string): number {
   return integerOf(name, text, -limits.count, limits.count)
 }
 
+/** Parses the parameter `search`. Throws Refusal if its text is blank or too long. */
 function searchOf(text: string): TextSearch {
   const search = text.length <= limits.nameLength ? TextSearch.of(text) : null
   if (search !== null) return search

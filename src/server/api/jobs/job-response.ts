@@ -112,6 +112,7 @@ export const JobResponse = Type.Object(
 export type JobResponse = Static<typeof JobResponse>
 export const queueParams = { queue: '1 to 100 ASCII letters, digits and _ . : -' }
 
+/** Returns the refusal `job-not-found`. If the queue still keeps the id, the message says how the job has ended. */
 export function jobNotFound(store: StoreView, queue: string, id: string): Refusal {
   const state = store.queues.get(queue)?.keptIds.stateOf(id)
   return new Refusal(

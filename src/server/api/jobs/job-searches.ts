@@ -28,7 +28,7 @@ export interface JobQuery {
   readonly queue: string
   readonly filter: JobFilter
   readonly order: JobOrder | StartOrder
-  /** The place after which the search continues. Always null when jobs are listed in the order of their start. */
+  /** The sort position of the previous page's last job. Always null when jobs are listed in their order of start. */
   readonly after: ScanPlace | null
   /** Only these jobs are looked at, in this order. */
   readonly ids?: readonly string[] | undefined
@@ -40,6 +40,7 @@ export interface JobQuery {
   readonly signal: AbortSignal
 }
 
+/** Runs searches for jobs in short time slices, so that they do not block the node. */
 export class JobSearches {
   readonly #node: Pick<Node, 'store'>
   readonly #slots: StreamSlots
@@ -138,11 +139,13 @@ export class JobSearches {
     if (this.#waitingForTurn.length > 0) setImmediate(() => this.#grantNextTimeSlice())
   }
 
+  /** Waits until fewer than `maxLongSearches` long searches run, and counts this one as running. */
   async #beginLong(): Promise<void> {
     if (this.#longSearches < maxLongSearches) this.#longSearches++
     else await new Promise<void>((resolve) => this.#waitingToBegin.push(resolve))
   }
 
+  /** Ends a long search, and lets the next waiting one begin. */
   #endLong(): void {
     const next = this.#waitingToBegin.shift()
     if (next === undefined) this.#longSearches--

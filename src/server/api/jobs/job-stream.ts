@@ -35,6 +35,7 @@ const StreamQuery = Type.Object(
   closed,
 )
 
+/** Adds the route GET /v1/queues/:queue/events, which streams the events of a queue or a job. */
 export function addJobStream(route: AddRoute, context: ApiContext): void {
   const { node, errors } = context
   const feeds = new JobFeeds(node, errors)

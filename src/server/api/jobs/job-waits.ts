@@ -44,6 +44,7 @@ const events = {
   waiting: Type.Object({ numbers: Type.Array(WaitNumber) }, { description: 'These jobs exist, and have not ended' }),
 }
 
+/** Adds the routes that open a stream for the ends of many jobs, and that change which jobs it waits for. */
 export function addJobWaits(route: AddRoute, context: ApiContext): void {
   const streams = new Map<string, WaitStream>()
 
@@ -106,10 +107,11 @@ export function addJobWaits(route: AddRoute, context: ApiContext): void {
   )
 }
 
+/** One client's stream of events, which reports the end of each job that the client waits for. */
 class WaitStream {
   readonly #context: ApiContext
   readonly #stops = new Map<number, () => void>()
-  /** An event becomes text only when the client can take it, so that a slow client causes no copies of results. */
+  /** The queued events, as functions that make their text. So no results are copied for a client that does not read. */
   #unsent: (() => string)[]
   #wake = () => {}
   /** Ends the stream with this error. */
@@ -123,10 +125,12 @@ class WaitStream {
     this.#unsent = [() => eventText('opened', JSON.stringify({ id }))]
   }
 
+  /** The number of awaited jobs plus the number of unsent events. */
   get size(): number {
     return this.#stops.size + this.#unsent.length
   }
 
+  /** Begins to wait for these jobs. Sends `ended` or `missing` at once where it can, and `waiting` for the others. */
   add(waits: readonly Static<typeof Wait>[]): void {
     const numbers: number[] = []
     for (const { number, queue, id } of waits) {
@@ -145,17 +149,20 @@ class WaitStream {
     if (numbers.length > 0) this.#send(() => eventText('waiting', JSON.stringify({ numbers })))
   }
 
+  /** Cancels the wait to which the client has given this number. */
   remove(number: number): void {
     this.#stops.get(number)?.()
     this.#stops.delete(number)
   }
 
+  /** Cancels all waits, and drops the unsent events. */
   close(): void {
     for (const number of this.#stops.keys()) this.remove(number)
     this.#unsent = []
     this.#wake()
   }
 
+  /** Resolves with the text of the next events, or with a heartbeat if none comes in time. */
   async next(): Promise<string> {
     if (this.#unsent.length === 0) {
       let timer: NodeJS.Timeout | undefined
@@ -182,6 +189,7 @@ class WaitStream {
     this.#wake()
   }
 
+  /** Returns the event that ends a wait: `ended` with the job, or `missing`. */
   #endText(number: number, queue: string, job: Job | undefined): string {
     if (job === undefined) return eventText('missing', '{}', number)
     return eventText('ended', jobJson(this.#context.node.store, queue, job), number)
