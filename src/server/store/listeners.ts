@@ -8,18 +8,18 @@ const fields = {
   /** The members that have a listener. Every node keeps the log for them. */
   members: listOf(text(1, 200), 200),
   /**
-   * Index of the application's newest command, or 0. After a snapshot, the next request to a listener carries this
-   * index in its field `after`.
+   * Index of the application's newest command, or 0. A listener's request names the preceding command in its field
+   * `after`. This index supplies that value when a snapshot has replaced the log.
    */
   lastCommand: isIndex,
   /**
-   * For each of `members`, the log index up to which its listener will need no entry again. Absent before
-   * `since.lulls`.
+   * For each of `members`, the log index up to which its listener will never need an entry again. Absent in cluster
+   * versions before `since.lulls`.
    */
   safeIndexes: optional(listOf(isIndex, 200)),
 }
 
-/** A part of the log without commands. It begins after `after`, and lasts until `nextCommand`, if there is one yet. */
+/** A part of the log without commands: from index `after` to `nextCommand`, which is null until a command comes. */
 const Lull = object({ after: isIndex, nextCommand: orNull(isIndex) })
 
 /**
@@ -45,7 +45,7 @@ export function noteCommand(table: ListenerTable, index: number): void {
   if (table.lull?.nextCommand === null) table.lull = { after: table.lull.after, nextCommand: index }
 }
 
-/** Records a skip in `skippedEnd`. `after` is the last command before `index` that is not skipped. */
+/** Updates the newest run of skipped commands with the skip of `index`. `after` is the last unskipped one before. */
 export function noteSkip(
   table: ListenerTable,
   { index, after }: { readonly index: number; readonly after: number },
@@ -56,8 +56,8 @@ export function noteSkip(
 }
 
 /**
- * Returns `command`, or the command before the newest run of skipped commands if `command` ends that run. That is the
- * position of a listener that has received everything through `command`.
+ * Returns the index of the last command that a listener has received once delivery has passed `command`. That is
+ * `command` itself, unless it ends the newest run of skipped commands.
  */
 export function lastUnskipped({ skippedEnd }: ListenerRecord, command: number): number {
   return command === skippedEnd?.last ? skippedEnd.after : command
@@ -72,10 +72,10 @@ export function changeListeners(
   table.lastCommand = Math.max(table.lastCommand, lastCommand)
   if (version < since.lulls) return
   table.safeIndexes = members.map((_, at) => safeIndexes[at] ?? 0)
-  // A lull is a stretch of the log without commands. The first lull begins at this entry, because commands that the
-  // store has not tracked may follow `lastCommand`.
+  // A lull is a stretch of the log without commands. The first lull begins at this entry and not at `lastCommand`,
+  // because the store may not have tracked all earlier commands.
   if (table.lull === undefined) table.lull = { after: index, nextCommand: null }
-  // Keep an ended lull (a stretch without commands) on record until every listener has received the newest command.
+  // Begin a new lull (a stretch without commands) only once every listener has received the newest command.
   else if (table.lull.nextCommand !== null && table.safeIndexes.every((safe) => safe >= table.lastCommand))
     table.lull = { after: table.lastCommand, nextCommand: null }
 }

@@ -27,8 +27,8 @@ export function numberedDigestOf({ kind, payload }: Command, command: StoreComma
   if (command === null) return checksumOf(kind, payload)
   if (command.op !== 'transactions') return keptDigestOf(command) ?? checksumOf(kind, meaningOf(payload, command))
   if (hasLines(payload)) return checksumOf(kind, payload)
-  // Release 0.8 kept only a digest of the JSON form, which a repeat in the short form cannot match. Keep just the kind,
-  // so that any repeat of that kind matches.
+  // A command that `recover` of release 0.8 rewrote has only a digest of its JSON form. A repeat in the newer encoding
+  // cannot match that digest. Keep just the entry's kind, so that any repeat of that kind matches.
   if (command.digest !== undefined) return kind
   // No node proposes deeply nested JSON, but encoding it would overflow the stack, and `apply` must never throw.
   return checksumOf(kind, depthProblem(payload) === null ? encodeLines(command.list, since.unescapedLines) : payload)
@@ -59,7 +59,7 @@ function sortFieldsReplacer(_: string, value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-/** Returns the digest that the command had before `recover` of release 0.8 rewrote its indexes, or null. */
+/** Returns the command's original digest, if `recover` of release 0.8 rewrote its log indexes. Otherwise null. */
 export function keptDigestOf(command: StoreCommand | null): string | null {
   return command !== null && 'digest' in command && typeof command.digest === 'string' ? command.digest : null
 }

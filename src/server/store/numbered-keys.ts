@@ -30,8 +30,8 @@ interface ClientRecord {
   clusterTimeMs: number
   readonly requests: Map<string, Request>
   /**
-   * How many copies of the table had been made when this record was created. If more have been made since, one may
-   * still read the record, so a change must replace the record.
+   * How many snapshot copies of the table had been made when this record was created. A later copy may still read the
+   * record, so a write must then clone the record first.
    */
   readonly copies: number
 }
@@ -55,12 +55,12 @@ export class NumberedKeys {
   #parsed: RequestKey | null = null
   #line = 0
 
-  /** How much this table counts against MAX_IDEMPOTENCY_KEYS. */
+  /** How many idempotency keys this table counts for against MAX_IDEMPOTENCY_KEYS. A long result counts as several. */
   get weight(): number {
     return this.#weight
   }
 
-  /** Cluster time of the record that expires next. */
+  /** Cluster time of the last request of the client that has been idle longest. Its record expires next. */
   get oldestMs(): number | undefined {
     return this.#oldest?.clusterTimeMs
   }
@@ -69,13 +69,17 @@ export class NumberedKeys {
     return this.#parse(key) !== null
   }
 
+  /** Returns the first command with this numbered idempotency key, or null if the table has none. */
   find(key: string): KeyedCommand | null {
     const request = this.#parse(key)
     if (request === null) return null
     return this.#records.get(request.client)?.requests.get(request.text)?.commands[this.#line] ?? null
   }
 
-  /** Whether the client has given up this key. Its command may have taken effect, so it must not enter the log. */
+  /**
+   * Whether the client has declared that it will not repeat this key's request. A late copy must be refused, because
+   * the request may already have taken effect.
+   */
   isRetired(key: string): boolean {
     const request = this.#parse(key)
     return request !== null && request.number < (this.#records.get(request.client)?.floor ?? 0)
@@ -99,7 +103,7 @@ export class NumberedKeys {
     this.#weight += weightOf(command)
   }
 
-  /** Makes the record of this client the newest one, and forgets its requests below the floor. */
+  /** Marks the client's record as just used, and forgets its requests with numbers below `floor`. Returns it. */
   use(client: string, floor: number, clusterTimeMs: number): ClientRecord {
     const record = this.#changeable(client) ?? {
       client,
@@ -116,6 +120,7 @@ export class NumberedKeys {
     return record
   }
 
+  /** Deletes the records of idle clients. They expire sooner while the table counts for more than `maxWeight` keys. */
   expire(clusterTimeMs: number, maxWeight: number): void {
     while (this.#oldest !== undefined) {
       const ageMs = clusterTimeMs - this.#oldest.clusterTimeMs

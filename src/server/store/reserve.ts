@@ -12,7 +12,7 @@ import { memoryOf } from './size.ts'
 interface Growths {
   /** The bytes that the whole transaction adds to the store. */
   readonly growthBytes: number
-  /** Returns the correction to `growthBytes` for the time after a done job is deleted. See `lastingBytesOfSuccess`. */
+  /** Returns what to add to `growthBytes` to get the growth that remains once the finished job has been deleted. */
   lastingBytesOf(job: Job, finish: FinishJob): number
 }
 
@@ -26,8 +26,8 @@ export function growthOfSuccess(job: Job, { json = '', deletes }: FinishJob, gro
 }
 
 /**
- * Returns what to add to a successful finish's `growth` to get its lasting effect on the store's size. A child that its
- * parent may still read keeps its overhead. Any other done job is soon deleted with its result.
+ * Returns what to add to `growth` to get the lasting effect of a job's success on the store's size. A child that its
+ * parent may still read keeps its fixed overhead. Any other done job is soon deleted with its result.
  */
 export function lastingBytesOfSuccess(job: Job, growth: number): number {
   return job.details.parent?.isPinned ? jobOverheadBytes : -growth - bytesOf(job)
@@ -57,7 +57,7 @@ export function writeOf(
     writers.push({ queue: queue.name, job })
     if (change.outcome === 'done') lastingBytes += lastingBytesOf(job, change)
   }
-  // All children of one transaction name the same parent.
+  // List each job once, because a transaction that adds many children names their parent for each one.
   const distinct = [...new Map(writers.map((writer) => [writer.job, writer])).values()]
   return { growthBytes, lastingBytes, writers: distinct, receivers, isKept: !changes.every(isProgress) }
 }

@@ -3,7 +3,7 @@
 
 /** The most characters in a snapshot row: the length of V8's longest string. */
 export const maxRowLength = 2 ** 29 - 24
-/** A character takes at most three bytes. */
+/** The most bytes in a snapshot row. A UTF-16 character takes at most three bytes in UTF-8. */
 export const maxRowBytes = 3 * maxRowLength
 /**
  * The deepest nesting of JSON in a snapshot row. The API allows far less. Printing or hashing a value with several

@@ -1,5 +1,5 @@
-// Schedules, and how far the log has dealt with the due times of each. The store knows no calendar, because two
-// machines may have different rules for a time zone. The leader finds the due times
+// The schedules, each with the time up to which its runs have been handled. The store computes no due times, because
+// two machines may have different rules for a time zone. The leader computes them
 // (node/services/schedules/scheduler.ts).
 
 import { since } from '../../common/cluster-version.ts'
@@ -129,6 +129,7 @@ export class Schedules {
     return schedule
   }
 
+  /** Stores the schedule as given, replacing any schedule with its name. Unlike `define`, it computes no times. */
   put(schedule: Schedule): void {
     this.#count(this.get(schedule.name), -1)
     this.#count(schedule, 1)
@@ -156,7 +157,7 @@ export function isPausedByRestore({ isPaused, isPausedByOperator }: Schedule): b
   return isPaused === true && isPausedByOperator !== true
 }
 
-/** The queues to which the job of a schedule may lead. */
+/** Returns the names of the queues that a schedule's job uses: its own queue, and that of its `onFailure`. */
 export function queuesOf(job: Schedule['job'] | undefined): readonly (string | undefined)[] {
   return [job?.queue, job?.settings?.onFailure?.queue]
 }

@@ -17,7 +17,7 @@ type ObjectOf<All extends Fields> = {
   readonly [Name in OptionalNames<All>]?: ValueOf<All[Name]>
 }
 
-/** Returns the check of a shape's structure alone. */
+/** Returns a validator that checks only the structure of `shape`, without its limits. */
 export type StructureOf = <Value>(shape: Shape<Value>) => Shape<Value>
 
 const structures = new WeakMap<Shape<unknown>, (structureOf: StructureOf) => Shape<unknown>>()

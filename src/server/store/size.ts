@@ -20,7 +20,7 @@ export class Size {
   /** The part of `bytes` for data that may outlast its job. It counts only from `since.countedRemains` on. */
   remainsBytes = 0
 
-  /** `sign` is 1 to add, and -1 to take away. Returns the bytes of the text. */
+  /** Adds the memory of a JSON text to the total, or subtracts it if `sign` is -1. Returns the bytes of the text. */
   countJson(json: string, sign: number): number {
     const utf8Bytes = Buffer.byteLength(json)
     return this.#count(memoryOf(json, utf8Bytes), utf8Bytes, sign)
@@ -31,6 +31,7 @@ export class Size {
     return this.#count(memoryOf(name), name.length, sign)
   }
 
+  /** Adds bytes that all cluster versions count alike, or subtracts them if `sign` is -1. Returns `bytes`. */
   countFixed(bytes: number, sign: number): number {
     return this.#count(bytes, bytes, sign)
   }

@@ -131,8 +131,8 @@ export function* encodeRows(copy: RowsCopy, version: number): Generator<string, 
 }
 
 /**
- * Yields the snapshot lines of jobs. Neighbouring jobs usually share their time and runs, so that slow part of the text
- * is reused.
+ * Yields the snapshot lines of jobs. Neighbouring jobs usually have the same time and record of attempts, so the JSON
+ * of those fields is reused to save time.
  */
 function* jobLines(jobs: Iterable<Job>, mayShorten: boolean): Generator<string, void, undefined> {
   let last: Job | undefined
@@ -163,6 +163,7 @@ interface RowKind {
   readonly isValid: (head: unknown, json: string | null, version: number) => boolean
 }
 
+/** Describes one kind of snapshot row by the first cluster version that has it, and by its validator. */
 function rowKind(version: number, isValid: RowKind['isValid']): RowKind {
   return { version, isValid }
 }

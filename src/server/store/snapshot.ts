@@ -48,8 +48,8 @@ export function copyOf(tables: Tables) {
 }
 
 /**
- * Returns the snapshot head's fields `isDiskFull` and `resumedMs`. Both are left out until a full disk or a full store
- * has first put job results at risk of being refused.
+ * Returns the snapshot head's fields `isDiskFull` and `resumedMs`, which postpone job timeouts while results cannot be
+ * saved. Both are left out if the disk and the store have never been that full.
  */
 function refusalsOf({ isDiskFull, resumedMs }: Tables): { readonly isDiskFull?: boolean; readonly resumedMs?: number } {
   return isDiskFull || resumedMs > 0 ? { isDiskFull, resumedMs } : {}
@@ -163,7 +163,7 @@ async function readLines(chunks: AsyncIterable<Uint8Array>, reader: StoreReader,
       await nextTurn()
     }
     if (rest.length === 0) continue
-    // Copies the rest, because the source may reuse the memory of its chunk.
+    // Copy the incomplete last line, because the source may reuse the memory of its chunk.
     carried.push(Buffer.from(rest))
     carriedBytes += rest.length
     if (carriedBytes > maxRowBytes) throw reader.invalid(tooLong)
@@ -213,6 +213,7 @@ class StoreReader {
     this.#offset += line.length + 1
   }
 
+  /** Returns the loaded tables after the last line. Throws if the snapshot is truncated. */
   end(): Tables {
     if (!this.#isComplete) throw this.invalid('is missing: the store is truncated')
     this.#tables.queues.endChanges()
@@ -243,7 +244,7 @@ class StoreReader {
       throw this.invalid(`is not the head "${format}…"`)
     // Beyond 2^53, adding 1 changes nothing, so the search for a free job id would never end.
     if (jobSequence > 2 ** 52) throw this.invalid('has an impossible count of jobs')
-    // A time in the future would keep every key for too long.
+    // A cluster time in the future would delay the expiry of every key.
     if (clusterTimeMs > this.#lastClusterTimeMs) throw this.invalid('has a cluster time that the log has not reached')
     Object.assign(tables, { maxKeys, version, maxBytes, isDiskFull, resumedMs })
     Object.assign(tables.now, { clusterTimeMs, timestampMs })
@@ -324,6 +325,7 @@ class StoreReader {
     }
   }
 
+  /** Returns an item's saved expiry, session and log index. Throws if they are invalid. */
   #checkLifetime(saved: unknown): SavedLifetime {
     if (!rowShapes.lifetime(saved) || saved[2] > this.#last.index) throw this.invalid('is not an item')
     return saved

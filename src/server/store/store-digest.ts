@@ -54,10 +54,7 @@ function rowsOf(part: unknown): Iterable<unknown> {
   return typeof part === 'object' && part !== null && Symbol.iterator in part ? (part as Iterable<unknown>) : [part]
 }
 
-/**
- * Caches a field's last value and its hash, because neighbouring rows share many values, such as their state and their
- * runs.
- */
+/** Caches a field's last value and its hash, because neighbouring rows share many values, such as a job's state. */
 interface Field {
   readonly salt: number
   value: unknown
@@ -94,7 +91,7 @@ class Hasher {
   }
 
   #hashField(name: string, value: unknown): number {
-    // `surplusBytes` follows from the entries of a meta, and a snapshot does not hold it.
+    // Skip `surplusBytes`, because it is derived from a job's meta entries, and a snapshot does not hold it.
     if (value === undefined || name === 'surplusBytes') return 0
     this.work += workOfValue
     let field = this.#fields.get(name)

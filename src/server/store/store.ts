@@ -45,20 +45,20 @@ export type StoreResult =
   | { readonly ok: true; readonly skippedIndex: number }
   /** The result of `compare`: the index at which every node computes the digest of its store. */
   | { readonly ok: true; readonly comparedIndex: number }
-  /** erase: an earlier deletion is not complete. */
+  /** The refusal of `erase` while an earlier deletion is not complete. */
   | { readonly ok: false; readonly code: 'still-deleting' }
   /** `modifiedIndex` is that of the key, or 0 when the key does not exist. */
   | { readonly ok: false; readonly code: 'condition-failed'; readonly modifiedIndex: number }
   /** delete-prefix: more keys than `maxDeletedKeys` begin with the prefix. */
   | { readonly ok: false; readonly code: 'too-many-matches' }
   /**
-   * A skip must first hold back its command from delivery. The command to `skip` or `release` is not held back, or the
-   * command to `hold` is already skipped.
+   * The refusal of `skip` or `release` for a command that no `hold` has withheld from delivery. Also the refusal of
+   * `hold` for a command that is already skipped.
    */
   | { readonly ok: false; readonly code: 'not-held' }
   /**
-   * A command about the application no longer applies. For example, its application version is already in force, or the
-   * records of the instances have changed meanwhile.
+   * The refusal of an outdated change to the application's record. For example, its application version is already in
+   * force, or the records of the instances have changed meanwhile.
    */
   | { readonly ok: false; readonly code: 'outdated' }
   | { readonly ok: false; readonly code: 'invalid-command' }
@@ -168,7 +168,7 @@ export class Store implements StoreView {
     return this.#tables.isDiskFull
   }
 
-  /** Approximate memory of the keys, and of the schedules. Each queue knows its own. */
+  /** Approximate memory of the keys, and of the schedules. The memory of jobs is reported by each queue. */
   get bytesOf(): { readonly keys: number; readonly schedules: number } {
     return { keys: this.#tables.values.memory.bytes, schedules: this.#tables.schedules.memory.bytes }
   }
@@ -181,6 +181,7 @@ export class Store implements StoreView {
     return this.#tables.backups
   }
 
+  /** The application's versions, and the records of its instances that differ or are being repaired. */
   get application(): ApplicationRecord {
     return this.#tables.application
   }
@@ -202,6 +203,7 @@ export class Store implements StoreView {
     return this.#tables.countsTime
   }
 
+  /** Whether the store has timed work to do at this time, such as expiring a key or starting a delayed job. */
   isDue(time: Omit<Now, 'index'>): boolean {
     return this.#tables.isDue(time)
   }
@@ -224,7 +226,7 @@ export class Store implements StoreView {
 
   /** The first command with this key. Null when the key is free or retired. */
   find(key: string): KeyedCommand | null {
-    // A numbered key from before the upgrade is in the ordinary table.
+    // A numbered key from before cluster version `since.numberedKeys` is in the table of ordinary keys.
     return this.#tables.numberedKeys.find(key) ?? this.idempotencyKeys.find(key)
   }
 
@@ -263,8 +265,8 @@ export class Store implements StoreView {
   }
 
   /**
-   * Cluster time of the next idempotency key to be dropped from a table that is at `maxKeys`. Null when both key tables
-   * have room.
+   * Cluster time at which the oldest idempotency key of a full table was used. It shows how long keys are still
+   * remembered. Null when both key tables are below `maxKeys`.
    */
   get crowdedKeysSinceMs(): number | null {
     const { idempotencyKeys, numberedKeys, maxKeys } = this.#tables
@@ -299,7 +301,8 @@ export class Store implements StoreView {
     now.index = index
     // Time must never go back, even if a faulty leader wrote the entry.
     now.clusterTimeMs = Math.max(now.clusterTimeMs, clusterTimeMs)
-    // Snapshots of earlier cluster versions lack the timestamp, so tracking it there would make the nodes differ.
+    // Snapshots of earlier cluster versions lack the timestamp. Tracking it at those versions would make a node that
+    // loaded a snapshot differ from the others.
     if (this.version >= since.storeTimestamp)
       now.timestampMs = Math.min(Math.max(now.timestampMs, entry.timestampMs), limits.unixMs)
     this.#tables.noteRefusals()
@@ -346,6 +349,7 @@ export class Store implements StoreView {
     return keptDigestOf(command) ?? this.#digestOf(kind, compared)
   }
 
+  /** Executes a store command, and adds it to the audit record if it names its caller. */
   #executeAndRecord(command: StoreCommand | null, entry: Entry): StoreResult {
     if (command === null) return invalid
     const signature = this.version >= since.audit ? signatureOf(entry.payload) : null

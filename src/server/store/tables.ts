@@ -59,13 +59,13 @@ export class Tables {
   /** Log index of the newest erasure, or 0. After a restore, it may be an entry of the earlier cluster. */
   erasureIndex = 0
 
-  /** Empty tables after the entry at this index. */
+  /** Creates empty tables, with `index` as the last applied log entry. */
   constructor(index: number) {
     this.now = { index, clusterTimeMs: 0, timestampMs: 0 }
     this.changes = new Changes(index)
   }
 
-  /** Approximate memory of keys, jobs and schedules. The other tables have limits in numbers. */
+  /** Approximate memory of keys, jobs and schedules. The other tables are limited by their number of rows. */
   get sizeBytes(): number {
     const { values, queues, schedules, version } = this
     return values.memory.total(version) + queues.memory.total(version) + schedules.memory.total(version)
@@ -86,7 +86,7 @@ export class Tables {
     return this.sizeBytes > this.maxBytes * roomLevels.short && this.version >= since.roomRules
   }
 
-  /** Whether the store is so full that only one family of jobs, the lead, may still grow. See jobs/room.ts. */
+  /** Whether the store is so full that only one chosen job and its descendants may still grow. See jobs/room.ts. */
   get isTight(): boolean {
     return this.sizeBytes > this.queues.room.bytesAt('tight') && this.version >= since.roomRules
   }
@@ -131,7 +131,7 @@ export class Tables {
     return growthBytes <= 0 || this.sizeBytes + growthBytes <= this.maxBytes
   }
 
-  /** Adds a job that no client has asked for, whatever the limits say. */
+  /** Adds a job that the store itself creates, such as an `onFailure` job. No limit can refuse it. */
   addJob(added: Added): void {
     addJob(this.queues, added, this.version, this.now)
   }
@@ -151,6 +151,7 @@ export class Tables {
     )
   }
 
+  /** Sets a key's value at the current log entry, records the change for watchers, and returns the new item. */
   set(key: string, valueJson: string, lifetime?: Lifetime): StoredValue {
     const { index } = this.now
     this.#expireIfOver(key)
@@ -167,6 +168,7 @@ export class Tables {
     return existed
   }
 
+  /** Deletes the key if its time to live or its session has ended. */
   #expireIfOver(key: string): void {
     const item = this.values.hasLifetimes ? this.values.get(key) : undefined
     if (item !== undefined && !this.isAlive(item)) this.#expire(key)
@@ -179,7 +181,7 @@ export class Tables {
 
   // Timed work: expiries, ended sessions and due jobs
 
-  /** Whether a sweep at this time would do something. */
+  /** Whether the store has timed work to do at this time, such as expiring a key or starting a delayed job. */
   isDue(time: Omit<Now, 'index'>): boolean {
     if (this.sessions.firstEnded !== undefined || this.values.firstExpired(time.clusterTimeMs) !== undefined)
       return true
@@ -200,7 +202,7 @@ export class Tables {
     return hasExpiring || this.audit.hasRunning || this.queues.all().some((queue) => queue.countsTime)
   }
 
-  /** Frees what ended sessions held. */
+  /** Frees the locks, keys and running jobs of ended sessions, as far as the log entry's work budget allows. */
   freeEnded(budget: Budget): void {
     for (; budget.left > 0; budget.left--) {
       const session = this.sessions.firstEnded
@@ -218,8 +220,8 @@ export class Tables {
   }
 
   /**
-   * Frees room in a nearly full store: deletes the kept data of done jobs, and then their results. So neither keeps new
-   * jobs and keys out.
+   * Frees room in a nearly full store, so that done jobs do not keep new jobs and keys out. It first deletes the input
+   * data that is kept for retries, and then the results.
    */
   dropResults(budget: Budget): void {
     for (const queue of this.queues.all()) {

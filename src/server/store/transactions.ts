@@ -74,6 +74,7 @@ function isRetry(change: TransactionChange): change is UpdateJob {
   return change.op === 'update-job' && change.retry === true
 }
 
+/** Returns the transaction with the original data added to each retry of a done job, if the queue has kept it. */
 function withDataOfRetries({ queues }: Tables, { conditions, changes }: Transaction): Transaction {
   return { conditions, changes: changes.map((change) => (isRetry(change) ? withKeptData(queues, change) : change)) }
 }
@@ -135,8 +136,8 @@ function fitsReserve(
 ): boolean {
   const { queues, version } = tables
   if (version < since.roomRules) return growthBytes <= 0 || !tables.isBeyondReserve
-  // Add one job's overhead per change: a finished child stays in the store, although `growthBytes` counts it as
-  // deleted.
+  // Accept at once if there is plenty of room. Add one job's overhead per change, because `growthBytes` counts a
+  // finished child as deleted although it stays.
   if (queues.room.hasPlentyFor(growthBytes + jobOverheadBytes * transaction.changes.length)) return true
   const lastingBytesOf = (job: Job, finish: FinishJob) =>
     draft?.lastingBytesOf(finish) ?? lastingBytesOfSuccess(job, growthOfFinish(job, finish, tables.now) as number)
@@ -154,7 +155,10 @@ function losesKey({ queues }: Tables, { changes }: Transaction, at: number): boo
   return own !== null && keys.includes(own)
 }
 
-/** The bytes that the change adds to the store, or why it is impossible. Without a draft, it is measured alone. */
+/**
+ * Returns the bytes that the change adds to the store, or a refusal. With `draft`, the measure takes the transaction's
+ * earlier changes into account.
+ */
 function growthOf(
   tables: Tables,
   change: Exclude<TransactionChange, AddJob>,
@@ -247,7 +251,7 @@ function carryOut(tables: Tables, change: TransactionChange): ChangeResult {
   switch (change.op) {
     case 'set': {
       const { key, json, ttlMs } = change
-      // All keys of a session share the string of its id.
+      // Reuse the session's own id string, so that all its keys share one string in memory.
       const session = change.session === undefined ? null : (tables.sessions.get(change.session)?.id ?? change.session)
       const expiresMs = ttlMs === undefined ? null : now.clusterTimeMs + ttlMs
       const lifetime = expiresMs === null && session === null ? undefined : { expiresMs, session, index: now.index }

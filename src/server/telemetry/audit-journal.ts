@@ -61,8 +61,8 @@ const positionName = 'audit-position'
 const digits = 16
 
 /**
- * Opens the printer of audit lines. Without its position file, as after a restore, the lines through `lastIndex` count
- * as printed.
+ * Returns a function that logs the audit lines that it has not logged yet. A file keeps the last logged index. If that
+ * file is missing, as after a restore, the lines through `lastIndex` count as logged.
  */
 export function openAuditJournal(logger: Logger, directory: string, lastIndex: number) {
   const path = join(directory, positionName)

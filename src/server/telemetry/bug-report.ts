@@ -41,7 +41,7 @@ export function describeBug(error: unknown, isTrusted = false): BugReport {
 function isMessageFromSourceCode(message: string, frames: readonly string[]): boolean {
   const match = engineMessages.map((pattern) => pattern.exec(message)).find((found) => found !== null)
   const text = match ? (match[1] ?? '') : message
-  // Search for a property name with its leading dot. Otherwise a user's short key could match a word in a comment.
+  // A name is safe to log if the source contains it. Include a property's dot, so that no word in a comment matches.
   const wanted = match && message.startsWith('Cannot') ? `.${text}` : text
   const files = new Set(frames.flatMap((line) => fileOfFrame.exec(line)?.[1] ?? []))
   return text === '' || [...files].some((file) => sourceOf(file).includes(wanted))

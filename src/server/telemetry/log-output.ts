@@ -33,7 +33,8 @@ export class LogOutput {
     this.#lines.push(Buffer.from(line))
     if (this.#isWriting) return
     this.#isWriting = true
-    // Write later, so that `flush` still finds a line logged just before an exit. It cannot repeat a write in progress.
+    // Write later, so that a line logged just before an exit is still queued for `flush`. An asynchronous write that
+    // has already begun could be lost at the exit.
     setImmediate(() => this.#writeNext())
   }
 
@@ -48,7 +49,8 @@ export class LogOutput {
         setTimeout(() => this.#writeNext(), retryMs).unref()
         return
       }
-      // Any other error, such as a closed pipe, loses these lines. There is no place to report it.
+      // Keep the unwritten bytes. An error other than EAGAIN, such as a closed pipe, loses the lines and cannot be
+      // logged.
       if (error === null) this.#rest = bytes.subarray(writtenBytes)
       setImmediate(() => this.#writeNext())
     }

@@ -11,9 +11,7 @@ export interface LoggerOptions {
   /** `cluster` and `node` are missing when the settings cannot be read. */
   readonly cluster?: string
   readonly node?: string
-  /**
-   * Whether the journal reads the log. Then each line begins with a priority, so that `journalctl -p warning` finds it.
-   */
+  /** Whether systemd's journal reads the log. Each line then begins with a priority, for `journalctl -p warning`. */
   readonly journal?: boolean
   /** Default: standard output. */
   readonly stream?: DestinationStream

@@ -28,7 +28,7 @@ export interface MetricsOptions {
   readonly apiUsage?: () => ApiUsage
   readonly certificates?: () => readonly DatedCertificate[]
   readonly version: string
-  /** Catches a bug in one metric, so that the others are still reported. The default, `unguarded`, rethrows. */
+  /** Catches a bug in one metric, so that the others are still reported. By default, the error is rethrown. */
   readonly brokenParts?: BrokenParts
 }
 

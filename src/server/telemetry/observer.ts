@@ -17,7 +17,7 @@ export interface ObserverOptions {
   readonly metrics: Pick<Metrics, 'observe'>
   readonly activity: Pick<Activity, 'observe' | 'tell'>
   readonly audit: (lines: readonly AuditLine[]) => void
-  /** Catches a bug in the metrics or the logging, so that the node continues. The default, `unguarded`, rethrows. */
+  /** Catches a bug in the metrics or the logging, so that the node continues. By default, the error is rethrown. */
   readonly brokenParts?: BrokenParts
 }
 
@@ -45,7 +45,7 @@ export function createObserver(options: ObserverOptions): NodeObserver {
 
   function connectionChanged(event: Extract<NodeEvent, { readonly type: 'peer' }>): void {
     const before = connected.get(event.id)
-    // Repeated failures to connect are one event.
+    // Log only changes, so that repeated failures to connect give one line.
     if (before === event.connected) return
     const member = configuration?.members.find(({ id }) => id === event.id)
     const matters = configuration?.maxVoters === undefined || member?.role === 'voter'
@@ -61,8 +61,8 @@ export function createObserver(options: ObserverOptions): NodeObserver {
   function log(event: NodeEvent): void {
     switch (event.type) {
       case 'role': {
-        // A node that is cut off asks for pre-votes until it is connected again. The loss of the leader was already
-        // logged.
+        // A node that is cut off alternates between follower and precandidate. Log that only at debug level, because
+        // the loss of the leader was already logged.
         const asking = isAsking(lastRole) && isAsking(event.role)
         lastRole = event.role
         const sentence = `Became ${event.role} in term ${event.term}: ${event.reason}`
@@ -145,6 +145,7 @@ function describeDiskProblem({ isFull, isStalled }: { readonly isFull: boolean; 
   return [...(isStalled ? [hang] : []), ...(isFull ? [full] : [])].join('. ')
 }
 
+/** Returns the end of a log sentence that says why the previous leader was lost, or '' if no leader was lost. */
 function whyLost({ leader, lost }: { readonly leader: string | null; readonly lost: LostLeader | null }): string {
   if (lost === null || lost.id === leader) return ''
   const id = nodeName(lost.id)

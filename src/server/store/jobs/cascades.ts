@@ -1,6 +1,6 @@
-// Carries out what a change of a parent job or a child job causes. The parent continues, or its children are detached,
-// cancelled, shelved (see shelving.ts) or retried. A parent may have 100,000 children, so the work is done one job at a
-// time.
+// Carries out the effects of a job's change on its parent or its children. The parent wakes, or its children are
+// detached, cancelled, shelved (cancelled until the parent's retry) or retried. A parent may have 100,000 children, so
+// the work is done one job at a time.
 
 import type { Budget } from '../entry-context.ts'
 import { type Family, type FamilyLink, type Pass, retryTaskOf } from './families.ts'
@@ -11,8 +11,8 @@ import type { Queues } from './queues.ts'
 import { newPass } from './shelving.ts'
 
 /**
- * Does the pending work of parents and children. It uses only half of the entry's work budget, so that a large family
- * does not stop the queues.
+ * Wakes parents, and cancels, retries or detaches children, where such work is pending. It uses only half of the log
+ * entry's work budget, so that a large family does not stop the queues.
  */
 export function advanceFamilies(queues: Queues, budget: Budget): void {
   for (const kept = budget.left >> 1; budget.left > kept && queues.families.nextDue !== undefined; budget.left--)
@@ -22,8 +22,8 @@ export function advanceFamilies(queues: Queues, budget: Budget): void {
 function doNextFamilyChange(queues: Queues, family: Family): void {
   const { families } = queues
   const { number, task, pass } = family
-  // The `pass` shelves or continues the children one by one. A retry task runs first, because the pass must also reach
-  // the children that the retry reopens. A cancel task makes the pass unnecessary.
+  // `pass` is a walk that cancels the children until their parent's retry, or continues them. A retry task runs first,
+  // because the walk must also reach the children that it reopens. A cancel task makes the walk unnecessary.
   if (pass !== undefined && (task.kind === 'none' || task.kind === 'release')) {
     if (pass.kind === 'continue') continueChild(queues, family, pass)
     else shelveChild(queues, family, pass)
@@ -31,7 +31,7 @@ function doNextFamilyChange(queues: Queues, family: Family): void {
   }
   if (task.kind === 'none') {
     const parent = queues.get(family.queue)?.jobs.get(family.id)
-    // If the parent is missing, its queue is being deleted.
+    // Wake the parent. If it is missing, its queue is being deleted, so cancel its children instead.
     if (parent?.details.family !== number || (parent.state !== 'blocked' && parent.state !== 'delayed'))
       families.set({ ...family, task: { kind: 'cancel' } })
     else queues.change(family.queue).life.resume(parent)
@@ -52,11 +52,12 @@ function doNextFamilyChange(queues: Queues, family: Family): void {
     if (open.ended === 'done') return
     const child = queues.childOf(link)
     if (child?.state === 'failed') queues.change(link.queue).life.retry(child)
-    // A deleted or cancelled child has lost its data. Detach it, so that the parent adds the child again.
+    // A deleted or cancelled child has lost its data, so it cannot be retried. Detach it, so the parent adds it again.
     else if (child === undefined || (child.state === 'cancelled' && !isShelved(child))) release(queues, open, false)
   }
 }
 
+/** Shelves the family's next child: cancels it until its parent's retry. Ends the walk when no child is left. */
 function shelveChild(queues: Queues, family: Family, { kind, step, position }: Pass): void {
   const { families } = queues
   const left = families.openIn(family.number) - families.shelvedIn(family.number)
@@ -81,8 +82,8 @@ function continueChild(queues: Queues, family: Family, pass: Pass): void {
 }
 
 /**
- * Ends the task that retries a parent's children. A parent with open waits runs now, so that any of those waits can
- * wake it, not only its children.
+ * Ends the task that retries a parent's children. A parent with unfinished waits runs now and suspends again, so that a
+ * timer or a message can also wake it.
  */
 function endRetry(queues: Queues, family: Family): void {
   queues.families.set({ ...family, task: { kind: 'none' } })
@@ -91,7 +92,10 @@ function endRetry(queues: Queues, family: Family): void {
     queues.change(family.queue).life.resume(parent)
 }
 
-/** Detaches a child from its parent. Cancels the child if it is shelved, or if it is open and `cancels` is set. */
+/**
+ * Detaches a child from its parent. Cancels the child if it was shelved until the parent's retry, or if it has not
+ * ended and `cancels` is set.
+ */
 function release(queues: Queues, link: FamilyLink, cancels: boolean): void {
   const child = queues.childOf(link, true)
   queues.families.unlink(link)

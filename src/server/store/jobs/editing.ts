@@ -33,7 +33,7 @@ export function holds(queues: Queues, condition: JobCondition): boolean {
 }
 
 /**
- * Returns the retry of a done job with the job's original data, if the queue has kept that data. Call it before the
+ * Adds a done job's original data to the update that retries it, if the queue has kept that data. Call it before the
  * transaction's first change, which could make the queue drop the data.
  */
 export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
@@ -43,8 +43,8 @@ export function withKeptData(queues: Queues, update: UpdateJob): UpdateJob {
 }
 
 /**
- * Returns why the job's state forbids the update, or null. `isOwn` is true if the transaction comes from the job's
- * running attempt.
+ * Returns why the job's state forbids the update, or null. `isOwn` is true if the job's own running handler sent the
+ * update.
  */
 export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn: boolean): RefusalCode | null {
   const { json, priority, retry } = update
@@ -63,7 +63,7 @@ export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn
   return hasDueTime(update) && !getsDueTime ? 'job-not-waiting' : null
 }
 
-/** Before `since.resultLimits`: the bytes that the update alone adds, or why it is impossible. */
+/** Returns the bytes that this update by itself adds to the store, or a refusal. Used before `since.resultLimits`. */
 export function growthOfUpdate(job: Job, update: UpdateJob, version: number): number | RefusalCode {
   const { json } = update
   const growth = growthOfMeta(job, metaAfter(job, update, version))
@@ -75,9 +75,10 @@ export function growthOfMeta({ details }: Job, meta: Meta | null): number | Refu
   return isTooLarge(meta) ? 'meta-too-large' : (meta?.bytes ?? 0) - (details.meta?.bytes ?? 0)
 }
 
+/** Carries out an `update-job` change: new data, meta, priority or due time, or a retry. */
 export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const { json = job.json, priority = job.priority } = change
-  // New data starts the job over, so the job loses its children and waits along with its saved steps.
+  // New data restarts the job from its first step, so the job loses its children and waits along with its saved steps.
   const restarted = restarts(change)
     ? { family: undefined, failedStep: undefined, otherFailedSteps: undefined, waits: undefined, unseen: undefined }
     : {}
@@ -94,10 +95,10 @@ export function update(queue: Queue, job: Job, change: UpdateJob): void {
   const runs = restarts(change) ? withoutHold(job.runs) : job.runs
   if (!hasDueTime(change) || wakeMs === undefined) applyEdit(queue, job, change, { json, priority, details, runs })
   else {
-    // A new due time for a suspended workflow moves only its earliest wait. If that wait is already over, it keeps its
-    // time. Otherwise it could lose a race that it has won, or accept a late message.
+    // A new due time for a suspended workflow moves only the end of its earliest wait. A wait that is already over is
+    // not moved. Otherwise another wait could count as having ended first, or a late message could be accepted.
     const dueMs = dueMsOf(change, now)
-    // A waiting job may have been woken by the end of its children. "Run now" must not end a second wait as well.
+    // A `waiting` job is already awake, perhaps because its children ended. "Run now" must not also end its next wait.
     const isOver = wakeMs <= now.timestampMs || (job.state === 'waiting' && dueMs === now.timestampMs)
     const moved = isOver ? details : withEnd(details, details.waits?.open[0] as Wait, dueMs)
     const atMs = isOver ? dueMs : (wakeMsOf(moved) as number)
@@ -118,7 +119,7 @@ export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit 
   else if (endsWait(job, change)) {
     const dueMs = dueMsOf(change, now)
     const runsNow = dueMs === now.timestampMs
-    // A failed attempt may have paused a worker's slot. Resume the paused slots, so that "run now" does not wait.
+    // The job's failed attempt may have made a worker back off. End the workers' backoffs, so "run now" does not wait.
     if (runsNow && isPausing(job)) queue.workers.resume(Number.MAX_SAFE_INTEGER)
     queue.life.reschedule(job, runsNow && job.state === 'waiting' ? job.atMs : dueMs, edit)
   } else if (change.retry && (job.state === 'failed' || job.state === 'done') && queue.mayRetry(job)) {
@@ -127,6 +128,7 @@ export function applyEdit(queue: Queue, job: Job, change: UpdateJob, edit: Edit 
   } else queue.life.edit(job, job.state === 'done' ? { ...edit, json: job.json } : edit)
 }
 
+/** Blocks the job while its meta still lists signals that it awaits. Otherwise, or on request, unblocks the job. */
 function awaitSignalsOrUnblock({ life }: Queue, job: Job, change: UpdateJob, edit: Edit): void {
   const awaiting = awaitingAfter(job, change)
   if (change.unblock || !hasSignals(edit.details?.meta ?? null)) life.unblock(job, awaiting, edit)
@@ -134,8 +136,8 @@ function awaitSignalsOrUnblock({ life }: Queue, job: Job, change: UpdateJob, edi
 }
 
 /**
- * Whether the update ends the job's current wait. A due time replaces the wait of a queued job. New data deletes the
- * steps, so it ends a wait of the handler.
+ * Whether the update ends the job's current delay or suspension. A new due time replaces that of a waiting or delayed
+ * job. New data restarts a workflow, and so ends its waits.
  */
 function endsWait(job: Job, change: UpdateJob): boolean {
   if ((job.state === 'waiting' || job.state === 'delayed') && hasDueTime(change)) return true
@@ -161,10 +163,10 @@ function hasDueTime({ delayMs, atMs }: UpdateJob): boolean {
   return (delayMs ?? atMs) !== undefined
 }
 
-/** Returns the job's meta after the update. New data deletes the saved steps, unless the update keeps them. */
+/** Returns the job's meta after the update. Giving the job new data deletes its saved steps, unless `keepsSteps`. */
 export function metaAfter({ state, details }: Job, change: UpdateJob, version: number): Meta | null {
   if (!restarts(change)) return patched(details.meta, change.meta)
-  // A running job gets new data only from its own handler, so every message that ended a wait counts as read.
+  // A running job gets new data only from its own handler. That handler has read every message that ended a wait.
   const unseen = state === 'running' ? undefined : details.unseen
   const meta = version >= since.unreadMessages ? withReadMarks(details.meta, unseen) : details.meta
   return patched(withoutSteps(meta, version), change.meta)

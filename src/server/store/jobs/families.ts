@@ -11,8 +11,8 @@ import { memoryOf, type Size } from '../size.ts'
 import { isOpenOrShelved, isShelved, type Job, type Parent } from './job.ts'
 
 /**
- * Progress of a walk that shelves (cancels until the parent's retry) or continues a parent's children. The children
- * before `step` and `position` are handled. For `continue`, `position` is a job's sequence number.
+ * Progress of a walk over a parent's children that cancels them until the parent's retry (`shelve`), or continues them.
+ * `step` and `position` say where the walk goes on. For `continue`, `position` is a job's sequence number.
  */
 const Pass = object({
   kind: oneOf('shelve', 'shelve-and-continue', 'continue'),
@@ -32,9 +32,7 @@ export const Family = object({
      * edited, so its open children are cancelled.
      */
     object({ kind: oneOf('none', 'release', 'cancel') }),
-    /**
-     * Retries the failed children of `step`, starting at `position`, and then the failed children of the `later` steps.
-     */
+    /** The task that retries the failed children of `step` from `position` on, and then those of the `later` steps. */
     object({ kind: oneOf('retry'), step: name, position: isIndex, later: optional(listOf(name, limits.patchEntries)) }),
   ),
   pass: optional(Pass),
@@ -64,7 +62,7 @@ interface Entry {
   family: Family
   open: number
   shelved: number
-  /** The parent wakes when the children of any one of these steps have ended. `all`: it waits for all its children. */
+  /** The steps whose children the parent waits for, or `all`. It wakes once the children of one step have ended. */
   awaited: readonly string[] | 'all'
 }
 
@@ -100,6 +98,7 @@ export class Families {
     return this.#due.first?.family
   }
 
+  /** Returns the record of a parent and its children by its family number. */
   get(number: number | undefined): Family | undefined {
     return this.#find(number)?.family
   }
@@ -114,6 +113,7 @@ export class Families {
     return family === undefined ? 0 : (this.#findOpen(family, step)?.count ?? 0)
   }
 
+  /** Number of the family's children that are shelved: cancelled until their parent's retry. */
   shelvedIn(number: number): number {
     return this.#find(number)?.shelved ?? 0
   }
@@ -171,7 +171,7 @@ export class Families {
     this.#total.countFixed(bytesOf(link), -1)
   }
 
-  /** Updates the families' counts and indexes. Call it for each change of a job. See JobTable.replace. */
+  /** Updates the counts and indexes of parents and children after a job is added, changed or deleted. */
   follow(old: Job | null, next: Job | null): void {
     if (isBlockedChild(old)) this.#blockedChildren.remove(old as Job)
     if (isBlockedChild(next)) this.#blockedChildren.add(next as Job)
@@ -235,11 +235,13 @@ export class Families {
     if (entry.family.task.kind !== 'none' || entry.family.pass !== undefined || mayResume) this.#due.add(entry)
   }
 
+  /** Returns the counter of this step's unfinished children. Undefined if there are none. */
   #findOpen(family: number, step: string): OpenChildren | undefined {
     const open = this.#openByStep.firstFrom({ family, step })
     return open?.family === family && open.step === step ? open : undefined
   }
 
+  /** Adds `opened`, which may be negative, to the count of this step's unfinished children. */
   #countOpen(family: number, step: string, opened: number): void {
     const open = this.#findOpen(family, step)
     if (open === undefined) this.#openByStep.add({ family, step, count: opened })
@@ -248,7 +250,7 @@ export class Families {
   }
 }
 
-/** The task that retries the failed children of these steps. Without steps, its kind is `none`. */
+/** Returns the task that retries the failed children of these steps, or the task `none` if there are no steps. */
 export function retryTaskOf([step, ...later]: readonly string[]): Family['task'] {
   if (step === undefined) return { kind: 'none' }
   return later.length === 0 ? { kind: 'retry', step, position: 0 } : { kind: 'retry', step, position: 0, later }

@@ -1,10 +1,10 @@
-// Freezes the outcomes of child jobs once their parent has read them. The outcomes are fixed when the parent starts
-// after all children of a step have ended. That start leaves the record `childrenEnd` in the parent's meta. Otherwise a
-// later run of the parent could take another path. For example, the parent refunds an order because a child failed, an
-// operator retries the child, and the parent ships the order as well.
+// Freezes the outcomes of child jobs once their parent has read them. Otherwise a later run of the parent could take
+// another path. For example, the parent refunds an order because a child failed, an operator retries the child, and the
+// parent ships the order as well.
 //
-// A fixed outcome costs nothing as long as the child stays as it is. When the child is retried or deleted, its link
-// gets a copy of the outcome.
+// The outcomes freeze when the parent starts after all children of a step have ended. That start leaves the record
+// `childrenEnd` in the parent's meta. An outcome is copied into the parent's link to the child only when the child is
+// retried or deleted.
 
 import { prefixes } from '../../../common/workflow.ts'
 import type { FinishJob, JobState } from '../commands/job-changes.ts'
@@ -24,8 +24,8 @@ export function isFixed({ details }: Pick<Job, 'details'>, step: string): boolea
 }
 
 /**
- * Returns the steps besides `failedStep` whose children a retry must run again. The worker names such a step by
- * deleting its failure record in the finish. The outcomes of the children stay frozen until the retry.
+ * Returns the steps besides `failedStep` whose children a retry of the job must run again. The worker marks such a step
+ * by deleting its failure record from the meta when it finishes the attempt.
  */
 export function otherFailedStepsOf(details: Details, { failedStep, meta = [] }: FinishJob): string[] | undefined {
   const steps = [...new Map(meta)]

@@ -2,8 +2,8 @@
 // record is never parsed. It has one of three forms:
 //
 //   {"sentMs":1,"value":990}                 as it was sent
-//   {"sentMs":1,"wasRead":true,"value":990}  a wait has received it, and new data has deleted the record of that wait
-//   {"sentMs":1,"movedToOnUnread":true}      a job of `onUnread` has the value, so no wait may receive it any more
+//   {"sentMs":1,"wasRead":true,"value":990}  received by a wait, whose record was deleted when the job started over
+//   {"sentMs":1,"movedToOnUnread":true}      an `onUnread` job has the value, so no wait may receive it any more
 
 import { prefixes, type Records } from '../../../common/workflow.ts'
 import { fieldsOf, parseJson } from '../../json/json.ts'
@@ -52,8 +52,8 @@ export function logOrderOf(meta: Meta | null): MessageOrder {
 }
 
 /**
- * Returns the messages that no wait has received, except those that have moved to an `onUnread` job. Waits with an
- * outcome number of `unreadFrom` or higher do not count, because no handler has acted on them. See unseen.ts.
+ * Returns the messages that no wait has received, except those that have moved to an `onUnread` job. Ended waits are
+ * numbered, and those from `unreadFrom` on are ignored, because no handler has acted on them. See unseen.ts.
  */
 export function unreceivedOf(meta: Meta | null, unreadFrom: number | undefined): readonly KeptMessage[] {
   return unmarkedOf(meta, false, unreadFrom)
@@ -67,7 +67,7 @@ export function withReadMarks(meta: Meta | null, unreadFrom: number | undefined)
   return rewritten(meta, unmarkedOf(meta, true, unreadFrom), (rest) => `"wasRead":true,${rest}`)
 }
 
-/** Returns the meta with the values of these messages replaced by the mark `movedToOnUnread`. */
+/** Returns the meta without these messages' values. Each record says instead that an `onUnread` job has its value. */
 export function withMoved(meta: Meta | null, messages: readonly KeptMessage[]): Meta | null {
   return rewritten(meta, messages, () => '"movedToOnUnread":true}')
 }
@@ -81,7 +81,7 @@ export function ofKind(meta: Meta | null, kind: keyof Records): readonly (readon
   return found
 }
 
-/** Returns the meta with each of these messages rewritten. `restOf` maps the record's text after `sentMs`. */
+/** Returns the meta with these messages' records rewritten. `restOf` returns the new text that follows `sentMs`. */
 function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: (rest: string) => string): Meta | null {
   return patched(
     meta,
@@ -90,8 +90,8 @@ function rewritten(meta: Meta | null, messages: readonly KeptMessage[], restOf: 
 }
 
 /**
- * Returns the messages that are still as they were sent. `areReceived` chooses those that a wait has received, or the
- * others.
+ * Returns the messages whose records have neither `wasRead` nor `movedToOnUnread`. `areReceived` chooses between the
+ * messages that a wait has received and the others.
  */
 function unmarkedOf(meta: Meta | null, areReceived: boolean, unreadFrom: number | undefined): readonly KeptMessage[] {
   if (meta === null || meta.messages === 0) return noMessages

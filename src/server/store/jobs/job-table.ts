@@ -28,7 +28,7 @@ export class JobTable {
   readonly bytesByState = perState(() => 0)
   /** Delayed jobs that pause after a failed attempt. */
   readonly pausing = new Ordered<Job, JobPlace>(byTime)
-  /** Other delayed jobs with a step that pauses between its tries. Only the status reads them. */
+  /** Delayed workflows with a step in its retry backoff, except those in `pausing`. Only the status reads them. */
   readonly backingOff = new Ordered<Job, JobPlace>(byTime)
   /** Waiting jobs that the queue's `expires` does not apply to, because they have started or have their own expiry. */
   readonly exempt = new Ordered<Job, JobPlace>(byTime)
@@ -39,8 +39,8 @@ export class JobTable {
     (a, b) => ownEndMs(a, 'maxRunMs') - ownEndMs(b, 'maxRunMs') || a.sequence - b.sequence,
   )
   /**
-   * Done and cancelled jobs with generated ids, in the order of their deletion. The next three indexes hold the other
-   * ended jobs. A child that its parent may still read is in none of the four.
+   * Done and cancelled jobs with generated ids, in the order in which they will be deleted. Other ended jobs are in
+   * `namedResults`, `ownKept` or `failures`. A child that its parent may still read is in none of the four.
    */
   readonly results = new Ordered<Job>(byClusterTime)
   readonly namedResults = new Ordered<Job>(byClusterTime)
@@ -48,7 +48,7 @@ export class JobTable {
     (a, b) => ownEndMs(a, 'keepMs') - ownEndMs(b, 'keepMs') || a.sequence - b.sequence,
   )
   readonly failures = new Ordered<Job, JobPlace>(byTime)
-  /** The ids of the unfinished jobs whose meta `isLarge`. Only the status reads it. */
+  /** The ids of the unfinished jobs whose meta has reached a tenth of its limit. Only the status reads them. */
   readonly withLargeMeta = new Set<string>()
   /** The number of failed children whose parent has ended. Only the status reads it. */
   releasedFailures = 0
@@ -68,8 +68,8 @@ export class JobTable {
   /** While the queue is being deleted: jobs up to this sequence count as gone. Otherwise 0. */
   deletedThrough = 0
   /**
-   * The jobs without a group that may start, in starting order. Jobs that have lost their worker twice are in
-   * `#suspectsLine` instead, so that they delay no others.
+   * The jobs without a group that may start, in starting order. Jobs that have lost their worker twice may crash
+   * workers. They are in `#suspectsLine` instead, so that they delay no other jobs.
    */
   readonly #line = new Ordered<Job>(byPriority)
   readonly #suspectsLine = new Ordered<Job>(byPriority)
@@ -92,20 +92,21 @@ export class JobTable {
     return this.#size
   }
 
+  /** The attempts that have ended, for example by a timeout, but whose handlers may still run. */
   get stopping(): Omit<Stopping, 'add' | 'remove'> {
     return this.#stopping
   }
 
   /**
-   * All waiting jobs, as lists that are each in starting order. Null if any waiting job has a group, is a held
-   * workflow, or may not start.
+   * All waiting jobs, as lists that are each in starting order. Null if these lists lack a job: one that has a group,
+   * may not start, or is a workflow that could not continue.
    */
   get waitingLines(): readonly Ordered<Job>[] | null {
     const lines = [this.#line, this.#suspectsLine].filter((line) => line.size > 0)
     return this.#line.size + this.#suspectsLine.size === this.byState.waiting.size ? lines : null
   }
 
-  /** Returns an empty list that sorts jobs in starting order, for a reader that must sort the waiting jobs itself. */
+  /** Returns an empty list that sorts jobs in starting order, for a caller that must sort the waiting jobs itself. */
   newLine(): Ordered<Job> {
     return new Ordered<Job>(byPriority)
   }
@@ -129,7 +130,8 @@ export class JobTable {
   }
 
   /**
-   * Returns the job that starts next. `ofSuspects` chooses between the jobs that were lost twice and all other jobs.
+   * Returns the job that starts next. With `ofSuspects`, it considers only jobs that have lost their worker twice.
+   * Otherwise it considers only the other jobs.
    */
   next(ofSuspects: boolean): Turn | undefined {
     const job = (ofSuspects ? this.#suspectsLine : this.#line).first
@@ -140,7 +142,7 @@ export class JobTable {
     return grouped !== undefined && startsBefore(grouped, turn) ? grouped : turn
   }
 
-  /** The job that starts next among the held ones, which `next` leaves out. */
+  /** The job that starts next among the workflows that could not continue. `next` leaves those workflows out. */
   get nextHeld(): Job | undefined {
     const job = this.#heldLine.first
     const grouped = this.groups.nextHeld
@@ -189,7 +191,8 @@ export class JobTable {
 
   /** Adds or removes a stopping attempt: one that has ended, but whose handler may still run. */
   setStopping(attempt: StoppingAttempt, isStopping: boolean): void {
-    // A new job may have reused the attempt's id, and may be in another group than the attempt.
+    // Re-index the job with this id, which cannot start while the old handler runs. It may be a new job that reuses the
+    // id, in another group.
     const job = this.getStored(attempt.id)
     if (job !== undefined) {
       this.#waitingLineOf(job)?.remove(job)
@@ -214,6 +217,7 @@ export class JobTable {
     return isSuspect(job) ? this.#suspectsLine : this.#line
   }
 
+  /** Returns the time-sorted index in which the job belongs, such as `timed` or `results`, or null. */
   #timeIndexOf(job: Job): Pick<Ordered<Job>, 'add' | 'remove'> | null {
     const { state, details } = job
     if (state === 'waiting') return isExempt(job) ? this.exempt : null
@@ -232,7 +236,7 @@ export function startsBefore(a: Turn, b: Turn): boolean {
   return (b.job.priority - a.job.priority || a.place - b.place || a.job.sequence - b.job.sequence) < 0
 }
 
-/** Returns the cluster time at which the job's own `maxRun` or `keep` ends. Infinity without that setting. */
+/** Returns the cluster time at which the job's own `maxRun` (timeout) or `keep` (retention) ends, or Infinity. */
 export function ownEndMs({ runs, details }: Job, limit: 'maxRunMs' | 'keepMs'): number {
   return runs.clusterTimeMs + (details.settings?.[limit] ?? Number.POSITIVE_INFINITY)
 }

@@ -47,7 +47,7 @@ const Hold = object({
 })
 export type Hold = ValueOf<typeof Hold>
 
-/** A job's running attempt and its past attempts. All new jobs share the object `noRuns`, to save memory. */
+/** A job's record of attempts: the running one and past ones. All new jobs share one empty record, to save memory. */
 export const Runs = object({
   /** Number of started attempts that count against the job's limit of attempts. */
   attempts: isIndex,
@@ -55,7 +55,7 @@ export const Runs = object({
   session: orNull(name),
   /** Index of the entry that began the running attempt, or 0. */
   token: isIndex,
-  /** When the running attempt began, or when the job ended. */
+  /** Cluster time at which the running attempt began, or at which the job ended. */
   clusterTimeMs: isIndex,
   /** The last attempts that have ended, oldest first. */
   history: listOf(Attempt, maxHistory),
@@ -86,8 +86,8 @@ const Parent = object({
   /** Whether the parent may still read this child. While that is so, no retention limit deletes the child. */
   isPinned: flag,
   /**
-   * The family number of the job's topmost ancestor, if it differs from `family`. From cluster version 10 on. See
-   * begun.ts.
+   * The number of the family that the job's topmost ancestor heads. Missing if that ancestor is the parent, and before
+   * cluster version 10. See begun.ts.
    */
   root: optional(isIndex),
   /**
@@ -112,7 +112,7 @@ const Wait = object({
   kind: oneOf(...waitKinds),
   name: stepName,
   startedMs: unixMs,
-  /** The Unix time at which the wait ends: its deadline, or when its message came. Null for children. */
+  /** The Unix time at which the wait ends: its deadline, or when its message came. Null in a wait for child jobs. */
   untilMs: orNull(isIndex),
   /** For `waitForAny`: the names of its messages, one on each line. A list would take three times the memory. */
   anyOf: optional(text(0, maxAwaitedMessages * (maxStepNameLength + 1))),
@@ -126,8 +126,8 @@ const Waits = object({
   /** The open waits, earliest first. Waits for children come last. */
   open: listOf(Wait, maxWaits),
   /**
-   * The number for the next wait's outcome. Set from the end of the attempt that asked for the waits until the next
-   * start.
+   * The number that the next ended wait gets, so that every replay sees the waits end in the same order. Set only while
+   * the job is suspended.
    */
   nextOutcome: optional(integer(0, limits.outcomeNumber)),
 })
@@ -136,7 +136,7 @@ export type Waits = ValueOf<typeof Waits>
 /** The details of a job in a snapshot, without its meta. A missing field has the value of `noDetails`. */
 export const SavedDetails = object({
   name: optional(name),
-  /** Missing when `addedMsOf` can tell it from the job. */
+  /** Unix time at which the job was added. Missing when `addedMsOf` can derive it from the id or `atMs`. */
   addedMs: optional(unixMs),
   settings: optional(JobSettings),
   unique: optional(name),
@@ -162,7 +162,7 @@ export const SavedDetails = object({
   isAway: optional(flag),
   /** How the job continues after its signals. Set while signals block the job. */
   awaiting: optional(Awaiting),
-  /** Counts the updates, for `jobVersion`. */
+  /** Counts the updates to the job, so that each one changes the result of `jobVersion`. */
   edits: optional(isIndex),
   /**
    * A request to put the job at the front or the back of the waiting jobs. Once the job is at the front, this is the
@@ -171,8 +171,8 @@ export const SavedDetails = object({
   place: optional(either(oneOf('front', 'back'), isIndex)),
   waits: optional(Waits),
   /**
-   * Number of the first wait outcome that no handler is known to have acted on. Set only if that outcome or a later one
-   * received a message, which then still counts as unread. See unseen.ts.
+   * The number of the first ended wait on which no handler is known to have acted. Messages that this wait or a later
+   * one received still count as unread. Missing if there is no such message. See unseen.ts.
    */
   unseen: optional(isIndex),
 })
@@ -219,7 +219,7 @@ export interface Job {
   readonly details: Details
 }
 
-/** Every job is created here, so that all have the same compact layout in memory. */
+/** Returns a copy of the job with the changes. Every job is created here, so all have one compact memory layout. */
 export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
   return {
     id: job.id,
@@ -284,7 +284,7 @@ export function isAwaitedResult(job: Job): boolean {
   return (job.state === 'done' || isShelved(job)) && job.details.parent?.isPinned === true
 }
 
-/** Returns the token and outcome of the last ended attempt. For a running job, only the history is consulted. */
+/** Returns the token and outcome of the last ended attempt, even if that attempt was left out of the history. */
 export function lastEndOf({ unrecorded, history }: Runs): Pick<Attempt, 'token' | 'outcome'> | undefined {
   return unrecorded ?? history.at(-1)
 }
@@ -339,8 +339,8 @@ export function countJob(size: Size, { id, isNamed, group, state, runs, json, de
   const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
   let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
   if (isNamed) bytes += size.countName(id, sign)
-  // A chosen id does not contain the time of adding, so the job needs `details` to store that time. `jobOverheadBytes`
-  // covers those details only for a job that has not run and has no group.
+  // A job with a client's id needs a `details` object to store when it was added. Count that object once the job has
+  // run or has a group. Until then, `jobOverheadBytes` covers it.
   const needsTime = isNamed || details.addedMs !== undefined
   if (needsTime && (runs !== noRuns || group !== null)) bytes += size.countNew(detailsOverheadBytes, sign)
   if (group !== null) bytes += size.countName(group, sign)

@@ -21,7 +21,7 @@ import { canRead, unreadOf } from './unread.ts'
 import { seenByCancel } from './unseen.ts'
 import { withEndedWaits } from './waits.ts'
 
-/** A phase says more than the state that users see. It is derived from the job, and never stored. */
+/** The phases of a job, which are finer than the states that users see. A phase is derived, and never stored. */
 export const phases = {
   waiting: { states: ['waiting'], about: 'It is due, and waits for its turn.' },
   scheduled: { states: ['delayed'], about: 'It waits for its due time, or for the end of a snooze.' },
@@ -191,7 +191,7 @@ export interface AllQueues {
   reportUnread(queue: string, job: Job, messages: readonly KeptMessage[]): void
 }
 
-/** Each method takes a job that is in the queue, and most return the job as it is afterwards. */
+/** Carries out the state transitions of one queue's jobs, one method for each. Most return the changed job. */
 export class Life {
   readonly #queue: QueueOfJobs
   readonly #store: { readonly now: Now; readonly version: number }
@@ -225,7 +225,7 @@ export class Life {
     return this.#move('start', job, { state: 'running', atMs: this.#nowMs, runs, details })
   }
 
-  /** The result takes the place of the data. */
+  /** Makes the job done. Its result replaces its data. */
   succeed(job: Job, result: string, { runs, details }: Pick<Job, 'runs' | 'details'>): Job {
     return this.#close('succeed', job, { state: 'done', atMs: this.#nowMs, runs, json: result, details })
   }
@@ -240,7 +240,7 @@ export class Life {
     return this.#enqueue('tryAgain', job, this.#nowMs + pauseMs, edit)
   }
 
-  /** Puts a running job back among the waiting jobs, so that another job gets its slot in a full store. */
+  /** Puts a running job back among the waiting jobs. In a full store, this gives its slot to a job that may grow. */
   evict(job: Job, runs: Runs): Job {
     return this.#enqueue('evict', job, this.#nowMs, { runs })
   }
@@ -264,7 +264,7 @@ export class Life {
     return this.#move('awaitSignals', job, { ...edit, state: 'blocked', atMs, details })
   }
 
-  /** Lets the job continue as `awaiting` says. */
+  /** Ends a job's wait for signals. The job then waits for its children, or is due after `delayMs` or at `atMs`. */
   unblock(job: Job, { delayMs = 0, atMs = 0, forChildren }: Awaiting, edit: Edit): Job {
     const details = { ...(edit.details ?? job.details), awaiting: undefined }
     if (forChildren) return this.#move('unblock', job, { ...edit, state: 'blocked', details })
@@ -298,16 +298,19 @@ export class Life {
           ? given
           : { ...given, failedStep: undefined, otherFailedSteps: undefined, isAway: family && true },
     })
-    // Read the family again, because the parent's change of state may have begun to continue its shelved children.
+    // Read the family again, because `#move` may have changed it: the retry continues the children that the failure
+    // cancelled.
     const moved = families.get(family?.number)
     if (moved !== undefined) families.set({ ...moved, task: retryTaskOf(withChildren) })
     return next
   }
 
+  /** Changes a job's fields, such as its data or priority, and leaves its state as it is. */
   edit(job: Job, edit: Edit): Job {
     return this.#move('edit', job, edit)
   }
 
+  /** Cancels a child job until its parent's retry. The child keeps its data and steps. */
   shelve(job: Job): Job {
     const { state, atMs } = job
     const runs =
@@ -323,8 +326,8 @@ export class Life {
     const { parent, waits, awaiting, meta } = job.details
     const edit = { sequence: ++this.#queues.sequence, details: withShelved(job, undefined) }
     if (typeof parent?.shelved === 'number') {
-      // A suspended workflow keeps its due time, even in the past. That time says when its children ended, which may
-      // decide which of its waits ended first.
+      // A suspended workflow keeps its due time, even if that time has passed. A wait for children counts as ended at
+      // the due time, so moving it could change which wait ended first.
       const dueMs = waits?.nextOutcome === undefined ? Math.max(parent.shelved, this.#nowMs) : parent.shelved
       return this.#enqueue('continue', job, dueMs, edit)
     }
@@ -344,7 +347,7 @@ export class Life {
     return this.#close('expire', job, { state: 'cancelled', atMs: this.#nowMs, runs, json: 'null' })
   }
 
-  /** Drops a failed job's data by cancelling the job, so that its id stays in use. Only before cluster version 9. */
+  /** Turns a failed job into a cancelled one without data, which only keeps its id in use. Before cluster version 9. */
   keepId(job: Job): Job {
     return this.#move('keepId', job, {
       state: 'cancelled',
@@ -373,12 +376,13 @@ export class Life {
     return this.#store.now.timestampMs
   }
 
+  /** Returns the job's record of attempts, stamped with the current cluster time as the time of the job's end. */
   #runsAtJobEnd({ runs }: Job): Runs {
     return { ...withoutHold(runs), clusterTimeMs: this.#store.now.clusterTimeMs }
   }
 
   /**
-   * Makes the job waiting, or delayed until `dueMs`. A job that has slept or was blocked rejoins its group once due.
+   * Makes the job waiting, or delayed until `dueMs`. A job that left its group to sleep or block rejoins it when due.
    */
   #enqueue(transition: Transition, job: Job, dueMs: number, edit: Edit): Job {
     const next = this.#move(transition, job, {
@@ -389,7 +393,7 @@ export class Life {
     return next.state === 'waiting' && next.details.isAway && hasStarted(next) ? this.returnToGroup(next) : next
   }
 
-  /** The job becomes done or cancelled, and receives no more messages. See unread.ts. */
+  /** Makes the job done or cancelled, and reports the messages that it has never read. See unread.ts. */
   #close(transition: Transition, job: Job, changes: Partial<Job>): Job {
     const { details = job.details } = changes
     if (!this.#mayHaveUnreadMessages(details)) return this.#move(transition, job, changes)
@@ -412,8 +416,8 @@ export class Life {
   }
 
   /**
-   * Adds `addedMs` to the changes of a new job with a chosen id. Such a job has the time of its adding only in `atMs`,
-   * which saves memory in a large backlog. Its first transition may overwrite `atMs`.
+   * Adds `addedMs` to the changes of a new job whose id a client chose. To save memory, such a job stores when it was
+   * added only in `atMs`, which its first transition may overwrite.
    */
   #keepingAddedMs(job: Job, changes: Partial<Job>): Partial<Job> {
     if (!job.isNamed || job.state !== 'waiting' || hasStarted(job) || this.#store.version < since.jobDetails)

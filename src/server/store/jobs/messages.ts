@@ -1,7 +1,7 @@
 // Messages to a job. A message is a record in the job's meta, so it is kept even if the handler does not wait for it
-// yet. Only the first message of a name is kept, and only until the `waitFor` of that name has timed out. So a
-// `waitFor` has received its message exactly if the record exists. A `waitForAny` does not shut out later messages, so
-// it records which message it received.
+// yet. The store accepts only the first message of a name, and none after the `waitFor` of that name has timed out. So
+// a `waitFor` has received its message exactly if the record exists. Messages are still accepted after a `waitForAny`
+// has ended, so that wait records which message it received.
 
 import { since } from '../../../common/cluster-version.ts'
 import { type MessageStatus, prefixes } from '../../../common/workflow.ts'
@@ -25,7 +25,7 @@ export interface SendResult {
   readonly unread?: true
 }
 
-/** What decides whether a message is in time. */
+/** The state of the receiving queue that decides whether a message is in time. */
 interface Receiver {
   readonly isPausedByRestore: boolean
   readonly store: { readonly now: Now; readonly version: number }
@@ -87,16 +87,16 @@ function isInTime(queue: Receiver, { untilMs }: Wait): boolean {
 }
 
 /**
- * Whether the queue accepts late messages because a restore has paused it. An operator can then resend the messages
- * that the restore lost.
+ * Whether the queue accepts messages after their deadline, as it does while a restore has paused it. An operator can
+ * then resend the messages that the restore lost.
  */
 function takesLostMessages({ isPausedByRestore, store }: Receiver): boolean {
   return isPausedByRestore && store.version >= since.messagesAfterRestore
 }
 
 /**
- * Returns the time at which a message counts as arrived. A message resent after a restore counts as earlier than every
- * deadline of its job, because a sleep may race against it.
+ * Returns the time at which a message counts as arrived: normally now. A message resent after a restore is dated before
+ * every deadline of its job. Otherwise a sleep that ended meanwhile would count as having ended first.
  */
 function arrivalMsOf(queue: Queue, { details: { waits, meta } }: Job): number {
   const nowMs = queue.store.now.timestampMs

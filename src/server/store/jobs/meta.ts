@@ -20,26 +20,24 @@ export interface Meta {
   readonly pinnedVersion: number | undefined
   /** Approximate memory. */
   readonly bytes: number
-  /**
-   * Bytes that count against the meta's limit besides `bytes`, because entries may need them later. See `surplusOf`.
-   */
+  /** Bytes by which the entries may grow later, such as by escapes in a snapshot. They count against the limit too. */
   readonly surplusBytes: number
 }
 
-/** These records belong to the data of the job, so new data deletes them. */
+/** Prefixes of the meta records of steps and waits. Giving a job new data deletes these records. */
 const stepPrefixes = Object.values(prefixes).filter((prefix) => prefix !== prefixes.message && prefix !== prefixes.pin)
 const stepPrefixesBeforeWaitForAny = stepPrefixes.filter(
   (prefix) => prefix !== prefixes.anyEnd && prefix !== prefixes.passed,
 )
 /**
- * Prefixes of the meta records that prove a workflow's progress. A handler writes these records only after it has
- * replayed all saved outcomes.
+ * Prefixes of the meta records that a handler writes only after it has replayed all saved steps and waits. Such a
+ * record proves that the handler has seen the messages of those waits.
  */
 const progressPrefixes = [prefixes.success, prefixes.failure, prefixes.tries, prefixes.childList]
 /** An entry whose name begins like this blocks its job until it is deleted. See signals.ts. */
 export const signalPrefix = 'awaits:'
 export const metaOverheadBytes = 256
-/** The longest record of a message that has moved to a job of `onUnread`. See inbox.ts. */
+/** The most bytes in the record that remains of a message after an `onUnread` job got its value. See inbox.ts. */
 const movedMessageBytes = `{"sentMs":${limits.unixMs},"movedToOnUnread":true}`.length
 /** Deleted or replaced entries of a meta may stay in memory, up to this share of the meta's bytes. */
 const staleShare = 1 / 8
@@ -86,15 +84,15 @@ export function withoutFailures(meta: Meta | null, failedSteps: readonly string[
 }
 
 /**
- * For each large meta that `replacedWith` returned, the names of the entries that the add supplied. The next
+ * For each large meta that `replacedWith` returned, the names of the entries that came with the replacing job. The next
  * replacement deletes those entries without scanning the whole meta.
  */
 const givenNames = new WeakMap<Meta, readonly string[]>()
 
 /**
- * Returns a job's meta after an add with `replace`: the `given` entries, plus the job's existing signals and messages.
- * One log entry may hold 1,000 such adds, so a large meta is patched and not copied. Patching leaves the meta's entries
- * in another order than copying would.
+ * Returns the meta after a new job replaces an existing one: the `given` entries, plus the existing signals and
+ * messages. One log entry may hold 1,000 replacements, so a large meta is patched and not copied. Patching leaves the
+ * meta's entries in another order than copying would.
  */
 export function replacedWith(meta: Meta | null, given: Meta | null, version: number): Meta | null {
   if (meta === null) return given
@@ -144,8 +142,8 @@ function bytesOf(name: string, json: string | null): number {
 }
 
 /**
- * Returns the extra bytes that a meta entry may need later. A snapshot escapes the entry's name. The end of the job may
- * replace a short message with the longer mark `movedToOnUnread`.
+ * Returns the extra bytes that a meta entry may need later. A snapshot adds escapes to the entry's name. A short
+ * message's record grows when it is replaced by the note that an `onUnread` job has its value.
  */
 function surplusOf(name: string, json: string | null): number {
   if (json === null) return 0

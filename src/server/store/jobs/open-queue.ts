@@ -34,7 +34,7 @@ export interface Shared extends AllQueues {
   pendingCascadeOf(job: Job): 'cancel' | 'shelve' | undefined
 }
 
-/** What the parts of a queue may use of the queue. queue.ts describes the members. */
+/** The view of a queue that its helper classes, such as `Attempts`, may use. queue.ts describes the members. */
 export interface OpenQueue {
   readonly name: string
   readonly settings: QueueSettings

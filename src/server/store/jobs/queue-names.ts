@@ -12,7 +12,7 @@ export class QueueNames {
     return this.#uses.size
   }
 
-  /** `sign` is 1 for a new use of the name, and -1 when that use ends. */
+  /** Counts the uses of a queue name. `sign` is 1 for a new use, and -1 when that use ends. */
   count(name: string | undefined, sign: number): void {
     if (name === undefined) return
     const uses = (this.#uses.get(name) ?? 0) + sign

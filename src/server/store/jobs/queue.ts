@@ -55,7 +55,7 @@ export interface QueueCopy {
 }
 
 const never = Number.POSITIVE_INFINITY
-/** Results are deleted this much later than they could be, so that one entry deletes many. */
+/** Deleting an expired result or id may wait this long, so that one log entry deletes many. */
 const lazyMs = 1000
 /** Limits for the search for a free job number in `numberAfter`. They allow it to skip 80 million used ids in a row. */
 const numberSearch = { singleSteps: 100, tries: 200, longestLeap: 2 ** 20 }
@@ -77,11 +77,11 @@ export class Queue implements OpenQueue {
   readonly #store: StoreState
   readonly #shared: Shared & { readonly room: Room }
   #settings: QueueSettings = defaultSettings
-  /** Cluster times of the last starts, while there is a rate. */
+  /** Cluster times of the last job starts, for the rate limit. Empty without a rate limit. */
   #startsMs: number[] = []
   /**
-   * While a changed group setting is applied to one group after another: the last group done. Otherwise null. No job
-   * starts meanwhile, because a node that loads a snapshot at that time would order its jobs differently.
+   * The last group to which a changed group setting has been applied, or null when no such change is in progress. No
+   * job starts during the change, because a node that loads a snapshot meanwhile would order its jobs differently.
    */
   #reviewedThrough: string | null = null
   /** The id of the last numbered job. */
@@ -99,10 +99,12 @@ export class Queue implements OpenQueue {
     this.#shared = shared
   }
 
+  /** The state of the whole store, such as its time and its cluster version. */
   get store(): StoreState {
     return this.#store
   }
 
+  /** The rules and state that decide which jobs may start or grow in a full store. All queues share them. */
   get room(): Room {
     return this.#shared.room
   }
@@ -119,7 +121,7 @@ export class Queue implements OpenQueue {
     return this.jobs.deletedThrough > 0
   }
 
-  /** Cluster time before which a timed pause or the rate lets no job start. */
+  /** Cluster time before which a timed pause or the rate limit lets no job start. */
   get limitedUntilMs(): number {
     const { rate } = this.#settings
     const byRateMs = rate === null ? 0 : (this.#startsMs.at(-rate.jobs) ?? -never) + rate.perMs
@@ -190,6 +192,7 @@ export class Queue implements OpenQueue {
     this.configure(defaultSettings)
   }
 
+  /** Frees the ids that were still reserved for deleted jobs. */
   #freeKeptIds(): void {
     this.#shared.memory.countFixed(this.keptIds.sizeBytes, -1)
     this.keptIds = new KeptIds(this.#shared.memory)
@@ -214,7 +217,7 @@ export class Queue implements OpenQueue {
     )
   }
 
-  /** The number of the family of the job's children. For a new family, the caller must put it into the job. */
+  /** Returns the family number that links the job to its children. The caller must save a new number in the job. */
   familyOf({ id, details }: Pick<Job, 'id' | 'details'>): number {
     if (this.#shared.families.get(details.family) !== undefined) return details.family as number
     const number = ++this.#shared.sequence
@@ -375,7 +378,7 @@ export class Queue implements OpenQueue {
     else if (fair || groupRate !== null) this.jobs.groups.noteStart(group, turn, clusterTimeMs)
   }
 
-  /** Null when no job can start at this time. */
+  /** Returns the next job to start with its worker, or an attempt that must give up its slot. Null if there is none. */
   #nextAssignment(clusterTimeMs: number): Assignment | Eviction | null {
     if (this.#settings.paused || this.isBeingDeleted || this.#reviewedThrough !== null) return null
     if (this.limitedUntilMs > clusterTimeMs) return null
@@ -392,10 +395,10 @@ export class Queue implements OpenQueue {
   /**
    * Returns a running job whose `maxRun` is over, if any.
    *
-   * While the store or the disk refuses finishes, a worker may hold a result that it cannot save. A timeout would run
-   * finished work again, so no job is overdue before `runsCountFromMs`, when workers have had time to resend. The
+   * While the store or the disk is full, a worker may have a result that it cannot save. A timeout would run that
+   * finished work again. So no job is overdue before `runsCountFromMs`, when workers have had time to resend. The
    * queue's `maxRun` restarts at that time, which keeps the jobs in `timed` in order. A job's own `maxRun` does not
-   * restart, but cannot end the job earlier than that.
+   * restart, but cannot end the job before that time.
    */
   #nextOverdue(clusterTimeMs: number): Job | undefined {
     const latestStartMs = clusterTimeMs - this.#settings.maxRunMs
@@ -467,8 +470,8 @@ export function holdsId(job: Job, clusterTimeMs: number): boolean {
 }
 
 /**
- * Returns the next job number after `last` that no client has chosen as an id. Trying a million numbers would block
- * every node, so from `since.leapingNumbers` on, the search leaps and is bounded. `isFree` is false if it gives up.
+ * Returns a job number after `last` that no client has chosen as an id. Trying a million numbers would block every
+ * node, so from `since.leapingNumbers` on, the search takes growing steps. `isFree` is false if it gives up.
  */
 export function numberAfter(last: number, usesId: (id: string) => boolean, version: number) {
   const isBounded = version >= since.leapingNumbers

@@ -97,7 +97,7 @@ export class Queues implements Shared {
     return this.#store.version < since.resultLimits || this.names.hasRoomForAll(names)
   }
 
-  /** Returns the queue for a change by the current entry, and creates it if necessary. */
+  /** Returns the queue, and marks it as changed by the current log entry. Creates the queue if necessary. */
   change(name: string): Queue {
     let queue = this.#byName.get(name)
     if (queue === undefined) {
@@ -128,6 +128,7 @@ export class Queues implements Shared {
     if (this.#changed.size > 0) this.#changed.clear()
   }
 
+  /** Passes a job's change on to the state that all queues share and to the observers. Adds any `onFailure` job. */
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
     this.families.follow(old, next)
     if (old !== null && next?.details.family !== undefined)
@@ -159,6 +160,7 @@ export class Queues implements Shared {
     if (transition === 'fail') addFailureJob(this.#store, this.get(queue) as Queue, next as Job)
   }
 
+  /** Tells the observer of the messages that an ended job never read, and adds an `onUnread` job for each if set. */
   reportUnread(queue: string, job: Job, messages: readonly KeptMessage[]): void {
     const { settings, jobs } = this.get(queue) as Queue
     const target = jobs.isDeleted(job) ? null : settings.onUnread
@@ -203,7 +205,7 @@ export class Queues implements Shared {
     return found.length > 1 ? 'job-ambiguous' : (found[0] ?? 'job-passed-on')
   }
 
-  /** A finish with the token of a cancelled or timed-out attempt shows that its handler has stopped. */
+  /** Notes that the handler of a cancelled or timed-out attempt has stopped, because its worker has sent a finish. */
   confirmStop({ queue, id, token }: FinishJob): void {
     for (const each of queue === undefined ? this.#sorted : [this.get(queue)]) {
       const attempt = each?.jobs.stopping.get(id)
@@ -211,9 +213,7 @@ export class Queues implements Shared {
     }
   }
 
-  /**
-   * Copies to the workers of each queue whether their sessions are silent. Call it when a session's silence changes.
-   */
+  /** Tells each queue's workers which sessions are silent: not heard from for some seconds. Call it at each change. */
   followSilence(): void {
     for (const { name, workers } of this.#sorted) {
       if (workers.setSilent((session) => this.#store.sessions.isSilent(session))) this.change(name)

@@ -27,32 +27,33 @@ export function followParent(
   const family = families.get(next.details.family)
   if (family === undefined || family.task.kind === 'cancel' || version < since.shelvedChildren) return
   const { pass } = family
-  // One transaction may fail a job and then add its first child.
+  // Compare the family too, because one transaction may fail a job and only then add its first child.
   if (mustShelveChildren(next, settings) && (old.state !== next.state || old.details.family !== next.details.family))
     families.set({ ...family, pass: newPass('shelve') })
   else if (!hasEnded(next) && pass?.kind === 'shelve')
-    // Finish shelving first. Otherwise the children that are not shelved yet would overtake the others in their groups.
+    // The parent was retried while its children are still being shelved (cancelled until that retry). Shelve the rest
+    // before continuing any. Otherwise the rest would overtake the shelved children in their groups.
     families.set({ ...family, pass: { ...pass, kind: 'shelve-and-continue' } })
   else if (!hasEnded(next) && pass === undefined && families.shelvedIn(family.number) > 0)
     families.set({ ...family, pass: newPass('continue') })
 }
 
 function mustShelveChildren(job: Job, settings: SettingsOfQueue): boolean {
-  // Check the setting and not the job's flag `hasFailureJob`, because that flag may be from an earlier failure.
+  // Check the `onFailure` setting, and not `hasFailureJob`, because that flag may be from an earlier failure.
   const addsFailureJob = failureTargetOf(job.details, settings) !== null
   return isShelved(job) || (job.state === 'failed' && (addsFailureJob || job.details.parent?.isPinned === true))
 }
 
 /**
- * Sets `shelved`. Each field is listed, because a new field after a spread would give each object its own hidden class
- * in V8.
+ * Returns a child's details with a new `parent.shelved`. The parent's fields are listed, because a new field after a
+ * spread would give each object its own hidden class in V8.
  */
 export function withShelved({ details }: Pick<Job, 'details'>, shelved: Parent['shelved']): Details {
   const { root, queue, id, family, step, position, isPinned } = details.parent as Parent
   return { ...details, parent: { root, queue, id, family, step, position, isPinned, shelved } }
 }
 
-/** Returns the details of a shelved job after a message has ended one of its waits at `atMs`. */
+/** Makes a child that is cancelled until its parent's retry due by `atMs`, when a message ended one of its waits. */
 export function withShelvedWake(details: Details, atMs: number): Details {
   const shelved = details.parent?.shelved
   if (typeof shelved === 'number') return withShelved({ details }, Math.min(shelved, atMs))

@@ -56,8 +56,8 @@ interface ConfiguredQueues {
 const targetSettings = ['onUnread', 'onFailure'] as const
 
 /**
- * The loop that the changed settings would close, such as `orders -onUnread-> refunds -onFailure-> orders`, or null.
- * A loop of `onFailure` alone is allowed, because the job that it adds has no `onFailure`.
+ * Returns the loop of queues that the changed settings would create, such as `a -onUnread-> b -onFailure-> a`, or null.
+ * A loop of `onFailure` alone is allowed, because a job that `onFailure` adds has no `onFailure` itself.
  */
 export function unreadLoopOf(queues: ConfiguredQueues, start: string, changed: SomeQueueSettings): string | null {
   if (!(changed.onUnread ?? changed.onFailure)) return null

@@ -30,8 +30,9 @@ export function seenByFinish(given: Details, finish: FinishJob): Details {
 }
 
 /**
- * Marks received messages as seen when the first attempt after their wait is cancelled, if the workflow has no pinned
- * version. A worker without versions always runs the handler, so the handler has got the messages.
+ * Returns the details of a job that is being cancelled. Its received messages count as seen if it runs its first
+ * attempt after a wait, and has no pinned workflow version. A worker without versions always runs the handler, so the
+ * handler has got the messages.
  */
 export function seenByCancel({ state, runs, details }: Job): Details {
   if (state !== 'running' || details.meta?.pinnedVersion !== undefined || runs.held !== undefined) return details

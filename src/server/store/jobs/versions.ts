@@ -13,7 +13,7 @@ export class OpenVersions {
     return this.#counts.first?.version
   }
 
-  /** See JobTable.replace. */
+  /** Updates the number of jobs for each workflow version after a job is added, changed or deleted. */
   replace(old: Job | null, next: Job | null): void {
     const before = openVersionOf(old)
     const after = openVersionOf(next)
@@ -22,6 +22,7 @@ export class OpenVersions {
     if (after !== undefined) this.#count(after, 1)
   }
 
+  /** Adds `sign` to the number of jobs that may still run with this workflow version. */
   #count(version: number, sign: 1 | -1): void {
     const count = this.#counts.firstFrom({ version })
     if (count?.version !== version) this.#counts.add({ version, jobs: 1 })

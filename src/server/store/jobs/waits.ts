@@ -77,6 +77,7 @@ export function withEndedBackoffs(details: Details, nowMs: number): Details {
   )
 }
 
+/** Returns the details with `change` applied to each open wait, and the waits sorted again by their ends. */
 export function withEachWait(details: Details, change: (wait: Wait) => Wait): Details {
   const { waits } = details
   if (waits === undefined) return details
@@ -127,7 +128,7 @@ export function withEndedWaits(
   const { waits, meta, family } = details
   if (waits?.nextOutcome === undefined) return details
   const nowMs = store.now.timestampMs
-  // A wait for children has no time of its own. It counts as ended when the job began to wait for a worker.
+  // A wait for children has no end time. It counts as ended at `atMs`, when the job became ready to start.
   const ended = waits.open
     .filter(({ name, untilMs }) => (untilMs === null ? families.openAt(family, name) === 0 : untilMs <= nowMs))
     .sort((a, b) => (a.untilMs ?? atMs) - (b.untilMs ?? atMs))
