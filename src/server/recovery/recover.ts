@@ -1,5 +1,5 @@
-// The plan of `recover`: the newest snapshot of one member, continued with its whole log. That includes the end that
-// is not known to be committed, because the lost majority may have acknowledged it.
+// The plan of `recover`: the newest snapshot of one member, continued with its whole log. That includes the last
+// entries, which are not known to be committed, because the lost majority may have acknowledged them.
 
 import { exitCodes, FatalError, InvalidSnapshotError } from '../base/errors.ts'
 import { nodeName } from '../raft/configuration.ts'
@@ -68,8 +68,9 @@ export async function planRecovery(
 }
 
 /**
- * Reads the store's record of listeners from the snapshot after which the log begins. Only that snapshot may know the
- * index of the last command before the log. This loads a whole store, so call it while no other store is in memory.
+ * Reads the store's record of listeners from the snapshot after which the log begins. That snapshot may be the only
+ * source of the index of the last command before the log. This loads a whole store, so call it while no other store is
+ * in memory.
  */
 async function listenersAtFirst({ first, snapshot, hadHooks }: Survivor, nextTurn: NextTurn) {
   if (first === null || first === snapshot || hadHooks) return undefined
@@ -81,6 +82,7 @@ async function listenersAtFirst({ first, snapshot, hadHooks }: Survivor, nextTur
   }
 }
 
+/** Decodes the store from the surviving member's newest snapshot. Null when there is no snapshot. */
 async function loadStore({ snapshot, identity }: Survivor, nextTurn: NextTurn) {
   try {
     return snapshot && (await decodeStore(snapshot.store(), snapshot.metadata, nextTurn))
@@ -93,8 +95,8 @@ async function loadStore({ snapshot, identity }: Survivor, nextTurn: NextTurn) {
 }
 
 /**
- * Returns the delivery positions for the recovered node. Its application has received only commands from this log, so
- * delivery continues where it stopped.
+ * Returns how far the recovered node has delivered commands to its application and listener. They have received only
+ * commands from this log, so delivery continues where it stopped.
  */
 function deliveredOf({
   cursor,
@@ -110,12 +112,13 @@ function deliveredOf({
     position: cursor.position,
     trustedFrom: hadHooks ? cursor.trustedFrom || identity.after.index + 1 : 0,
   }
-  // Drop the listener's position if it lies beyond the log, or may come from a later cluster that was undone. The
-  // listener is then called immediately, and must report its position before a barrier passes.
+  // Drop the listener's position if it lies beyond the log, or may come from a later cluster that `reset --undo` left.
+  // The listener is then called immediately, and must report its position before a read barrier passes.
   if (place === null || place.position > last.index || isUndone) return { ...hooks, place: null }
   const index = Math.min(place.index, last.index)
   const notRenumbered = { renumberedAfter: 0, renumberedThrough: 0 }
   return { ...hooks, place: { ...place, ...notRenumbered, index } }
 }
 
+/** Returns an empty asynchronous sequence. */
 async function* nothing(): AsyncGenerator<never> {}

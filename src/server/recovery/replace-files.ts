@@ -44,7 +44,7 @@ interface Marker {
 /** Name of the file that records which command created the directory. See named-command.ts. */
 export const commandNoteName = 'made-by'
 const newFilesName = 'replacing-files'
-/** Name of a file that telemetry/audit-journal.ts writes. A test checks that `reset` moves every file of a node. */
+/** Name of the file with the index of the last logged audit line. It must match telemetry/audit-journal.ts. */
 const auditPositionName = 'audit-position'
 
 /** Moves the node's files into the subdirectory `to`, and replaces them with the files that `create` writes durably. */
@@ -89,8 +89,8 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
   const [from, to] = [`${directory}/${marker.from}`, `${directory}/${marker.to}`]
   const wasUndo = marker.from !== newFilesName
   if (marker.areOldFilesOut && !(await disk.list(directory)).includes(restoringName)) {
-    // The replacement is complete except for removing the marker. Do not roll back: release 0.7 ignores the marker, and
-    // may have written to the new files.
+    // The replacement is complete except for removing the marker. Do not roll back: release 0.7 ignores `replacing`,
+    // and may have written to the new files.
     await finish(held, { isUndone: wasUndo })
     return false
   }
@@ -117,8 +117,8 @@ export async function rollBack(held: HeldDirectory): Promise<boolean> {
  */
 export async function isUndone({ disk, directory }: HeldDirectory): Promise<boolean> {
   if (!(await disk.list(directory)).includes(undoneName)) return false
-  // Files that no node has used may come from a restore whose repetition was rolled back. That first restore still
-  // needs its undo.
+  // If no node has run with the current files, a restore may have written them, and only its repetition was rolled
+  // back. That first restore does not count as undone.
   const old = (await isUnused(disk, directory)) ? await lastUsedIn(disk, directory) : null
   return old === null || (await isUnused(disk, `${directory}/${old}`))
 }
@@ -154,11 +154,10 @@ export function markJoinOnly(disk: Disk, directory: string): Promise<void> {
 /** Begins a replacement of the node's files by writing the `replacing` marker. */
 async function begin(held: HeldDirectory, marker: Marker): Promise<void> {
   const { disk, directory } = held
-  // Delete the disk reserve, a file without data, so that the markers fit on a full disk. The next start creates it
-  // again.
+  // Delete the file that reserves disk space, so that the markers fit on a full disk. The next start recreates it.
   await disk.remove(`${directory}/${reserveName}`).catch(unlessMissing)
-  // The files of an interrupted restore are about to lose their marker. Mark them as join-only, so that after an undo
-  // the node does not found a new cluster.
+  // The incomplete files of an interrupted restore are about to lose their `restoring` marker. Forbid them to found a
+  // new cluster, in case an undo puts them back.
   if ((await disk.list(directory)).includes(restoringName)) await markJoinOnly(disk, directory)
   await writeMarker(held, marker)
 }
@@ -184,8 +183,8 @@ async function finish({ disk, directory }: HeldDirectory, { isUndone }: { readon
 }
 
 /**
- * Writes the `restoring` marker, the only marker that stops release 0.7 from starting. It must never exist without the
- * `replacing` marker, or a `restore` without `--replace` would delete the node's files.
+ * Writes the `restoring` marker, the only marker that stops release 0.7 from starting. `restoring` must never exist
+ * without the `replacing` marker, or a `restore` without `--replace` would delete the node's files.
  */
 function keepEarlierReleasesOut({ disk, directory }: HeldDirectory): Promise<void> {
   return createDurably(disk, directory, restoringName, () => {})
@@ -205,11 +204,13 @@ async function removeIfEmpty(disk: NestedDisk, path: string): Promise<void> {
   if ((await disk.list(path)).length === 0) await disk.removeDirectory(path)
 }
 
+/** Durably writes the `replacing` marker, which records how far the replacement of the node's files has come. */
 function writeMarker({ disk, directory, mayGoOn }: HeldDirectory, marker: Marker): Promise<void> {
   mayGoOn()
   return createDurably(disk, directory, replacingName, (file) => file.write(Buffer.from(JSON.stringify(marker)), 0))
 }
 
+/** Reads the marker file that describes a replacement of the node's files. Throws if the marker is damaged. */
 async function readMarker({ disk, directory, mayGoOn }: HeldDirectory, name = replacingName): Promise<Marker> {
   mayGoOn()
   const path = `${directory}/${name}`

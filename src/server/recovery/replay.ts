@@ -19,7 +19,9 @@ export interface ReplayOptions {
 
 export interface OldWrites {
   readonly log: OldLog
-  /** The store with which the replay begins. Each call must return new tables. Null: the empty store. */
+  /**
+   * Loads the store's tables with which the replay begins, or null for an empty store. Each call returns new tables.
+   */
   readonly loadStore: () => Promise<Tables | null>
   /** The last entry that the new cluster keeps. */
   readonly lastIndex: number
@@ -34,7 +36,7 @@ export interface Replayed {
   readonly store: Store
   /** The store's record of listeners and of the application's newest command, as it was before the replay. */
   readonly listenersBefore: Store['listeners']
-  /** The commands that the replayed entries skip, each with the index of the entry that skips it. */
+  /** Maps the index of each command that an operator has skipped to the index of the replayed entry with that order. */
   readonly skips: ReadonlyMap<number, number>
   /** Number of committed commands after the last kept entry. */
   readonly lost: number
@@ -74,8 +76,8 @@ export async function replayLog(options: ReplayOptions, given: OldWrites): Promi
 }
 
 /**
- * Replays the log once, and returns the result or the entry at which the store threw. It continues past the last kept
- * entry, because a later entry may skip a kept command.
+ * Replays the log once, and returns the result or the entry at which the store threw. The replay continues past
+ * `lastIndex`, because a later entry may order that an earlier command is skipped.
  */
 async function replayOnce(
   options: ReplayOptions,
@@ -109,8 +111,8 @@ async function replayOnce(
 }
 
 /**
- * Replaces the entry with one that has no effect. It keeps the idempotency key, or the client's retry would crash the
- * new cluster too.
+ * Returns a copy of an entry that crashes the store, with a command that has no effect. The copy keeps the idempotency
+ * key, or the client's retry would crash the new cluster too.
  */
 function withoutEffect(entry: Entry): Entry {
   const { index, term, timestampMs, clusterTimeMs, origin, sequence, key, record } = entry

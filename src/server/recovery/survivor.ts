@@ -49,7 +49,7 @@ export interface Survivor {
   close(): Promise<void>
 }
 
-/** Opens a stopped member's data directory for reading. Rejects with FatalError. The caller must close the survivor. */
+/** Opens a stopped member's data directory for reading. Rejects with FatalError. The caller must close the result. */
 export async function openSurvivor(disk: ReadOnlyDisk, directory: string): Promise<Survivor> {
   const opened: OpenSnapshot[] = []
   const close = async () => {

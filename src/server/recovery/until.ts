@@ -19,7 +19,7 @@ export interface UntilOptions extends ReplayOptions {
   readonly disk: ReadOnlyDisk
   /** Paths of the files that may be backups. */
   readonly backups: readonly string[]
-  /** The data directory of a member. */
+  /** The data directory of the old cluster's member whose log continues the backup. */
   readonly directory: string
   readonly point: Point
 }
@@ -128,14 +128,14 @@ async function candidatesOf({ disk, backups }: UntilOptions, log: OldLog): Promi
     const head = await readSnapshotHead(disk, path)
     if (head === null || !log.continues(head)) continue
     const { lastIncluded } = head.metadata
-    // Prefer the times in the log, because a snapshot may record the times of a later entry.
+    // Take the time of the backup's last entry from the log, because the backup may record that of a later entry.
     const { timestampMs, clusterTimeMs } = (await momentAt(log, lastIncluded.index)) ?? head.metadata
     candidates.push({ path, ...lastIncluded, timestampMs, clusterTimeMs })
   }
   return candidates.sort((a, b) => a.index - b.index)
 }
 
-/** The index, term and times of this entry. Null for the entry just before the log. */
+/** Reads the index, term and times of the entry at `index`. Null for the entry just before the log's first entry. */
 async function momentAt(log: OldLog, index: number): Promise<Moment | null> {
   for await (const entry of log.entries(index - 1, index)) return entry
   return null

@@ -1,6 +1,6 @@
-// Keeps a node away from the others right after a boot. Its disk may have gone back to the term of a deposed leader
-// that has not stepped down yet. With this node, that leader would have a majority again, and could fork the history.
-// Most machines take longer than this to boot, so their nodes do not wait.
+// Delays a node's first connection to its peers after a boot. Its disk may have lost writes, and so gone back to the
+// term of a deposed leader that has not stepped down yet. With this node, that leader would have a majority again, and
+// could fork the log. Most machines boot more slowly than this delay, so their nodes do not wait.
 
 /**
  * Returns the minimum time between a boot and the first connection to peers. A deposed leader steps down within one

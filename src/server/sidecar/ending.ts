@@ -10,6 +10,7 @@ import { type LastLine, lastLineOf } from './last-line.ts'
 
 const stopSignals = ['SIGTERM', 'SIGINT'] as const
 
+/** Ends the process after a fatal error or a signal, with a last log line and the right exit code. */
 export class ProcessEnding {
   /** The node's logger. Null until the settings are read. */
   logger: Logger | null = null
@@ -57,6 +58,7 @@ export class ProcessEnding {
     this.#exit(line)
   }
 
+  /** Logs why the process ends, and exits with that line's exit code even if logging fails. */
   #exit({ fields, message }: LastLine): never {
     try {
       const logger = this.#loggerOrDefault()
@@ -68,14 +70,14 @@ export class ProcessEnding {
     }
   }
 
-  /** Ends the process on a signal during the start, which may wait days for the cluster. */
+  /** Ends the process on a signal that arrives while the node is starting. A start may wait days for the cluster. */
   readonly #endStart = (signal: NodeJS.Signals): void => {
     const exitCode = 128 + constants.signals[signal]
     const logger = this.#loggerOrDefault()
     logger.info({ event: 'stopped', signal, exitCode }, `${signal}: stopped during the start`)
     // Exit directly as a container's first process, because the kernel would drop an unhandled signal to it.
     if (process.pid === 1) process.exit(exitCode)
-    // The process ends by the signal itself, because systemd would count the exit code as a failure.
+    // Flush the log, then die by the signal itself, because systemd would count an exit code as a failure.
     logger.flush()
     process.off(signal, this.#endStart)
     process.kill(process.pid, signal)

@@ -54,8 +54,8 @@ export interface FirstStart {
   /** The identity to write into the new data directory. */
   readonly identity: WantedIdentity
   /**
-   * Tells waiting nodes that the cluster is founded, so that they can take part while this node starts. Call this once
-   * the data directory exists.
+   * Tells waiting nodes that the cluster is founded, so that they need not wait until this node has finished starting.
+   * Call this once the data directory exists.
    */
   announce(identity: Identity): void
   /** Frees the addresses on which the node is going to listen. */
@@ -140,6 +140,7 @@ export async function findCluster(
   }
 }
 
+/** Returns a random id for a new data directory, by which peers notice that a node's disk was replaced. */
 function newIncarnation(): string {
   return randomBytes(8).toString('hex')
 }

@@ -11,8 +11,8 @@ import type { DurableStorage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/logger.ts'
 
 /**
- * Saves a former application's state to a file. Call this at a start without APP_URL. Rejects with FatalError when the
- * node must not run.
+ * Saves the application's state from the newest snapshot to a file, because later snapshots will lack that state. Call
+ * this at a start without APP_URL. Rejects with FatalError when the node must not run.
  */
 export async function leaveApplication(config: Config, storage: DurableStorage, logger: Logger): Promise<void> {
   const { dataDir, appWebhookUrl } = config
@@ -25,8 +25,8 @@ export async function leaveApplication(config: Config, storage: DurableStorage, 
     // At position 0, the application has applied no command, so there is no state to save.
     if (snapshot && part && position > 0) {
       if (appWebhookUrl !== null) throw refusal('its snapshot holds the state of an application')
-      // If commands follow the state in the snapshot, save the whole snapshot as a backup. Only a node can deliver
-      // those commands.
+      // After a restore, the snapshot may hold commands that the state does not include yet. Save the whole snapshot as
+      // a backup in that case, because only a node can deliver those commands.
       const bytes = part.later === undefined ? part.state.body : wholeFile(snapshot)
       const saved = replacedStatesIn(disk, dataDir).save(snapshot.file.lastIncluded.index, async () => bytes)
       const path = await saved.catch((error: unknown) => Promise.reject(stateNotSavedError(error)))
@@ -42,6 +42,7 @@ export async function leaveApplication(config: Config, storage: DurableStorage, 
   await detachApplication(disk, dataDir)
 }
 
+/** Yields all bytes of the snapshot's file, in pieces. */
 async function* wholeFile(snapshot: StoredSnapshot): AsyncGenerator<Uint8Array> {
   const pieceBytes = 256 * 1024
   for (let offset = 0; offset < snapshot.file.sizeBytes; offset += pieceBytes) {

@@ -1,5 +1,5 @@
-// Node.js fixes the size of its heap before it runs any code. So the launcher of the deb, the archive and the image
-// first asks this file for the option that fits MAX_STORE_BYTES, and then starts the program with that option.
+// Node.js fixes the size of its heap before it runs any code. So the launcher script (deb, archive, container image)
+// first runs this file to get the heap option for MAX_STORE_BYTES, and then starts the program with that option.
 
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'

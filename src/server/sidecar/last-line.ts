@@ -1,5 +1,5 @@
-// The last line of a node that fails: JSON with the exit code, and with the stack unless the cause is a setting or
-// another process. It holds no data of users, because it is sent with reports of bugs.
+// The last log line of a node that fails: JSON with the exit code, and with the stack unless the cause is a setting or
+// another process. The line holds no user data, because it is sent with bug reports.
 
 import { ApplyError, type ExitCode, exitCodes, FatalError } from '../base/errors.ts'
 import { InvariantError } from '../raft/assert.ts'
@@ -28,6 +28,7 @@ export function lastLineOf(error: unknown): LastLine {
   return { fields: { ...fields, entry }, message: `Stopped because of a bug: ${what}. ${advice}. ${summary}` }
 }
 
+/** Returns the last log line for a FatalError. Only software, disk and data errors get a stack. */
 function lineOfExpectedError(error: FatalError): LastLine {
   const { exitCode, message, cause } = error
   const hasStack = exitCode === exitCodes.software || exitCode === exitCodes.ioError || exitCode === exitCodes.dataError

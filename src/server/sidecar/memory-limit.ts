@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 
 const unlimited = Number.POSITIVE_INFINITY
 
+/** Returns the lowest memory limit of this process's cgroup and its parents, or Infinity if there is none. */
 export function memoryLimitBytes(): number {
   return Math.min(process.constrainedMemory() || unlimited, parentLimitBytes())
 }
@@ -27,11 +28,12 @@ export function parentLimitBytes(read = readOrNothing): number {
   return lowest
 }
 
+/** Returns the file's text, or an empty string if the file cannot be read. */
 function readOrNothing(path: string): string {
   try {
     return readFileSync(path, 'utf8')
   } catch {
-    // Only Linux has these files, and the root of all cgroups has no limit.
+    // A missing cgroup file means no limit: only Linux has such files, and the root cgroup has no limit.
     return ''
   }
 }

@@ -47,7 +47,7 @@ async function readCertificate(source: CertificateSource, nodeId: string): Promi
     read('TLS_KEY', source.keyFile),
     read('TLS_CA', source.authorityFile),
   ])
-  // Without a readable authority, Node would trust every public certificate authority.
+  // Throw unless TLS_CA holds a valid certificate. Otherwise Node would trust every public certificate authority.
   check('TLS_CA', source.authorityFile, () => new X509Certificate(wholePem(authority)))
   const own = check('TLS_CERT', source.certificateFile, () => new X509Certificate(wholePem(certificate)))
   check('TLS_KEY', source.keyFile, () => createSecureContext({ cert: certificate, key, ca: authority }))
@@ -145,8 +145,8 @@ export class CredentialFiles {
       throw new Error(`the new ${kind} certificate is not valid ${state === 'expired' ? 'after' : 'before'} ${time}`)
     }
     const flaw = await flawOf(credentials)
-    // Refuse a flawed certificate only if the current one has no flaw. If TLS_CA lists only the peers, every own
-    // certificate fails the check.
+    // Refuse a new certificate that fails a handshake with itself only if the current one passes. If TLS_CA lists only
+    // the peers, every certificate of this node fails that handshake.
     if (flaw !== null && (await flawOf(this.#used)) === null) throw new Error(flaw)
     use(credentials)
     this.#flaw = flaw

@@ -75,6 +75,7 @@ export async function openReceivers(
   return { application, listener: null }
 }
 
+/** Returns the options for the files that cache the application's results in the data directory. */
 export function cacheFileOptions({ dataDir }: Config, storage: DurableStorage, logger: Logger): CacheFileOptions {
   const warn = (message: string) => logger.warn({ event: 'results-lost' }, message)
   return { disk: storage.background, directory: dataDir, incarnation: storage.identity.incarnation, warn }

@@ -65,9 +65,7 @@ const heapLimitBytes = usableHeapBytes(wholeHeapBytes, nodeOptions())
  */
 const heldBytes = Math.min(heapLimitBytes, parentLimitBytes())
 
-/**
- * Limits on the messages and the memory of the Raft core. They are not settings, because no user needs other values.
- */
+/** Size limits for the Raft core's messages and memory. No user needs other values, so they are not settings. */
 const bounds = { maxMessageBytes: mebibyte, maxUncommittedBytes: 64 * mebibyte, maxCachedBytes: mebibyte / 4 }
 
 /**
@@ -239,7 +237,7 @@ async function assemble(
         ...config,
         ...bounds,
         promisedMs: storage.promisedMs,
-        // A silent member can be replaced after this time, which is a minute by default.
+        // Another node may replace a member that the leader has not heard from for this long, a minute by default.
         replaceAfterMs: 30 * config.electionTimeoutMaxMs,
         // Allow many messages in flight, so that small batches do not wait for each other. Their bytes have a separate
         // limit, because more bytes would delay heartbeats and reads on a slow link.
@@ -313,7 +311,10 @@ function machinesOf({ members }: Config, { foundingConfiguration }: Identity): N
   return { named: members?.map(({ id }) => id) ?? [], founders }
 }
 
-/** Returns what the node needs to find other clusters with its name: its own founding, addresses and founders. */
+/**
+ * Returns what the node needs to find other clusters with the same name: its own cluster's identity, the addresses to
+ * ask, and the names of the founding members.
+ */
 function discoveryOf({ nodeId, members, join }: Config, identity: Identity): Discovery {
   const { foundingDigest: digest, after, foundingConfiguration } = identity
   const founders = [...foundingConfiguration.members, ...(members ?? [])].map(({ id }) => nodeName(id))
@@ -332,8 +333,8 @@ async function leave({ electionTimeoutMaxMs }: Config, node: RaftNode, logger: L
 }
 
 /**
- * Transfers leadership before a stop. It then keeps serving until load balancers notice the change and stopping workers
- * finish their jobs.
+ * Transfers leadership before a stop. The node then keeps serving until load balancers notice the change and stopping
+ * workers finish their jobs.
  */
 async function drain(config: Config, { node, brokenParts }: Sidecar, logger: Logger): Promise<void> {
   const { statusListen, electionTimeoutMaxMs, stopGraceMs } = config

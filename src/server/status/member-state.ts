@@ -1,5 +1,5 @@
 // Sums up a member's application or listener as one state, which the command line and the dashboard put into words.
-// Only the node judges whether something takes too long, so that is read from the problems in its status.
+// Whether either one hangs is read from the problems in the status, because only the node decides that.
 
 import type { Static } from 'typebox'
 import type { ProblemName } from '../../common/problem-names.ts'
@@ -15,7 +15,7 @@ type Member = Status['members'][number]
  */
 export const maxLogLagMs = 10_000
 
-/** Whether a lag is long enough to show. A member's report is up to a second old, so shorter lags mean nothing. */
+/** Whether a member's lag is long enough to show. Its report is up to a second old, so shorter lags mean nothing. */
 export function isNoticeable(lagMs: number | null): lagMs is number {
   return lagMs !== null && lagMs >= 1000
 }
@@ -33,6 +33,7 @@ export function impairmentOf({ id, report }: Member, { machine }: Status): 'set 
   return (report?.instance?.knownVersion ?? machine.version) < machine.version ? 'outdated' : null
 }
 
+/** Sums up a member's application as one label, such as `ok`, `behind` or `blocked`. */
 export function applicationState(member: Member, status: Status) {
   const impairment = impairmentOf(member, status)
   if (impairment !== null) return impairment
@@ -45,6 +46,7 @@ export function applicationState(member: Member, status: Status) {
   return progressOf(lagMs, appliedIndex, status)
 }
 
+/** Sums up the listener of member `id` as one label, such as `ok`, `behind` or `stuck`. */
 export function listenerState(id: string, listener: NonNullable<Status['listener']>, status: Status) {
   if (listener.isStuck) return 'stuck'
   if (listener.blocked !== null || hasProblem(id, 'listener-failing', status)) return 'fails'
@@ -53,7 +55,7 @@ export function listenerState(id: string, listener: NonNullable<Status['listener
   return progressOf(listener.lagMs, listener.deliveredIndex, status)
 }
 
-/** Index of the last command that the listener itself is known to have. Null when that is unknown. */
+/** Index of the last command that the listener (APP_WEBHOOK_URL) is known to have. Null when that is unknown. */
 export function listenerPosition({ position, ownPosition = position }: NonNullable<Status['listener']>): number | null {
   return ownPosition
 }
@@ -73,6 +75,7 @@ const ownProblems: readonly ProblemName[] = [
   'listener-behind',
 ]
 
+/** Returns the names of all members that at least one problem in the status concerns. */
 export function membersWithProblem({ id, problems }: Status): ReadonlySet<string> {
   return new Set(
     problems.flatMap(({ name, member, others = [] }) => {
@@ -88,6 +91,7 @@ function progressOf(lagMs: number | null, index: number, { commitIndex }: Status
   return isNoticeable(lagMs) && index < commitIndex ? 'behind' : 'ok'
 }
 
+/** Whether the status reports the problem `wanted` for the member `id`. */
 function hasProblem(id: string, wanted: ProblemName, { id: own, problems }: Status): boolean {
   return problems.some(
     ({ name, member, others }) => name === wanted && ((member ?? own) === id || others?.includes(id)),

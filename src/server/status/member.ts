@@ -12,7 +12,7 @@ export const MemberRole = Type.Enum(['voter', 'learner', 'joining', 'standby'], 
     'Only voters count towards a majority. `standby` gets a vote when the cluster needs one, and `learner` only by `promote`. `joining` is catching up after it was added',
 })
 
-/** A cluster with the same name, as one of its nodes describes it. */
+/** A cluster with the same name as this node's cluster, as one of its nodes describes it. */
 export const FoundCluster = Type.Object({
   id: Type.String({ description: 'The node that answered' }),
   peerAddress: Type.String(),
@@ -39,7 +39,10 @@ export const DiskStatus = Type.Object({
 export type DiskStatus = View<typeof DiskStatus>
 export type DiskRoom = NonNullable<DiskStatus['room']>
 
-/** `commands` and `barriers` go to the application, `writes` and `reads` to the store. */
+/**
+ * The kinds of call whose failures a node counts. `deliveries`, `commands` and `barriers` concern the application,
+ * `writes` and `reads` the store.
+ */
 export type CallKind = 'deliveries' | 'commands' | 'barriers' | 'writes' | 'reads'
 
 /** The last error of each kind of call, for the kinds in which most calls have failed for ten seconds. */

@@ -10,7 +10,7 @@
  * - `workers-busy`: the workers fetch their jobs themselves, and no worker asks for a job now.
  * - `timed-pause`: the queue is paused for a set time. See `pauseFor`.
  * - `no-room`: the store is full, so the job may not start, or is blocked by an attempt that waits for room.
- * - `unhandled-failures`: the store's reserve is used up, so the jobs of `onFailure` or `onUnread` must be taken first.
+ * - `unhandled-failures`: the store's extra room is used up, so `onFailure` or `onUnread` jobs must be taken first.
  *
  * `group-rate`, `fair-turns` and `being-deleted` never make a queue stuck.
  */

@@ -15,7 +15,7 @@ interface Files {
   readonly directory: string
   readonly space: Space
   readonly snapshots: SnapshotStore
-  /** False once the storage has failed or is closing. Removals may then be left undone. */
+  /** Whether the storage has neither failed nor begun to close. If false, requested file removals may not happen. */
   readonly isOpen: () => boolean
 }
 
@@ -24,8 +24,8 @@ export function isErasureMark(name: string): boolean {
 }
 
 /**
- * Removes the files from before `index`. Resolves with the paths that only an operator may delete, or with null when
- * the call must be repeated. See Storage.erase.
+ * Removes the files that may hold deleted data from before `index`. Resolves with the paths that only an operator may
+ * delete, or with null when the call must be repeated. `forgetAnswers` drops the application's recorded results.
  */
 export async function eraseFiles(
   { disk, directory, space, snapshots, isOpen }: Files,
@@ -45,7 +45,8 @@ export async function eraseFiles(
     if (!isOpen() || names.some((name) => snapshots.mayPrecede(name, index))) return null
     // Temporary files were removed without a sync, so a crash could bring them back.
     await disk.syncDirectory(directory)
-    // `createTemporary` reports a failed sync without waiting for the file to close, so the node can stop at once.
+    // Create the empty file that marks the erasure as done. `createTemporary` is used because it reports a failed sync
+    // without waiting for the file to close, so the node can stop at once.
     await createTemporary(disk, `${directory}/${mark}`, () => {})
     await disk.syncDirectory(directory)
   }

@@ -51,14 +51,14 @@ export interface StorageOptions extends DirectoryOptions {
 }
 
 /**
- * After this time without a write, the metafile stores a second copy of term and vote. A sole voter also saves its
- * commit index then.
+ * Interval of the checks for an idle disk. Once the disk is idle, the metafile stores a second copy of term and vote,
+ * and a sole voter saves its commit index.
  */
 const idleMs = 50
 
 /**
- * The disk counts as idle after a pause this many times as long as the last write. A pause during an election can last
- * as long as three writes, and must not count.
+ * The disk counts as idle after a pause this many times as long as the last write. The factor exceeds three, because a
+ * pause within an election can last as long as three writes.
  */
 const idleWrites = 4
 
@@ -140,9 +140,9 @@ async function openWithoutPast(options: StorageOptions, error: unknown): Promise
 export class DurableStorage implements Storage {
   readonly recovered: Recovered
   readonly found: CommitState
-  /** The run that began when the storage was opened. */
+  /** The number and id of this start of the node, as recorded in the metafile. */
   readonly run: Run
-  /** How long an earlier run may have guaranteed not to vote (small-files/metafile.ts). */
+  /** How long this node may have guaranteed a leader to elect no other, before this start (raft/lease.ts). */
   readonly promisedMs: number | null
   /** Whether the directory was founded when the storage was opened. */
   readonly isNew: boolean
@@ -178,8 +178,8 @@ export class DurableStorage implements Storage {
   #writes = 0
   #writesSinceVote = 0
   /**
-   * How many checks of the idle timer found the newest write still in progress. `#idleLooks` counts the later checks
-   * that found the disk idle.
+   * How often the timer that detects an idle disk found the newest write still in progress, which measures that write's
+   * duration. `#idleLooks` counts how often the timer has since found the disk idle.
    */
   #busyLooks = 0
   #idleLooks = 0
@@ -253,7 +253,7 @@ export class DurableStorage implements Storage {
     return this.#past.lackedRoom
   }
 
-  /** Size of the past segments after the newest backup. */
+  /** Size of the compacted segments with entries after the newest backup, which `restore --until` needs most. */
   get neededPastBytes(): number {
     return this.#past.neededBytes
   }
@@ -301,7 +301,7 @@ export class DurableStorage implements Storage {
     })
   }
 
-  /** Counts back from `index`, and returns the first durable entry that does not fit into `bytes`. 0 when all fit. */
+  /** Adds up durable entries' sizes backwards from `index`. Returns the index where the sum exceeds `bytes`, or 0. */
   lastBeyond(index: number, bytes: number): number {
     return this.#log.lastBeyond(index, bytes)
   }
@@ -313,6 +313,7 @@ export class DurableStorage implements Storage {
     this.#log.compact(through)
   }
 
+  /** Removes the files that may hold deleted data from before `index`. See Storage.erase in node/ports.ts. */
   async erase(index: number, forgetAnswers: () => Promise<void>, entry = index): Promise<readonly string[] | null> {
     const isOpen = () => !this.#failure && !this.#closing
     if (!isOpen() || this.#log.releasedThrough < index) return null
@@ -340,6 +341,7 @@ export class DurableStorage implements Storage {
     return this.#snapshots.take(metadata, store, application)
   }
 
+  /** Opens the newest snapshot, or with `held` the one that `holdSnapshot` protects. The caller must close it. */
   async openSnapshot(which: 'held' | 'newest' = 'newest'): Promise<StoredSnapshot | null> {
     this.#checkOpen('open a snapshot')
     return this.#snapshots.open(which).catch((error: unknown) => {
@@ -347,12 +349,14 @@ export class DurableStorage implements Storage {
     })
   }
 
+  /** Returns a reader for the old cluster's commands in a restored cluster's first snapshot. Null without any. */
   async keptCommands(): Promise<KeptCommands | null> {
     this.#checkOpen('read the kept commands')
     const first = this.#snapshots.find(this.identity.after.index)
     return first && (await readKeptCommands(first))
   }
 
+  /** Protects the newest snapshot within these indexes from removal until the next call. Returns its index or null. */
   holdSnapshot(within: { readonly from: number; readonly through: number } | null): number | null {
     return this.#failure || this.#closing ? null : this.#snapshots.hold(within)
   }
@@ -389,6 +393,7 @@ export class DurableStorage implements Storage {
     return this.#closing
   }
 
+  /** Marks the storage as failed for good: rejects all saves and calls `onFailure`. Returns the first failure. */
   fail(cause: unknown): FatalError {
     if (this.#failure) return this.#failure
     const failure = diskFailure(`write to the data directory ${this.#options.directory}`, cause)
@@ -402,6 +407,7 @@ export class DurableStorage implements Storage {
     return failure
   }
 
+  /** Throws if the storage has failed or is closing. `attempt` names the operation for the error message. */
   #checkOpen(attempt: string): void {
     if (this.#failure) throw this.#failure
     if (this.#closing) throw new Error(`Cannot ${attempt}: the storage was closed`)
@@ -416,6 +422,7 @@ export class DurableStorage implements Storage {
     this.#lastIndex = index
   }
 
+  /** Fails the storage for good, unless the error is only a full disk during `close`. Rejects all saves either way. */
   #handleWriteError(error: unknown): void {
     if (!(this.#closing && error instanceof StorageFullError)) {
       this.fail(error)
@@ -427,6 +434,7 @@ export class DurableStorage implements Storage {
     this.#pending = []
   }
 
+  /** Rejects the saves that are being written, and all saves that wait. */
   #rejectAll(error: Error): void {
     this.#inFlight?.reject(error)
     for (const group of this.#pending) group.reject(error)
@@ -456,6 +464,7 @@ export class DurableStorage implements Storage {
     this.#busy = false
   }
 
+  /** Makes one group of saves durable: first term and vote, then a received snapshot, then the entries. */
   async #commit(group: Group): Promise<void> {
     this.#inFlight = group
     this.#hasChores ||= this.#isSoleVoter || group.hardState !== null
@@ -478,7 +487,7 @@ export class DurableStorage implements Storage {
     await this.#log.append(group.entries, () =>
       this.#pending.reduce((lowest, { replacesFrom }) => Math.min(lowest, replacesFrom), Number.POSITIVE_INFINITY),
     )
-    // A failure elsewhere has already rejected these saves.
+    // If the storage has failed during the write, `fail` has already rejected this group's saves.
     if (this.#failure) return
     this.#inFlight = null
     this.#lastWritten = last && { index: last.index, term: last.term }
@@ -496,8 +505,8 @@ export class DurableStorage implements Storage {
   }
 
   /**
-   * Starts the timer that detects an idle disk. The timer compares the count of writes, so that no write has to restart
-   * it.
+   * Starts the timer that detects an idle disk. The timer checks whether the count of writes has changed, so writes
+   * need not restart the timer.
    */
   #watchForIdleness(): void {
     if (this.#cancelIdle || !this.#hasChores || this.#closing || this.#failure) return
@@ -524,7 +533,8 @@ export class DurableStorage implements Storage {
   /** Records an orderly stop in the log and in the metafile. Never rejects. */
   async #endRun(): Promise<void> {
     const state = this.#commits.stop()
-    // Write the log's end mark too, because an earlier release reads only that mark after a downgrade.
+    // End the log with an empty batch too. After a downgrade, only that batch shows an earlier release that the entries
+    // before it were durable.
     if (this.#lastIndex > 0) await this.#log.mark().catch((error: unknown) => this.#handleWriteError(error))
     if (this.#failure) return
     await this.#metafile.endRun(state, this.#lastWritten).catch((error: unknown) => {
@@ -532,6 +542,7 @@ export class DurableStorage implements Storage {
     })
   }
 
+  /** Waits for the work in progress, records an orderly stop unless the storage has failed, and closes all files. */
   async #close(): Promise<void> {
     this.#cancelIdle?.()
     await this.#space.close()

@@ -32,16 +32,18 @@ type Command<Op> = Extract<TableCommand, { readonly op: Op }>
 
 const done = { ok: true } as const
 
+/** Applies one command to the store's tables, and then continues pending work within the entry's work budget. */
 export function applyToTables(tables: Tables, command: TableCommand): TableResult {
   const budget = { left: limits.itemsPerEntry }
   const result = execute(tables, command, budget)
   advanceFamilies(tables.queues, budget)
   tables.queues.advance(budget)
-  // Expired keys get the budget last, because readers already treat them as absent.
+  // Expire keys last, with what is left of this entry's work budget, because readers already treat them as absent.
   if (command.op === 'sweep') tables.expireKeys(budget)
   return typeof result === 'string' ? { ok: false, code: result } : result
 }
 
+/** Makes the changes of one command in the tables. Returns the result, or the code of the reason for a refusal. */
 function execute(tables: Tables, command: TableCommand, budget: Budget): TableResult | RefusalCode {
   const { sessions, locks, queues, schedules, now } = tables
   switch (command.op) {

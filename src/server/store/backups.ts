@@ -60,7 +60,7 @@ function keptAfter(before: readonly Kept[], report: BackupReport, { timestampMs:
   const saved = outcome.kind === 'saved' ? outcome : null
   // If the report does not say which backups are kept, assume that each backup overwrites the previous one.
   const { oldestIndex, hasDeleted } = report.kept ?? { oldestIndex: saved?.index ?? 0, hasDeleted: true }
-  // Members may share a directory, and then they delete each other's backups.
+  // If this member has deleted backups, drop the other members' older backups too, because they may share a directory.
   const kept = before.filter((each) => each.index >= oldestIndex || (each.member !== member && !hasDeleted))
   if (saved?.isComplete) kept.push({ atMs, member, index: saved.index })
   return kept.slice(-maxKept)

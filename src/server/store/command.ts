@@ -20,7 +20,8 @@ const [newline, carriageReturn] = [0x0a, 0x0d]
 
 /**
  * Until release 0.8, `recover` gave entries new indexes, and rewrote the indexes that a command names. A client's retry
- * still names the old ones, so a rewritten command in such a log carries its old digest.
+ * still names the old indexes. So a rewritten command carries its original digest, by which the store recognises the
+ * retry.
  */
 interface Renumbered {
   readonly digest?: string
@@ -45,7 +46,7 @@ export type StoreCommand =
   | ({ readonly op: 'delete'; readonly key: string; readonly ifModifiedIndex: number | null } & Renumbered)
   /** Deletes every key that begins with the prefix, or none if there are more than `maxDeletedKeys`. */
   | { readonly op: 'delete-prefix'; readonly prefix: string }
-  /** Delivery stops before the command at `index` until the command is skipped or released. */
+  /** Stops delivery to the application before the command at `index`, until a `skip` or `release` names that index. */
   | { readonly op: 'hold'; readonly index: number }
   | { readonly op: 'release'; readonly index: number }
   /**
@@ -84,8 +85,8 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   if (hasLines(bytes)) return parseShortTransactions(bytes)
   const end = bytes.indexOf(newline)
   const head = bytes.toString('utf8', 0, end === -1 ? bytes.length : end)
-  // Skip the nesting check for transactions, because they are long and the store keeps none of their objects.
-  // `storeCommandProblem` checks their nesting when another node forwards them.
+  // Skip the limit on JSON nesting for transactions, because they are long and the store keeps no parsed object of
+  // them. `storeCommandProblem` checks their nesting when another node forwards them.
   const fields = fieldsOf<Record<string, unknown>>(parseJson(head, Number.POSITIVE_INFINITY))
   if (fields.op !== 'transactions' && head.length > 2 * maxJsonDepth && depthProblem(Buffer.from(head)) !== null)
     return null
@@ -102,7 +103,7 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   if (op === 'delete-prefix') return keyProblem(prefix) === null ? { op, prefix: prefix as string } : null
   if (op === 'limit') return isIndex(maxKeys) && maxKeys > 0 ? { op, maxKeys } : null
   if (op === 'compare') return { op }
-  // The log recognizes an erasure by exactly these bytes.
+  // Accept `erase` only in exactly this spelling, because the log recognizes the command by comparing bytes.
   if (op === 'erase') return head === '{"op":"erase"}' ? { op } : null
   if (op === 'version') return isIndex(version) ? { op, version } : null
   if (TableCommand(fields) || ApplicationCommand(fields) || ListenersCommand(fields) || RosterCommand(fields))
@@ -114,6 +115,7 @@ export function parseStoreCommand(payload: Uint8Array): StoreCommand | null {
   return null
 }
 
+/** Parses a `transactions` command in the compact form of transaction-lines.ts. Null when it is invalid. */
 function parseShortTransactions(payload: Buffer, readJson?: ReadJson): StoreCommand | null {
   const command = { op: 'transactions', list: parseLines(payload, readJson) }
   return TableCommand(command) ? command : null
@@ -152,6 +154,7 @@ export function storeCommandProblem(payload: Uint8Array, maxVersion: number): st
   return null
 }
 
+/** Returns the JSON texts in a command's `json` fields and meta patches, so that they can be validated. */
 function jsonTextsOf(command: StoreCommand): readonly string[] {
   if (command.op !== 'transactions') return 'json' in command && typeof command.json === 'string' ? [command.json] : []
   const texts: string[] = []
@@ -164,6 +167,7 @@ function jsonTextsOf(command: StoreCommand): readonly string[] {
   return texts
 }
 
+/** Returns the edits that this change makes to a job's meta, if it has any. */
 function patchOf(change: TransactionChange): MetaPatch | undefined {
   return change.op === 'add' || change.op === 'finish' || change.op === 'update-job' ? change.meta : undefined
 }

@@ -1,7 +1,7 @@
 // The keys and jobs of one transaction, as its changes so far would leave them. From `since.resultLimits` on, the store
 // measures each change against this draft, and judges the limits of a job by the result. The tables stay untouched.
 //
-// For example, two updates each add 2,000 entries to a meta of 97,000. Each fits alone, but the draft has 101,000.
+// For example, two updates each add 2,000 entries to a job's meta of 97,000. Each fits alone, but 101,000 do not.
 //
 // A draft tracks only what takes memory in the store. Where it is not exact, it counts too much. For example, a job
 // that is cancelled or deleted frees nothing, because `onUnread` may keep its messages.
@@ -44,7 +44,9 @@ interface Drafted {
   job: Job | undefined
   /** Position in the transaction of the last change that made the job grow. */
   at: number
-  /** Whether the transaction has ended the job. Its bytes may count as freed already, so later changes free no more. */
+  /**
+   * Whether the transaction has ended the job. If so, its bytes may already count as freed, and are not freed twice.
+   */
   isClosed: boolean
 }
 
@@ -60,6 +62,7 @@ export function draftFor(tables: Tables, changes: readonly TransactionChange[]):
   return isSimple || tables.version < since.resultLimits ? null : new TransactionDraft(tables)
 }
 
+/** Whether the change may affect a limit of a single job, such as the size of its meta. */
 function touchesJobLimits(change: TransactionChange): boolean {
   if (change.op === 'add') return (change.meta ?? change.replace ?? change.settings?.onFailure) !== undefined
   if (change.op === 'finish') return (change.meta ?? change.waits) !== undefined
@@ -79,7 +82,7 @@ export class TransactionDraft {
    * The new jobs by `queue/unique`. This map and the next three are rarely needed, so they are created on first use.
    */
   #byUnique: Map<string, Drafted> | undefined
-  /** The growth of each key so far. */
+  /** Bytes by which the transaction's changes so far make each key grow. */
   #keyBytes: Map<string, number> | undefined
   #lastNumbers: Map<string, number> | undefined
   #successes: Map<FinishJob, { readonly job: Job; readonly growth: number }> | undefined
@@ -96,8 +99,8 @@ export class TransactionDraft {
   }
 
   /**
-   * Bytes by which a finish with the outcome `done` changes `lastingBytes` (see `lastingBytesOfSuccess`). 0 for any
-   * other finish.
+   * Returns what to add to the growth of a successful finish to get its effect on the store's size a few seconds later.
+   * 0 for a finish with any outcome but `done`.
    */
   lastingBytesOf(finish: FinishJob): number {
     const success = this.#successes?.get(finish)
@@ -122,7 +125,9 @@ export class TransactionDraft {
     return this.#tables.queues.names.hasRoomForAll(this.#queueNames)
   }
 
-  /** Drafts the next number of a queue, and returns it as a job id. Undefined when no free number was found. */
+  /**
+   * Takes the queue's next free job number in the draft only, and returns it as a job id. Undefined if none is found.
+   */
   drawNumber(queue: string): string | undefined {
     this.#lastNumbers ??= new Map()
     const last = this.#lastNumbers.get(queue) ?? this.#tables.queues.get(queue)?.lastNumber ?? 0
@@ -150,6 +155,7 @@ export class TransactionDraft {
     return { jobs: 1, bytes: jobOverheadBytes + memoryOf(json) + namesBytes(added) + detailsBytes(details) }
   }
 
+  /** Drafts the end of a running job's attempt, and returns the bytes that this adds to the store. */
   finish(queue: string, finish: FinishJob): number {
     const drafted = this.#find(queue, finish.id)
     if (drafted?.job?.state !== 'running') return 0
@@ -168,6 +174,7 @@ export class TransactionDraft {
     return growth
   }
 
+  /** Drafts an update or retry of a job, and returns the bytes that this adds to the store. */
   update(update: UpdateJob): number {
     const drafted = this.#find(update.queue, update.id)
     if (drafted?.job === undefined) return 0
@@ -180,6 +187,7 @@ export class TransactionDraft {
     return this.#change(drafted, { state, details, json: state === 'done' ? job.json : (update.json ?? job.json) })
   }
 
+  /** Drafts the sending of a message to a job, and returns the bytes that this adds to the store. */
   send(message: SendMessage): number {
     const { queues, now, version } = this.#tables
     const drafted = this.#find(message.queue, message.id)
@@ -190,12 +198,13 @@ export class TransactionDraft {
     return this.#change(drafted, { details: { ...job.details, meta: metaWith(job, message, now) } })
   }
 
+  /** Drafts the cancellation of a job. Does nothing if the job is missing or can no longer be cancelled. */
   cancel(queue: string, id: string): void {
     const drafted = this.#find(queue, id)
     if (drafted?.job !== undefined && isOpenOrShelved(drafted.job)) this.#close(drafted, 'cancelled', 'null')
   }
 
-  /** Drafts the deletion of a job. That also frees an id that the queue has kept without its job. */
+  /** Drafts the deletion of a job. That also frees the id if the queue still reserves it for a job that is gone. */
   delete(queue: string, id: string): void {
     const drafted = this.#find(queue, id) ?? this.#begin(queue, noDetails, undefined)
     drafted.job = undefined
@@ -253,6 +262,7 @@ export class TransactionDraft {
     return drafted?.job?.details.unique === unique && !hasEnded(drafted.job) ? drafted : undefined
   }
 
+  /** Returns the draft of a job, and creates it from the stored job on first use. Undefined for an unknown job. */
   #find(queue: string, id: string): Drafted | undefined {
     const key = `${queue}/${id}`
     const known = this.#byId.get(key)
@@ -286,6 +296,7 @@ const newJob: Job = {
   details: noDetails,
 }
 
+/** Returns the size of a job's meta, or 0 if the job has none. */
 function bytesOfMeta({ meta }: Details): number {
   return meta?.bytes ?? 0
 }

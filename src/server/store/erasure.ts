@@ -8,7 +8,10 @@ import type { Tables } from './tables.ts'
 
 const erasedReason = 'The reason was erased'
 
-/** Returns false, and erases nothing, while sweeps are still removing data that readers no longer see. */
+/**
+ * Makes the store forget everything that may quote deleted data. Returns false, and erases nothing, while expired keys,
+ * ended sessions or deleted queues are still being removed.
+ */
 export function erase(tables: Tables): boolean {
   const { now, values, sessions, queues, skips, application, audit } = tables
   tables.expireKeys({ left: limits.itemsPerEntry })

@@ -12,8 +12,8 @@ export interface KeyedCommand {
   readonly clusterTimeMs: number
   /**
    * Shows whether a later command under the same idempotency key is the same command. For a numbered key (a client id
-   * with a request number), it is a checksum: see meaning.ts. Before `since.comparedMeanings`, it is then only the
-   * command's kind, which matches every command of that kind.
+   * with a request number), it is a checksum: see meaning.ts. Before `since.comparedMeanings`, a numbered key has only
+   * the command's kind here, which matches every command of that kind.
    */
   readonly digest: string
   /** Result of the store. Null for a command of the application, because delivery keeps those results. */
@@ -27,7 +27,7 @@ export const minKeyLifetimeMs = 60 * 1000
 /** Replaces the stored result of an idempotency key when that result took too much memory. */
 export const forgottenResult = '{"forgotten":true}'
 
-/** How many keys a command counts for. The long result of a transaction takes the memory of several. */
+/** Returns a command's memory use in units of one idempotency key: 1, plus 1 for every 256 characters of its result. */
 export function weightOf({ resultJson }: KeyedCommand): number {
   return 1 + ((resultJson?.length ?? 0) >> 8)
 }
@@ -41,6 +41,7 @@ export class IdempotencyTable {
   #oldestLong = 0
   #weight = 0
 
+  /** The table's memory use in units of one idempotency key. A long result counts as several keys. */
   get weight(): number {
     return this.#weight
   }
@@ -66,8 +67,8 @@ export class IdempotencyTable {
   }
 
   /**
-   * Returns the cluster time of the command whose key or long result must be dropped next. Undefined while the table is
-   * below its limits.
+   * Returns the cluster time of the command whose idempotency key or long result must be dropped to make room for a new
+   * key. Undefined while the table is below its limits.
    */
   blockingSinceMs(maxKeys: number, version: number): number | undefined {
     if (version < since.forgottenResults) return this.#weight < maxKeys ? undefined : this.oldest?.clusterTimeMs
@@ -75,6 +76,7 @@ export class IdempotencyTable {
     return this.size < maxKeys ? undefined : this.oldest?.clusterTimeMs
   }
 
+  /** Drops the idempotency keys that are too old, and the oldest keys and long results above the limit `maxKeys`. */
   expire(clusterTimeMs: number, maxKeys: number, version: number): void {
     if (version >= since.forgottenResults) this.#forgetLongResults(clusterTimeMs, maxKeys)
     for (let oldest = this.oldest; oldest !== null; oldest = this.oldest) {
@@ -94,6 +96,7 @@ export class IdempotencyTable {
     }
   }
 
+  /** Drops the oldest long results, but not their keys, until the rest fit `maxWeight` or are too recent to drop. */
   #forgetLongResults(clusterTimeMs: number, maxWeight: number): void {
     while (this.#weight - this.size > maxWeight) {
       const long = this.#findOldestLongResult() as KeyedCommand

@@ -26,9 +26,7 @@ export interface Inspection {
   /** The directory's snapshots, in ascending order. */
   readonly snapshots: readonly InspectedSnapshot[]
   readonly segments: readonly InspectedSegment[]
-  /**
-   * The last position up to which the log is known to have been durable. Null when no batch records such a position.
-   */
+  /** The file position up to which the log is known to have been durable. Null when no batch of the log records one. */
   readonly mark: DurableMark | null
   /** Range of the entries that were read, up to the damage if there is any. Null when none were read. */
   readonly log: { readonly firstIndex: number; readonly lastIndex: number } | null
@@ -49,7 +47,7 @@ export interface InspectedSnapshot {
   readonly index: number
   readonly term: number
   readonly sizeBytes: number
-  /** Null when every byte is what was written. */
+  /** Where and how the snapshot's file is damaged. Null when the file is intact. */
   readonly damage: { readonly offset: number | null; readonly problem: string } | null
 }
 
@@ -89,6 +87,7 @@ export async function inspectDirectory({ disk, directory, isHeld }: InspectOptio
   }
 }
 
+/** Does the work of `inspectDirectory`. Damage is reported in the result's `verdict`, and not thrown. */
 async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspection> {
   const reading: Reading = { metafile: null, log: null }
   let isLogSuperseded = false
@@ -96,7 +95,7 @@ async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspectio
   try {
     const judged = await judgeDirectory(disk, directory, reading)
     if (judged !== null) refuseShortLog(directory, judged)
-    // The node also opens these files. Its results file is not checked, because the node can start without it.
+    // Check the other files that a start reads. The results file is left out, because the node can start without it.
     await checkKnownPeers(disk, directory)
     await readCursor(disk, directory)
     await readListenerPlace(disk, directory)
@@ -123,6 +122,7 @@ async function inspect(disk: ReadOnlyDisk, directory: string): Promise<Inspectio
   }
 }
 
+/** Returns the metafile's content and the state of each of its two copies. Null when there is no metafile. */
 async function inspectMetafile(
   disk: ReadOnlyDisk,
   directory: string,
@@ -155,7 +155,7 @@ function segmentState(path: string, read: SegmentContents | undefined, verdict: 
   if (verdict.kind === 'damaged') {
     const { damage } = verdict
     if (damage.path === path) return 'damaged'
-    // Names of segments sort by number.
+    // Segments after the damaged one were not read. Comparing paths works, because segment names sort by number.
     if (segmentNumber(basename(damage.path)) !== null && path > damage.path) return 'unread'
   }
   if (verdict.kind === 'torn' && verdict.tail.file === path) return 'torn'

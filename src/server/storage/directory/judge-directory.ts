@@ -38,7 +38,7 @@ export interface JudgedDirectory {
   readonly missing: { readonly from: number; readonly through: number } | null
 }
 
-/** What a check has read from a data directory so far. The caller can still use it if the check then throws. */
+/** What `judgeDirectory` has read so far. The caller can still use these parts if that function then throws. */
 export interface Reading {
   metafile: MetafileContent | null
   log: ScannedLog | null
@@ -60,7 +60,7 @@ export async function judgeDirectory(
   return judgeContents(disk, directory, reading.metafile, reading)
 }
 
-/** Checks the log and the snapshots, which must match the given metafile. */
+/** Reads and verifies the log and the snapshots. Throws if they are damaged or contradict the given metafile. */
 export async function judgeContents(
   disk: ReadOnlyDisk,
   directory: string,
@@ -87,6 +87,7 @@ export async function judgeContents(
   return { scanned, snapshots, isLogSuperseded, logIdentity: logOf, missing }
 }
 
+/** Returns the range of entries through `index` that the disk once had and has lost. Null when none are missing. */
 function findMissingEntries({ index, term }: EntryId, log: ScannedLog['contents'] | null, snapshotIndex: number) {
   if (index <= snapshotIndex || log?.termAt(index) === term) return null
   if (log === null || log.lastIndex < index) return { from: (log?.lastIndex ?? snapshotIndex) + 1, through: index }

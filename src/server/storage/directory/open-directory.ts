@@ -3,8 +3,8 @@
 // yet. The log is changed only after everything has been checked.
 //
 // A cluster's log may begin at a high index (founding/beginning.ts). Each directory then begins with the same empty
-// snapshot. The metafile counts this run of the node only after the checks, and never counts a process that only reads
-// or restores.
+// snapshot. The metafile counts the node's starts. It counts this one only after the checks, and never counts a process
+// that only reads or restores.
 
 import { exitCodes, FatalError, messageOf } from '../../base/errors.ts'
 import type { Beginning, Run, SnapshotFile, StoredSnapshot } from '../../node/ports.ts'
@@ -39,7 +39,10 @@ import {
   restoringName,
 } from './judge-directory.ts'
 
-/** Identity that this node should have. An existing directory keeps its own, and a contradiction is refused. */
+/**
+ * The identity that this node should have. An existing directory keeps its stored identity, and is refused if its
+ * cluster name or node name differs.
+ */
 export interface WantedIdentity {
   readonly cluster: string
   /** The node id for a new directory. An existing directory keeps its id, which only has to have the same node name. */
@@ -51,8 +54,8 @@ export interface WantedIdentity {
    */
   readonly foundingConfiguration: Configuration | null
   /**
-   * How the cluster was founded, and when this node joined it. A new directory needs this if its cluster has other
-   * founding members, or existed before.
+   * How the cluster was founded, and when this node joined it. A new directory needs this unless this node founds a new
+   * cluster alone.
    */
   readonly origin?: Pick<Identity, 'founders' | 'foundingDigest' | 'joinedIndex'> & Partial<Pick<Identity, 'after'>>
   /** The state before the first command, for a new directory whose log begins after `origin.after`. */
@@ -65,7 +68,7 @@ export interface DirectoryOptions {
   readonly identity: WantedIdentity
   /** 64 random bits in hexadecimal, drawn for this process. */
   readonly newRunId: string
-  /** How long this process guarantees not to vote (raft/lease.ts). Default: 0, without LEASE_READS. */
+  /** How long this node guarantees its leader to elect no other (raft/lease.ts). Default: 0, without LEASE_READS. */
   readonly leaseMs?: number
   /** An id that changes with each boot of the machine. Null or absent when the system has no such id. */
   readonly bootId?: string | null
@@ -84,6 +87,7 @@ export interface OpenedDirectory extends JudgedDirectory {
   readonly names: readonly string[]
 }
 
+/** Opens and checks the data directory, or creates the files of a new node. Records this start in the metafile. */
 export async function openDirectory(options: DirectoryOptions): Promise<OpenedDirectory> {
   const { disk, directory } = options
   await disk.makeDirectory(directory)
@@ -129,8 +133,8 @@ async function found(options: DirectoryOptions): Promise<Metafile> {
     ...(origin ?? alone),
   }
   await createFirstSegment(disk, directory, logIdentity(cluster, incarnation), segmentBytes)
-  // Remove leftovers. An interrupted start may have left the snapshot of another founding, and an old `erased-<index>`
-  // file would make the node skip a later erasure.
+  // Remove leftovers. An interrupted first start may have left another cluster's first snapshot. An old
+  // `erased-<index>` marker would make the node skip a later erasure of deleted data.
   for (const name of await disk.list(directory))
     if (snapshotId(name) !== null || isErasureMark(name)) await disk.remove(`${directory}/${name}`)
   const beginning = beginningOf(identity)
@@ -148,7 +152,7 @@ export function beginningOf({ founders, after: { index } }: Identity): Beginning
   return { index, isEmpty: index === 0 || Object.keys(founders).length > 0 }
 }
 
-/** Whether this is the snapshot with which the log of a founded cluster begins. */
+/** Whether this is the empty first snapshot of a cluster that began without data, and not from a restore. */
 export function holdsNothing(identity: Identity, snapshot: SnapshotFile | null): boolean {
   const { index, isEmpty } = beginningOf(identity)
   return isEmpty && snapshot?.lastIncluded.index === index
@@ -200,6 +204,7 @@ export async function createFirstSegment(
   })
 }
 
+/** Whether the file begins with `header` and has exactly the size `sizeBytes`. */
 function beginsWith(disk: Disk, path: string, header: Buffer, sizeBytes: number): Promise<boolean> {
   return withFile(disk.open(path, 'read'), async (file) => {
     const begin = Buffer.alloc(header.length)
@@ -220,7 +225,7 @@ function refuseOnFullDisk(
   })
 }
 
-/** Whether an interrupted start, stop or restore may have left this file, complete or with the temporary ending. */
+/** Whether an interrupted start, stop or restore may have left a file with this name, or its temporary version. */
 export function isRemains(name: string): boolean {
   const finished = name.endsWith(temporaryEnding) ? name.slice(0, -temporaryEnding.length) : name
   return (
@@ -234,6 +239,7 @@ export function isRemains(name: string): boolean {
   )
 }
 
+/** Throws if the data directory belongs to another cluster name or node name than the configured ones. */
 function checkIdentity({ directory, identity: wanted }: DirectoryOptions, stored: Identity): void {
   for (const [what, mine, theirs] of [
     ['cluster', wanted.cluster, stored.cluster],

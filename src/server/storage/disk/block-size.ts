@@ -7,6 +7,7 @@ const usualUnitBytes = 4096
 /** Caches the block size of each directory, so that `stat` runs only once per directory. */
 const units = new Map<string, Promise<number | null>>()
 
+/** Returns the size of the unit in which the directory's file system counts its blocks. `stats` is from statfs. */
 export async function blockBytes(directory: string, stats: { bsize: number; frsize?: number }): Promise<number> {
   return stats.frsize || (stats.bsize > usualUnitBytes && (await cachedBlockBytes(directory))) || stats.bsize
 }

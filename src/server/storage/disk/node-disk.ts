@@ -28,8 +28,8 @@ const flags: Readonly<Record<OpenMode, string>> = { read: 'r', update: 'r+', cre
 const zeros = Buffer.alloc(256 * 1024)
 
 /**
- * How long opening a file is retried while the process has no free file descriptors. Idle connections are closed before
- * this time has passed.
+ * How long opening a file is retried while the process has no free file descriptors. Within this time, idle connections
+ * are closed, which frees descriptors.
  */
 const descriptorPatienceMs = 120_000
 const descriptorRetryMs = 50
@@ -138,9 +138,9 @@ function wroteNothing(done: number, bytes: number): Error {
   })
 }
 
-// An open file on the real disk. After a short write, the next write continues, and its error says what was wrong. On a
-// local disk, the kernel neither interrupts (EINTR) nor postpones (EAGAIN) operations on regular files. On a network
-// disk, libuv repeats interrupted operations. So any such error that still arrives here is fatal.
+// An open file on the real disk. After a short write, the rest is written again, which reveals the error if there is
+// one. EINTR and EAGAIN are treated as fatal: the kernel returns neither for regular files on a local disk. On a
+// network disk, libuv already repeats interrupted operations.
 class NodeFile implements DiskFile {
   readonly #descriptor: number
 

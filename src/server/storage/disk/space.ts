@@ -23,13 +23,13 @@ const cancellation = new Error('The space of the reserve is needed')
 
 const retryMs = 500
 /**
- * Number of attempts to create the reserve file again after a snapshot has used its space. Compaction must free enough
- * space within these attempts, or the disk counts as full.
+ * Number of attempts to recreate the reserve file (disk space kept for emergencies) after a snapshot has used its
+ * space. Compaction must free enough space within these attempts, or the disk counts as full.
  */
 const attemptsAfterLoan = 20
 /**
- * Longest pause between attempts to create the reserve. With a quota, the disk may report free space and still refuse
- * every attempt.
+ * Longest pause between attempts to create the file that reserves disk space. The pause grows, because a disk with a
+ * quota may report free space and still refuse every attempt.
  */
 const maxRetryMs = 30_000
 
@@ -52,7 +52,7 @@ export interface SpaceOptions {
   readonly after: (delayMs: number, run: () => void) => () => void
   /** Called at each change of `isFull`, but not for its first value. */
   readonly onSpace: (isFull: boolean) => void
-  /** Reports a disk failure that no call waits for. */
+  /** Reports a disk failure in background work, where no caller could receive the error. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -77,8 +77,8 @@ export class Space {
   #cancelTimer: (() => void) | null = null
   #closed = false
   /**
-   * Whether `giveWay` has deleted compacted log files for a write that may still report a full disk. That write is
-   * retried before the disk counts as full.
+   * Whether compacted log files were just deleted to make room (`giveWay`). If so, the next write that reports a full
+   * disk is retried before the disk counts as full.
    */
   #hasGivenWay = false
   #isDropping = false
@@ -170,7 +170,7 @@ export class Space {
     await removeReserve(this.#options)
   }
 
-  /** Reports that the snapshot after `lend` has ended, so that the reserve file can be created again. */
+  /** Reports that the snapshot for which `lend` deleted the reserve file has ended, so the file can be recreated. */
   returned(): void {
     if (!this.#isLent) return
     this.#isLent = false
@@ -185,7 +185,7 @@ export class Space {
     return this.#isFull || (await this.#freeFor(this.#besideBytes)) >= this.#besideBytes
   }
 
-  /** Reports that something was removed, or that a write succeeded after it had found no space. */
+  /** Reports that the disk may have space again, because a file was removed or a retried write has succeeded. */
   freed(): void {
     this.#besideBytes = this.#options.besideBytes
     this.#restoreMs = retryMs
@@ -241,7 +241,7 @@ export class Space {
     this.removeBy(async () => await this.#options.past?.drop('unwanted'))
   }
 
-  /** Like `remove`, with a function that does the work. */
+  /** Queues a function that removes files in the background, after all removals that were requested earlier. */
   removeBy(remove: () => Promise<void>): void {
     const { onFailure } = this.#options
     // Some file systems need free space even for a removal.
@@ -254,7 +254,7 @@ export class Space {
     )
   }
 
-  /** Resolves when every file that can be removed is gone. */
+  /** Resolves when the background removals requested so far have ended, or one of them has failed. */
   async removed(): Promise<void> {
     await this.#removals.catch(() => {})
   }
@@ -339,6 +339,7 @@ export class Space {
     })
   }
 
+  /** Cancels the timer for the next check of the free space. */
   #unschedule(): void {
     this.#cancelTimer?.()
     this.#cancelTimer = null
@@ -359,8 +360,8 @@ export class Space {
   }
 
   /**
-   * Creates the reserve file when there is room for it, after which the disk no longer counts as full. Ends early when
-   * a write finds no space meanwhile, because that write has priority.
+   * Creates the file that reserves disk space when there is room for it, after which the disk no longer counts as full.
+   * Ends early when a write finds no space meanwhile, because that write has priority.
    */
   async #restore(): Promise<void> {
     const { besideBytes } = this.#options
@@ -409,7 +410,7 @@ export class Space {
 /** Returns pseudo-random bytes for the reserve file. On a file system that compresses, zeros would take no space. */
 function incompressible(sizeBytes: number): Buffer {
   const words = new Uint32Array(sizeBytes / Uint32Array.BYTES_PER_ELEMENT)
-  // xorshift32
+  // The xorshift32 generator of pseudo-random numbers.
   let word = 1
   for (let at = 0; at < words.length; at++) {
     word ^= word << 13

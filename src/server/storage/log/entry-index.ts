@@ -1,5 +1,6 @@
-// Position of each entry's record, in 8 bytes per entry, so that a log of millions of entries can be read from
-// anywhere. It also measures parts of the log, without replaced entries and the unused ends of segments.
+// Stores the file position of each log entry in 8 bytes, so that a log of millions of entries can be read from
+// anywhere. The index also measures ranges of the log in bytes, not counting replaced entries and unused ends of
+// segments.
 
 import assert from 'node:assert/strict'
 import type { Position } from './segment.ts'
@@ -14,7 +15,7 @@ interface Chunk {
 /** Entries that follow each other in one segment. */
 interface Run {
   readonly from: number
-  /** A record's offset in its segment plus `shiftBytes` is the number of bytes that the log has before that record. */
+  /** Add this to a record's offset in its segment to get the number of bytes that the log has before that record. */
   readonly shiftBytes: number
 }
 
@@ -26,9 +27,9 @@ export class EntryIndex {
   /** The log index before the first entry that `#chunks` stores. It is never higher than `baseIndex`. */
   #origin = 0
   #runs: Run[] = []
-  /** The segment that holds the last of `#runs`. Null when the next entry must begin a new `Run`. */
+  /** Number of the segment with the newest range of entries in `#runs`. Null when the next entry starts a new range. */
   #runSegment: number | null = null
-  /** Number of bytes before the next entry. Only differences of such numbers have a meaning. */
+  /** Running total of the log's bytes before the next entry. Only differences between such totals are meaningful. */
   #endBytes = 0
 
   constructor(baseIndex: number) {
@@ -118,6 +119,7 @@ export class EntryIndex {
     return beyond
   }
 
+  /** Returns the running total of the log's bytes before the entry at `index`. */
   #bytesBefore(index: number): number {
     if (index > this.#lastIndex) return this.#endBytes
     const { shiftBytes } = this.#runs.findLast(({ from }) => from <= index) as Run

@@ -21,6 +21,7 @@ import { restartPointOf } from './segment.ts'
 
 const noTimes: EntryTimes = { timestampMs: 0, clusterTimeMs: 0 }
 
+/** Collects the log's entry positions, terms and configurations while a start reads the log's batches. */
 export class LogContents {
   readonly index: EntryIndex
   termRuns: TermRun[] = []
@@ -28,9 +29,9 @@ export class LogContents {
   lastTimes: EntryTimes = noTimes
   #base: EntryId | null
   /**
-   * Whether the log says where it begins: segment 1 still exists, or a batch records a new beginning. Otherwise the
-   * first remaining entry serves as `base`, because its term can be read. Any batch that replaces this entry was also
-   * written before the earlier segments were removed.
+   * Whether the log's files state where the log begins: segment 1 still exists, or a batch records a new beginning.
+   * Otherwise the first remaining entry serves as `base`, because its term can be read. If a later batch replaces that
+   * entry, the batch's first entry becomes `base` instead.
    */
   #isBaseStated: boolean
   #baseSegment: number
@@ -44,7 +45,7 @@ export class LogContents {
     this.index = new EntryIndex(0)
   }
 
-  /** The entry before the first one. Null when no remaining batch names it. */
+  /** The entry just before the log's first entry. Null while no batch that was read identifies that entry. */
   get base(): EntryId | null {
     return this.#base
   }
@@ -54,7 +55,10 @@ export class LogContents {
     return this.#baseSegment
   }
 
-  /** Where the log began, or began again after a snapshot. Null when the log continues the removed segments. */
+  /**
+   * The segment and index at which the log began, or began again after a snapshot. Null when that segment was compacted
+   * away.
+   */
   get restart(): LogRestart | null {
     return this.#isBaseStated && this.#base ? { segment: this.#baseSegment, index: this.#base.index } : null
   }
@@ -101,6 +105,7 @@ export class LogContents {
     if (content.length - offset >= 8) throw new Error(`${content.length - offset} bytes follow the last record.`)
   }
 
+  /** Adds the entry whose record begins at `offset`. Throws if its index or term cannot follow the last entry. */
   #addRecord(content: Buffer, offset: number, position: Position): void {
     const sizeBytes = recordSizeAt(content, offset)
     const index = recordIndexAt(content, offset)
@@ -122,6 +127,7 @@ export class LogContents {
     this.index.append(position.segment, position.offset + offset, sizeBytes)
   }
 
+  /** Forgets the entries from index `first` on, because a later batch replaces them. */
   #truncateFrom(first: number, segment: number): void {
     if (!this.#isBaseStated && (this.#base === null || first <= this.#base.index)) {
       this.#beginAfter(null, segment)

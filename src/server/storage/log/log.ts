@@ -32,20 +32,21 @@ export const maxBatchBytes = 1024 * 1024
 const blockBytes = 4096
 
 export interface LogOptions extends AllocatorOptions {
-  /** The same disk as `disk`, for reading old entries. */
+  /** A second handle of the log's disk, for reading old entries. */
   readonly reading: Disk
   /** Keeps compacted segments for `restore --until`. When this is absent, compacted segments are removed. */
   readonly past?: PastKeeper
 }
 
+/** The Raft log on disk: a series of segment files, to which entries are appended in synced batches. */
 export class Log {
   readonly #options: LogOptions
   readonly #index: EntryIndex
   readonly #reader: LogReader
   readonly #allocator: SegmentAllocator
   /**
-   * The first segment that was not yet queued for removal. It can be lower than `#wantedFrom`, the first segment that
-   * the log needs, until `start` is called.
+   * Number of the oldest segment that was not yet queued for removal. Until `start` is called, it can be lower than
+   * `#wantedFrom`, the oldest segment that the log needs.
    */
   #firstSegment: number
   #wantedFrom: number
@@ -97,14 +98,14 @@ export class Log {
   }
 
   /**
-   * Index through which the log is compacted. Unlike `baseIndex`, it moves only when the segments before that entry
-   * have been queued for removal.
+   * Index through which the log is compacted. Unlike `baseIndex`, this index advances only when the segments before
+   * that entry have been queued for removal.
    */
   get releasedThrough(): number {
     return this.#releasedThrough
   }
 
-  /** Counts back from `index`, and returns the first entry that does not fit into `bytes`. 0 when all fit. */
+  /** Adds up entry sizes backwards from `index`. Returns the index at which the sum exceeds `bytes`, or 0 if never. */
   lastBeyond(index: number, bytes: number): number {
     return this.#index.lastBeyond(index, bytes)
   }
@@ -134,8 +135,9 @@ export class Log {
   }
 
   /**
-   * Resolves when the entries are durable. They must be contiguous, and replace existing entries from the first index
-   * on. Entries from `replacedFrom()` on have been replaced during the write, so they stay invisible.
+   * Appends the entries, and resolves when they are durable. They must be contiguous, and replace existing entries from
+   * their first index on. `replacedFrom()` returns the first index that a newer save has replaced meanwhile. Entries
+   * from that index on stay unreadable.
    */
   async append(entries: readonly Entry[], replacedFrom: () => number): Promise<void> {
     for (let from = 0; from < entries.length; ) {
@@ -172,7 +174,7 @@ export class Log {
     this.#retireCompactedSegments()
   }
 
-  /** Continues in a new segment, also after a crash. An erasure needs that, because only whole segments are removed. */
+  /** Durably switches the log to a new segment. Erasing deleted data needs that, as only whole segments are removed. */
   async beginSegment(): Promise<void> {
     if (this.#end.offset === segmentHeaderBytes) return
     await this.#rollOver()
@@ -188,7 +190,7 @@ export class Log {
     this.#isMarked = true
   }
 
-  /** Whether the current segment has room for the empty batch of `mark`. Only an oversized batch leaves no room. */
+  /** Whether the current segment has room for one more empty batch. Only an oversized batch leaves no such room. */
   get #hasRoomHere(): boolean {
     return this.#end.offset + batchHeaderBytes <= this.#options.segmentBytes
   }
@@ -211,6 +213,7 @@ export class Log {
     return await this.#writeInCurrentSegment(bytes, records, firstIndex)
   }
 
+  /** Writes and syncs one batch at the end of the current segment, and resolves with the batch's position. */
   async #writeInCurrentSegment(bytes: Buffer, records: number, firstIndex: number): Promise<Position> {
     const position = this.#end
     this.#isMarked = false
@@ -237,6 +240,7 @@ export class Log {
     }
   }
 
+  /** Copies the records of `entries.slice(from, through)` into a batch, leaving space for the batch's header. */
   #encode(entries: readonly Entry[], from: number, through: number): Buffer {
     let content = 0
     for (let at = from; at < through; at++) content += (entries[at] as Entry).record.length
@@ -260,10 +264,9 @@ export class Log {
   }
 
   /**
-   * Extends the write to the end of its last block, with the zeros that the segment already holds there. To write only
-   * a part of a block, the kernel must first read the block from the disk if it is not in the page cache. That blocks
-   * the event loop for about a millisecond. The buffer of a mark has no room for the zeros, but its block is in the
-   * page cache, because the batch before it was just written.
+   * Pads the batch with zeros to the end of its last disk block. The segment already holds zeros there. Without
+   * padding, the kernel must first read a block that is not in the page cache, which blocks the event loop for about a
+   * millisecond. The empty batch of `mark` is not padded, but its block is still cached from the previous write.
    */
   #upToBlock(batch: Buffer, offset: number): Buffer {
     const end = offset + batch.length
@@ -272,6 +275,7 @@ export class Log {
     return Buffer.from(batch.buffer, batch.byteOffset, batch.length + zeros).fill(0, batch.length)
   }
 
+  /** Queues the segments that the log no longer needs for removal, or for being kept for `restore --until`. */
   #retireCompactedSegments(): void {
     if (!this.#isStarted) return
     const { space, past } = this.#options
@@ -282,6 +286,7 @@ export class Log {
     }
   }
 
+  /** Closes the current segment, and moves the log's end to the next one. */
   async #rollOver(): Promise<void> {
     // Mark the last batch as durable before a long wait for a segment. Otherwise damage to it would look like a torn
     // write.

@@ -9,8 +9,8 @@ import { recordTimesAt } from './record.ts'
 import { batchHeaderAt, batchHeaderBytes, type LogIdentity, segmentHeaderBytes, segmentName } from './segment.ts'
 
 /**
- * Share of the disk that must be free for a compacted segment to stay, by whether it lies before or after the newest
- * backup. Backups leave at least a tenth free, so they never push out the segments after the newest backup.
+ * Fraction of the disk that must be free for a compacted segment to stay. It is lower for segments after the newest
+ * backup. Backups leave at least a tenth free, so they never cause those segments to be deleted.
  */
 const minFreeShare = { beforeBackup: 0.2, afterBackup: 0.05 }
 /** Number of bytes at the start of a segment that are searched for its first entry. Only empty batches precede it. */
@@ -62,7 +62,7 @@ export class PastKeeper {
     this.#options = options
     this.#isEmpty = !names.some(isPastName)
     this.#lackedRoom = names.includes(noRoomName)
-    // Keep the existing compacted segments until `follow` says whether they are wanted.
+    // Keep the existing compacted segments until the first retention rule arrives (see `follow`).
     this.#isWanted = !this.#isEmpty
     this.#restart = restart ?? { segment: 0, index: 0 }
   }
@@ -91,7 +91,9 @@ export class PastKeeper {
     this.#restart = restart
   }
 
-  /** Deletes the past segments that the given retention rule, the size limit or the free space no longer allows. */
+  /**
+   * Deletes the compacted segments that the given retention rule, the size limit or the free space no longer allows.
+   */
   async follow({ isWanted, oldestMs, backupIndex = Number.POSITIVE_INFINITY }: PastRule): Promise<void> {
     this.#isWanted = isWanted ?? this.#isWanted
     this.#oldestMs = oldestMs
@@ -146,8 +148,8 @@ export class PastKeeper {
   }
 
   /**
-   * Whether no gap lies between this segment and the current log. False if the log began again in the middle of this
-   * segment. The next run reads only the start of a segment, and would miss that gap.
+   * Whether no gap lies between this segment and the current log. False if a snapshot replaced the log in the middle of
+   * this segment. After a restart, only the head of each segment is read, so that gap would be missed.
    */
   async #leadsToLog(number: number): Promise<boolean> {
     const { segment, index } = this.#restart
@@ -155,6 +157,7 @@ export class PastKeeper {
     return ((await this.#head(number, segmentName(number))).baseIndex ?? 0) >= index
   }
 
+  /** Deletes all compacted segments, and records whether lack of space was the reason. */
   async #drop(reason: DropReason): Promise<void> {
     const { disk, directory } = this.#options
     this.#baseIndex = null
@@ -217,6 +220,7 @@ export class PastKeeper {
     this.#isEmpty = true
   }
 
+  /** Whether at least this fraction of the disk is free. */
   async #hasFreeShare(share: number): Promise<boolean> {
     const { freeBytes, totalBytes } = await this.#options.disk.room(this.#options.directory)
     return freeBytes >= totalBytes * share
@@ -230,6 +234,7 @@ export class PastKeeper {
     return head
   }
 
+  /** Durably removes a file of the data directory. A missing file is no error. */
   async #remove(name: string): Promise<void> {
     const { disk, directory } = this.#options
     await disk.remove(`${directory}/${name}`).catch(unlessMissing)
@@ -237,6 +242,7 @@ export class PastKeeper {
   }
 }
 
+/** Reads a segment's size, and the index and time at which it begins. A missing file has size 0. */
 function readHead({ disk, directory, identity }: PastOptions, segment: number, name: string): Promise<Head> {
   return withFile(disk.open(`${directory}/${name}`, 'read'), async (file) => {
     // Read twice `headBytes`, because a batch may begin at the end of the first half and have its record in the second.

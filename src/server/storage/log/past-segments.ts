@@ -6,13 +6,14 @@ import { segmentName, segmentNumber } from './segment.ts'
 
 const pastEnding = '.past'
 
-/** Name of an empty marker file. It exists while the past log is cut short because the disk lacked space. */
+/** Name of an empty marker file. It says that segments kept for `restore --until` were deleted for lack of space. */
 export const noRoomName = 'past-lacked-room'
 
 export function pastSegmentName(number: number): string {
   return segmentName(number) + pastEnding
 }
 
+/** Whether this file name belongs to a compacted segment that is kept for `restore --until`. */
 export function isPastName(name: string): boolean {
   return name.endsWith(pastEnding) && segmentNumber(name.slice(0, -pastEnding.length)) !== null
 }

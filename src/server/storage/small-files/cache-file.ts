@@ -1,6 +1,6 @@
 // Reads and writes a large cache file. Other nodes know its content too, so a failure causes only a warning.
 //
-//   {"version":1,"incarnation":"…", further fields}<newline>   the body   CRC-32 of all before it
+//   {"version":1,"incarnation":"…", further fields}<newline>   the body   CRC-32 of all preceding bytes
 
 import { crc32 } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
@@ -19,7 +19,7 @@ export interface CacheFileOptions {
 
 export interface CacheFormat {
   readonly name: string
-  /** The sentence of a warning that says what the node does without the file. */
+  /** The sentence for the warning about an unusable cache file. It says what the node does without that file. */
   readonly fallback: string
   encodeChecksum(checksum: number): Buffer
   checksumOffset(bytes: Buffer): number
@@ -56,6 +56,7 @@ export function cacheFile({ disk, directory, incarnation, warn }: CacheFileOptio
   }
 }
 
+/** Splits a cache file into its header fields and its body. Throws if it is damaged or from another node or version. */
 export function decodeCache(format: CacheFormat, incarnation: string, bytes: Buffer) {
   const content = bytes.subarray(0, format.checksumOffset(bytes))
   if (!format.encodeChecksum(crc32(content)).equals(bytes.subarray(content.length))) throw new Error('it is damaged')

@@ -1,13 +1,13 @@
-// How far the log was delivered to an application that cannot report its own position. The cursor may be lower than the
-// true position, but never higher, because delivery is at least once. The file also keeps the little else that delivery
-// remembers about the application of APP_URL.
+// The cursor records how far the log was delivered to an application that cannot report its own position. It may be
+// lower than the true position, but never higher, because delivery is at least once. The file also keeps a few other
+// facts about the application at APP_URL, such as whether it was told that this node leads.
 
 import type { Disk, ReadOnlyDisk } from '../disk/disk.ts'
 import { NumbersFile, readNumbers } from './numbers-file.ts'
 
 export const cursorName = 'delivery'
 
-/** Names of the numbers in the cursor file. `detached` is 1 after a run without APP_URL. */
+/** Names of the numbers in the cursor file. `detached` is 1 once the node has started without APP_URL. */
 const names = [
   'position',
   'acquiredTerm',
@@ -21,6 +21,7 @@ const names = [
 const format = { file: cursorName, title: 'the delivery cursor', names }
 const noSuspicion = { first: 0, last: 0, stopsAt: 0 }
 
+/** The file that saves how far commands were delivered to the application, and other state of that delivery. */
 export class Cursor {
   readonly #file: NumbersFile<(typeof names)[number]>
 
@@ -53,7 +54,7 @@ export class Cursor {
     save: (acquiredTerm: number): Promise<void> => this.#file.save({ acquiredTerm }),
   }
 
-  /** Whether the application has GET /position. */
+  /** Loads and saves whether the application implements the hook GET /position. */
   readonly positionHook = {
     load: (): boolean => this.#file.load().positionHook === 1,
     save: (hasHook: boolean): Promise<void> => this.#file.save({ positionHook: Number(hasHook) }),
@@ -90,7 +91,7 @@ export async function hadApplication(disk: ReadOnlyDisk, directory: string): Pro
   return (await readNumbers(disk, directory, format))?.detached === 0
 }
 
-/** Notes a run without APP_URL. The position stays, because the setting may be missing by mistake. */
+/** Records that the node runs without APP_URL. Keeps the delivery position, in case APP_URL is missing by mistake. */
 export async function detachApplication(disk: Disk, directory: string): Promise<void> {
   if (!(await hadApplication(disk, directory))) return
   const file = await NumbersFile.open(disk, directory, format)

@@ -18,12 +18,12 @@ import { readSlotValue, SlotFile } from './slot-file.ts'
 
 export const metafileName = 'metafile'
 
-/** A slot fits the founding configuration of about 30 members with the longest addresses. */
+/** The metafile has two slots, each for a full copy. A slot fits about 30 founding members with long addresses. */
 export const metafileFormat: SlotFormat = { version: 2, slotBytes: 4 * 4096 }
 
 /**
- * Number of earlier runs of the process whose ids are kept. A peer that has seen none of these runs cannot tell whether
- * they followed the last run that it has seen.
+ * Number of earlier starts of this node whose random ids are kept. With these ids, a peer checks that the node's disk
+ * continues from the last start that the peer has seen. After more starts than this, the peer cannot tell.
  */
 const keptFormerRuns = 63
 
@@ -59,6 +59,7 @@ export interface Identity {
   readonly restoredFrom: SnapshotFile | null
 }
 
+/** The file that durably stores the node's identity, term, vote and commit index, and counts the node's starts. */
 export class Metafile {
   readonly #slots: SlotFile
   #content: MetafileContent
@@ -111,15 +112,15 @@ export class Metafile {
     return this.#write({ commitIndex, commitTerm, isUnconfirmed })
   }
 
-  /** Records an orderly stop in both slots. Nothing may be written to the log after this call. */
+  /** Records an orderly stop in both copies of the metafile. Nothing may be written to the log after this call. */
   async endRun({ commitIndex, commitTerm, isUnconfirmed }: CommitState, lastAtStop: EntryId | null): Promise<void> {
     await this.#write({ commitIndex, commitTerm, isUnconfirmed, lastAtStop })
     await this.#slots.double()
   }
 
   /**
-   * Counts a new run of the process. Both slots record the run, so that damage to one slot does not undo it. Do not
-   * call this during a save.
+   * Records a new start of the process. Both copies of the metafile get the record, so that damage to one copy does not
+   * undo it. Do not call this during a save.
    */
   async beginRun(id: string, leaseMs: number, { bootId = null, isTorn = false }: Start = {}): Promise<Run> {
     const before = this.#content.run
@@ -135,6 +136,7 @@ export class Metafile {
     return run
   }
 
+  /** Writes the metafile with these fields changed, after all earlier writes have ended. */
   #write(changed: Partial<MetafileContent>): Promise<void> {
     const written = this.#lastWrite.then(async () => {
       const content = { ...this.#content, ...changed }
@@ -148,7 +150,8 @@ export class Metafile {
   }
 
   /**
-   * Writes the second copy of term and vote, unless that copy exists (see SlotFile). Call this while the disk is idle.
+   * Writes the second copy of term and vote, unless it exists, so that damage to one copy loses no vote. Call this
+   * while the disk is idle.
    */
   async double(): Promise<void> {
     if (!this.#isVoteDoubled) await this.#write({})
@@ -160,7 +163,7 @@ export class Metafile {
 }
 
 interface Start {
-  /** Changes with each boot of the machine. Null when the system has none. */
+  /** An id that changes with each boot of the machine. Null when the system has no such id. */
   readonly bootId?: string | null
   /** The start is about to cut off the end of the log. */
   readonly isTorn?: boolean
@@ -169,15 +172,15 @@ interface Start {
 export interface MetafileContent extends CommitState {
   /** The machine's boot id, from the newest run of the process that had one. */
   readonly bootId: string | null
-  /** The last entry of the log, if the newest run has stopped in an orderly way. */
+  /** The last entry of the log at the node's latest stop. Null unless that stop was orderly. */
   readonly lastAtStop: EntryId | null
   readonly identity: Identity
   readonly hardState: HardState
-  /** The newest run, or null before the first. */
+  /** The number and id of the node's latest start. Null before its first start. */
   readonly run: Run | null
   /**
-   * The longest lease guarantee that any run may have given, which may still last when the node starts again
-   * (raft/lease.ts). 0 when a run of 0.4 had LEASE_READS on, because 0.4 did not store the duration. Null when
+   * The longest time for which this node may ever have guaranteed a leader to elect no other (raft/lease.ts). Such a
+   * guarantee may outlast a restart. 0 when release 0.4, which stored no duration, had LEASE_READS on. Null when
    * LEASE_READS was never on.
    */
   readonly promisedMs: number | null
@@ -208,6 +211,7 @@ interface Content extends Omit<Identity, 'after'>, HardState, Partial<CommitStat
   readonly promisedMs?: number | null
 }
 
+/** Encodes the metafile's content as JSON, including the fields that earlier releases need. */
 function encode({ identity, hardState, lastAtStop, ...rest }: MetafileContent): Buffer {
   const { currentTerm, votedFor } = hardState
   const stop = rest.run && lastAtStop && { run: rest.run.number, ...lastAtStop }
@@ -215,6 +219,7 @@ function encode({ identity, hardState, lastAtStop, ...rest }: MetafileContent): 
   return Buffer.from(JSON.stringify(content))
 }
 
+/** Parses the metafile's JSON, with defaults for the fields that earlier releases did not write. */
 function decode(path: string, bytes: Buffer): MetafileContent {
   const value = parseJson(bytes.toString())
   if (!isContent(value)) throw misplaced(path, 'Its content is not that of a metafile.')

@@ -15,6 +15,7 @@ const format: CacheFormat = {
   checksumOffset: (bytes) => bytes.lastIndexOf('\n') + 1,
 }
 
+/** The file that keeps the results of the application's commands from an orderly stop until the next start. */
 export class ResultsFile {
   readonly #file: CacheFile
   #found: KeptResult[] = []
@@ -30,7 +31,7 @@ export class ResultsFile {
     return results
   }
 
-  /** Returns what the last run saved. Later calls return nothing. */
+  /** Returns the command results that the node saved at its last stop. Later calls return an empty list. */
   load(): readonly KeptResult[] {
     return this.#found.splice(0)
   }
@@ -61,6 +62,7 @@ export async function readResults(disk: ReadOnlyDisk, directory: string, incarna
   }
 }
 
+/** Parses the results file's body, which has one line `[index, result]` for each command. */
 function decode(body: Buffer): KeptResult[] {
   const lines = body.toString().split('\n').slice(0, -1)
   return lines.map((line) => {
@@ -69,6 +71,7 @@ function decode(body: Buffer): KeptResult[] {
   })
 }
 
+/** Yields the results file's body in chunks, with one line `[index, result]` for each command. */
 function* encode(results: readonly KeptResult[]): Iterable<Buffer> {
   for (let from = 0; from < results.length; from += resultsInWrite) {
     const some = results.slice(from, from + resultsInWrite)

@@ -5,9 +5,10 @@
 //   (an empty line)
 //   the application's state, as the application sent it
 //
-// The first snapshot of a restored or recovered cluster also has `kept` in its head, and ends with the records of the
-// kept commands. With a state, it has version 2 and `"later":{"through":57,"version":1,"stateBytes":900}`. Without one,
-// it has version 1 and position 0, which release 0.8 takes for an empty part.
+// The first snapshot of a restored or recovered cluster also has `kept` in its head, and ends with the old cluster's
+// commands. With an application state, the head has version 2 and
+// `"later":{"through":57,"version":1,"stateBytes":900}`. Without one, it has version 1 and position 0, which release
+// 0.8 takes for an empty part.
 //
 // The snapshot's own checksum covers all of it.
 
@@ -32,7 +33,7 @@ export interface ApplicationPart {
    */
   readonly later?: Later
   readonly kept?: KeptHead & {
-    /** Byte offset of the kept commands within the application's part of the snapshot. */
+    /** Byte offset of the old cluster's commands within the application's part of the snapshot. */
     readonly offset: number
     /** The commands that follow the state. Reading them skips any unread bytes of the state. */
     readonly commands: AsyncIterable<Entry>
@@ -40,7 +41,7 @@ export interface ApplicationPart {
 }
 
 interface Later {
-  /** Index of the last command. */
+  /** Index of the last command that follows the application's state in the snapshot. */
   readonly through: number
   /** The application version of the state. */
   readonly version: number
@@ -48,8 +49,8 @@ interface Later {
 
 export interface KeptHead extends KeptRange {
   /**
-   * Indexes of the kept commands that were skipped after the restore point. The restored store does not know of these
-   * skips.
+   * Indexes of the old cluster's commands that an operator skipped only after the last restored entry. The restored
+   * store does not know of these skips.
    */
   readonly skipped: readonly number[]
 }
@@ -63,7 +64,7 @@ interface Head extends Pick<ApplicationPart, 'takenBy'> {
 const format = 'raft-sidecar-application'
 const versions = { plain: 1, continued: 2 }
 const resultsInChunk = 100
-/** Limit for one line. A kept result is always much shorter. */
+/** Size limit for one line of the head of a snapshot's application part. A line with a result is much shorter. */
 const maxLineBytes = 1024 * 1024
 const newline = 0x0a
 
@@ -131,8 +132,8 @@ function* encodeHead(head: Head, results: readonly KeptResult[]): Generator<Uint
 }
 
 /**
- * Reads the part up to the state, which the caller reads. Null when the snapshot has no application part. Throws
- * InvalidSnapshotError.
+ * Decodes the head and the results of a snapshot's application part, and leaves the application's state for the caller
+ * to read. Null when the snapshot has no application part. Throws InvalidSnapshotError.
  */
 export async function decodePart(bytes: AsyncIterable<Uint8Array>): Promise<ApplicationPart | null> {
   const chunks = bytes[Symbol.asyncIterator]()
@@ -209,7 +210,7 @@ function partOf(
   }
 }
 
-/** The commands in these records, of which the last has the index `through`. */
+/** Decodes log records from `bytes`, and yields their commands up to and including the index `through`. */
 export async function* decodeCommands(bytes: AsyncIterable<Uint8Array>, through: number): AsyncGenerator<Entry> {
   const chunks = bytes[Symbol.asyncIterator]()
   let rest: Buffer = Buffer.alloc(0)
@@ -245,11 +246,12 @@ function decodeHead(line: string): Head {
     throw invalid(`it has version ${JSON.stringify(head.version)}, and this release reads 1 and 2`)
   const { through, version, stateBytes } = fieldsOf<Record<'through' | 'version' | 'stateBytes', unknown>>(head.later)
   if (!isIndex(through) || !isIndex(version) || !isIndex(stateBytes)) throw invalid('it does not describe its commands')
-  // Release 0.8 kept only committed commands after the state.
+  // A head from release 0.8 has no `kept`. That release stored only committed commands, all after the state.
   const kept = given ?? { from: position, after: position, through, sure: [[0, through] as const], skipped: [] }
   return { position, takenBy, later: { through, version, stateBytes }, kept }
 }
 
+/** Validates the head's `kept` field, which describes the old cluster's commands in the first restored snapshot. */
 function decodeKept(value: unknown): KeptHead {
   const { from, after, through, sure, skipped } = fieldsOf<Record<keyof KeptHead, unknown>>(value)
   const isList = (list: unknown): list is number[] => Array.isArray(list) && list.every(isIndex)
@@ -269,6 +271,7 @@ function decodeResult(line: string): KeptResult {
   return { index, resultJson }
 }
 
+/** Creates the error for a snapshot whose application part cannot be read. */
 function invalid(why: string): InvalidSnapshotError {
   return new InvalidSnapshotError(`Cannot read the application's part of the snapshot: ${why}.`)
 }

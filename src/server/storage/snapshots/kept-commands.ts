@@ -20,8 +20,8 @@ export interface FirstSnapshot {
 export async function readKeptCommands(first: FirstSnapshot): Promise<KeptCommands | null> {
   const part = await using(first, (stored) => tryDecodePart(stored.application()))
   if (!part || (part.kept === undefined && part.origin === 'instance')) return null
-  // Release 0.8 wrote no `kept` when it recovered an application without snapshots. It used the empty state, and left
-  // all commands in the log.
+  // Release 0.8 wrote no `kept` field when it recovered an application that has no snapshots. That release left all
+  // commands in the log, so the snapshot holds none.
   const none = { from: 0, after: null, through: 0, sure: [], skipped: [], offset: 0 }
   const { from, after, through, sure, skipped, offset: firstOffset } = part.kept ?? none
   /** Offsets at which a read can begin. Every command before `offset` has an index of at most `index`. */

@@ -1,6 +1,6 @@
 // The snapshots of a data directory. This class takes, receives and opens snapshots. Besides the newest snapshot, it
-// keeps the one that `hold` has chosen, or otherwise the previous one. A file gets the name of a snapshot only when it
-// is verified and durable. After that, its content never changes.
+// keeps the one that `hold` protects from removal, or otherwise the previous one. A file gets the name of a snapshot
+// only when it is verified and durable. After that, its content never changes.
 
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
@@ -42,6 +42,7 @@ export function isIncomingName(name: string): boolean {
   return incomingPattern.test(name)
 }
 
+/** Takes, receives, opens and removes the snapshot files of a data directory. */
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions
   /** The snapshots that are kept, in ascending order. */
@@ -69,8 +70,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Keeps the newest snapshot within these indexes until the next call, and returns its index, or null. The first call
-   * also removes snapshots that a crash has left, because only then is it known which snapshot must stay.
+   * Protects the newest snapshot within these indexes from removal until the next call. Returns its index, or null if
+   * there is none. The first call also removes surplus snapshots from before a crash, because it tells which must stay.
    */
   hold(within: { readonly from: number; readonly through: number } | null): number | null {
     const id = within && this.#stored.findLast(({ index }) => within.from <= index && index <= within.through)
@@ -105,6 +106,7 @@ export class SnapshotStore {
     return taking
   }
 
+  /** Opens the newest snapshot, or with `held` the one that `hold` protects, if any. Null without a snapshot. */
   async open(which: 'held' | 'newest'): Promise<StoredSnapshot | null> {
     while (this.#newest !== null) {
       const held = which === 'held' && this.#held?.id !== this.#stored.at(-1) ? this.#held : null
@@ -140,8 +142,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Verifies the held snapshot on first use. A start verifies only the newest snapshot, because the held one is rarely
-   * needed.
+   * Verifies the older snapshot that `hold` protects, on its first use. A start verifies only the newest snapshot,
+   * because the older one is rarely needed.
    */
   async #verify(held: Held): Promise<VerifiedSnapshot> {
     const { reading, directory, cluster } = this.#options
@@ -200,7 +202,7 @@ export class SnapshotStore {
     return (snapshotId(name.replace(temporaryEnding, ''))?.index ?? index) < index
   }
 
-  /** Resolves when the claimed snapshot is the newest one, and durable under its name. */
+  /** Makes a received snapshot, which `claim` has set aside, the newest one. Resolves when that is durable. */
   async install(lastIncluded: EntryId): Promise<void> {
     const at = this.#claimed.findIndex(({ file }) => file.lastIncluded.index === lastIncluded.index)
     for (const replaced of this.#claimed.splice(0, at)) await replaced.giveUp()
@@ -228,6 +230,7 @@ export class SnapshotStore {
     this.#interrupt?.(this.#obsolete)
   }
 
+  /** Writes a new snapshot to a temporary file, and renames it. Rejects with StorageFullError if it does not fit. */
   async #take(metadata: SnapshotMetadata, parts: AsyncIterable<Uint8Array>[], source: Source): Promise<SnapshotFile> {
     const { background: disk, cluster, space } = this.#options
     const { lastIncluded } = metadata
@@ -276,8 +279,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Yields the pieces of a part until it ends or the snapshot is abandoned. `source` keeps an error of the part, to
-   * distinguish it from a disk error.
+   * Yields the bytes of one part of a snapshot (store or application) until the part ends or the snapshot is abandoned.
+   * An error from reading the part is recorded in `source`, so that it is not mistaken for a disk error.
    */
   async *#pieces(part: AsyncIterable<Uint8Array>, source: Source): AsyncGenerator<Uint8Array> {
     const iterator = part[Symbol.asyncIterator]()
@@ -296,7 +299,7 @@ export class SnapshotStore {
       }
     } finally {
       this.#interrupt = null
-      // Do not wait for this, because the iterator may hang.
+      // Close the iterator without waiting, because it may hang.
       iterator.return?.().catch(() => {})
     }
   }
@@ -341,6 +344,7 @@ export class SnapshotStore {
     for (const old of removed) this.#options.space.remove(snapshotName(old))
   }
 
+  /** Returns the path of the snapshot that ends with this entry. */
   #path(lastIncluded: EntryId): string {
     return `${this.#options.directory}/${snapshotName(lastIncluded)}`
   }
@@ -371,6 +375,7 @@ async function copy(
   for await (const piece of part ?? []) for (const chunk of encode(piece)) await writer.write(chunk)
 }
 
+/** Formats a size for a message, rounded up to whole megabytes: "12 MB". */
 function megabytes(bytes: number): string {
   return `${Math.ceil(bytes / 1_000_000)} MB`
 }

@@ -79,6 +79,7 @@ export class OpenSnapshot implements StoredSnapshot {
     return new OpenSnapshot(await disk.open(path, 'read'), path, verified)
   }
 
+  /** Reads raw bytes of the snapshot's file at `position`, and resolves with the number of bytes read. */
   async read(into: Uint8Array, position: number): Promise<number> {
     try {
       return await this.#disk.read(into, position)
@@ -87,6 +88,7 @@ export class OpenSnapshot implements StoredSnapshot {
     }
   }
 
+  /** Yields the bytes of the store's part of the snapshot. */
   store(): AsyncGenerator<Uint8Array> {
     return this.#contents('store', this.#verified.storeOffset, this.#verified.applicationOffset)
   }
@@ -105,7 +107,7 @@ export class OpenSnapshot implements StoredSnapshot {
     }
   }
 
-  /** Content of the chunks from one offset to another, or to the end. */
+  /** Yields the verified content of the snapshot's chunks from file offset `from` to `to`, or to the snapshot's end. */
   async *#contents(wanted: 'store' | 'application', from: number, to: number): AsyncGenerator<Uint8Array> {
     for (let offset = from; offset < to; ) {
       const head = await this.#readAll(offset, chunkHeadBytes)
@@ -119,6 +121,7 @@ export class OpenSnapshot implements StoredSnapshot {
     }
   }
 
+  /** Reads the whole snapshot file again, and rejects with DamageError if it is damaged. */
   async verify(): Promise<void> {
     await verifyFile(this, null).catch((error: unknown) => {
       throw this.#asDamage(error, 0)
@@ -147,6 +150,7 @@ export class OpenSnapshot implements StoredSnapshot {
     }
   }
 
+  /** Turns a SnapshotFileError into a DamageError for this file. Returns any other error unchanged. */
   #asDamage(error: unknown, offset: number): unknown {
     return error instanceof SnapshotFileError ? damaged(this.#path, error.offset ?? offset, error.problem) : error
   }

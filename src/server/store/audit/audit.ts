@@ -11,8 +11,8 @@ import { actionFields, type Signature } from './signature.ts'
 
 export const maxAuditLines = 1000
 /**
- * Time without progress after which a running action counts as interrupted. It is longer than a request waits for one
- * step.
+ * Time without progress after which a running action in the audit record counts as interrupted. It exceeds the time
+ * that a request waits for one log entry of its action.
  */
 export const maxSilenceMs = 90_000
 /**
@@ -21,7 +21,7 @@ export const maxSilenceMs = 90_000
  */
 const routineActions: readonly string[] = ['download-backup', 'set-schedule']
 const maxRoutineLines = 100
-/** The detail of these actions is the filter of the request, such as `state=failed search=ada@example.com`. */
+/** Actions whose audit line has the request's job filter as `detail`, such as `state=failed search=ada@example.com`. */
 const filteredActions: readonly string[] = ['cancel-jobs', 'remove-jobs', 'retry-jobs', 'run-jobs']
 /**
  * Matches a job filter that has only states, numbers and times. Any other parameter, including one that a later release
@@ -55,6 +55,7 @@ export class Audit {
     return this.#lines
   }
 
+  /** Whether any audited action has begun and not yet ended. */
   get hasRunning(): boolean {
     return this.#running.length > 0
   }
@@ -65,6 +66,7 @@ export class Audit {
     return this.#lines.filter((line) => line.index > index && line.state !== 'running')
   }
 
+  /** Adds or updates the audit line of the action that `signature` describes. A refused action leaves no line. */
   record(signature: Signature, effect: Effect, { index, clusterTimeMs, timestampMs }: Now): void {
     const { state } = signature
     const begun = this.#running.find(({ id }) => id === signature.id)
@@ -89,6 +91,7 @@ export class Audit {
     return oldest !== undefined && isAbandoned(oldest, clusterTimeMs)
   }
 
+  /** Marks each running action that has made no progress for `maxSilenceMs` as interrupted. */
   endAbandoned(now: Now): void {
     for (const line of this.#running)
       if (isAbandoned(line, now.clusterTimeMs)) this.record({ ...line, state: 'interrupted' }, null, now)
@@ -120,6 +123,7 @@ export function quotesText({ action, detail }: AuditLine): boolean {
   )
 }
 
+/** Whether the action of this audit line has made no progress for `maxSilenceMs`. */
 function isAbandoned(line: AuditLine, clusterTimeMs: number): boolean {
   return clusterTimeMs - line.clusterTimeMs >= maxSilenceMs
 }

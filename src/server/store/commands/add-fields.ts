@@ -49,15 +49,17 @@ function fieldsAt(version: number) {
 }
 
 const first = fieldsAt(since.jobs)
-/** The fields of an add in each cluster version after `since.jobs`, oldest version first. */
+/**
+ * For each cluster version after `since.jobs`, oldest first: the functions for the fields of a new job that it knows.
+ */
 const later = clusterVersions.filter((version) => version > since.jobs).map(fieldsAt)
 
 /** From this cluster version on, a cluster knows every field of an add. */
 const allFieldsSince = largestOf([...Object.values(fieldsSince), ...Object.values(settingsSince)])
 
 /**
- * Returns the add without the fields that this cluster version does not know. Earlier releases ignore those fields, so
- * every node must.
+ * Returns the new job without the fields that this cluster version does not know. Earlier releases ignore those fields,
+ * so every node must ignore them to reach the same state.
  */
 export function asKnown(added: Added, version: number): Added {
   if (version >= allFieldsSince) return added

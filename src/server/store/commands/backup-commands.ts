@@ -13,7 +13,7 @@ const BackupReport = object({
    * expected.
    */
   maxAgeMs: optional(orNull(integer(1, limits.durationMs))),
-  /** Which regular backups of this member still exist, and whether this run has deleted any. */
+  /** The index of this member's oldest remaining regular backup, and whether older ones were just deleted. */
   kept: optional(object({ oldestIndex: isIndex, hasDeleted: flag })),
   outcome: either(
     object({ kind: oneOf('saved'), index: isIndex, sizeBytes: isIndex, isComplete: flag }),

@@ -19,10 +19,10 @@ export type RefusalCode =
   | 'queue-full'
   | 'meta-too-large'
   | 'unread-loop'
-  /** A failed job cannot return while another job has its unique key. */
+  /** A job cannot be retried while another job has its unique key. */
   | 'unique-in-use'
   /** The given token does not belong to the job's running attempt, so the caller no longer owns the job. */
   | 'job-passed-on'
-  /** The attempt was finished in the same way before. */
+  /** The attempt has already ended with the same outcome, so this request is a repeat. */
   | 'job-finished'
   | 'job-ambiguous'

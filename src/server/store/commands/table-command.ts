@@ -14,8 +14,8 @@ import { Transaction, type TransactionChange } from './transaction.ts'
 
 export const TableCommand = either(
   /**
-   * Independent transactions, applied in order. No two of them change the same key or job. `digest` is that of the
-   * command before `recover` rewrote it, as `Renumbered` in ../command.ts explains.
+   * Independent transactions, applied in order. No two of them change the same key or job. `digest` is set only if an
+   * earlier release's `recover` rewrote the command, and identifies the original. See `Renumbered` in ../command.ts.
    */
   object({ op: oneOf('transactions'), list: listOf(Transaction, limits.transactionsPerEntry), digest: optional(name) }),
   /** Tells the store the time, and lets it do what is due. */
@@ -31,8 +31,8 @@ export const TableCommand = either(
   ScheduleCommand,
   BackupCommand,
   /**
-   * Carries only a signature for the audit record. `isAction` marks an action outside the store, such as a change of
-   * members.
+   * Changes only the audit record, to which the entry says who did what. `isAction` marks an action outside the store,
+   * such as a change of members.
    */
   object({ op: oneOf('note'), isAction: flag }),
 )

@@ -75,8 +75,8 @@ export function namesBytes({ id, group, numbered, delayMs, atMs }: Added): numbe
 }
 
 /**
- * Adds a job, or returns the job that it matches. `isNamed` is false for a schedule's job, whose id need not stay in
- * use.
+ * Adds a job, or returns the id of the existing job that it duplicates. `isNamed` says that a client chose the id,
+ * which may then stay reserved after the job is gone. It is false for a schedule's job.
  */
 export function addJob(
   queues: Queues,
@@ -103,8 +103,8 @@ export function addJob(
   const dueMs = Math.min(dueMsOf(added, now), now.timestampMs + (added.maxDelayMs ?? Number.POSITIVE_INFINITY))
   const atMs = dueMs > now.timestampMs ? dueMs : (expiresFromMs(added, queue.settings, now) ?? dueMs)
   const state = atMs > now.timestampMs ? 'delayed' : 'waiting'
-  // Most jobs need not store when they were added. `addedMsOf` reads that time from a generated id, or from the `atMs`
-  // of a waiting job whose id the client chose.
+  // Store the time of adding only if `addedMsOf` cannot derive it. That function reads the time from a generated id, or
+  // from the `atMs` of a waiting job whose id the client chose.
   const needsTime = added.id !== undefined && (atMs !== now.timestampMs || !isNamed) && version >= since.jobDetails
   let details = noDetails
   if (needsTime || !isPlain(added)) {
@@ -144,6 +144,7 @@ function matchOf(queues: Queues, { queue: name, id, parent, unique, replace }: A
   return replace ? { id: job.id, replaced: job } : { id: job.id }
 }
 
+/** Returns the bytes by which an add with `replace` makes the existing job grow, or why the add is refused. */
 function growthOfReplace(job: Job, added: Added, version: number): Growth | RefusalCode {
   const details = replacedDetails(job, added, version)
   if (isTooLarge(details.meta)) return 'meta-too-large'
@@ -152,8 +153,9 @@ function growthOfReplace(job: Job, added: Added, version: number): Growth | Refu
 }
 
 /**
- * Debounce: the job gets the data, the due time and every option that the add gives, and waits again. It keeps its id,
- * its signals and its messages. Before `since.replacingOptions`, it gets only the data and the due time.
+ * Applies an add with `replace` (debounce): the existing job gets the new data, due time and options, and waits again.
+ * It keeps its id, its signals and its messages. Before `since.replacingOptions`, it gets only the data and the due
+ * time.
  */
 function replace(queues: Queues, job: Job, { added, version, now }: { added: Added; version: number; now: Now }): void {
   const { life, settings } = queues.change(added.queue)
@@ -168,10 +170,12 @@ function replace(queues: Queues, job: Job, { added, version, now }: { added: Add
   const getsSignal = (edit.details.meta?.signals ?? 0) > (job.details.meta?.signals ?? 0)
   if (job.state === 'blocked' || getsSignal) life.awaitSignals(job, { atMs: dueMs }, edit)
   else if (dueMs > timestampMs) life.reschedule(job, dueMs, edit)
-  // A job that is already due keeps its original waiting time, unless its new data would then expire too early.
+  // A job that is due keeps the time since which it waits. With `expires`, the time restarts, so the new data does not
+  // expire early.
   else life.reschedule(job, fromMs ?? Math.min(job.atMs, timestampMs), edit)
 }
 
+/** Returns the existing job's details (name, settings, meta) as an add with `replace` leaves them. */
 export function replacedDetails({ group, details }: Job, added: Added, version: number): Details {
   const edits = (details.edits ?? 0) + 1
   if (version < since.replacingOptions) return { ...details, edits }

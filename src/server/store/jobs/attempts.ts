@@ -38,9 +38,9 @@ export class Attempts {
   readonly #queue: OpenQueue
   readonly #store: StoreState
   /**
-   * Caches of the `Runs` objects from the last start and the last end of an attempt. Jobs that start and end together
-   * share these objects, with or without options. That saves 230 bytes for each kept result, and about 12 % of the
-   * memory of a node with many small jobs.
+   * Caches of the attempt records (`Runs`) from the last start and the last end of an attempt. Jobs that start and end
+   * together share these objects, with or without options. That saves 230 bytes for each kept result, and about 12 % of
+   * the memory of a node with many small jobs.
    */
   #started: { readonly before: Runs; readonly runs: Runs } | null = null
   #stopped: { readonly before: Runs; readonly index: number; readonly runs: Runs } | null = null
@@ -50,6 +50,7 @@ export class Attempts {
     this.#store = store
   }
 
+  /** Starts a new attempt of the job in this session, and notifies the session. */
   start(job: Job, session: string): void {
     this.giveToWorker(this.#queue.life.start(job, this.#runsAfterStart(job.runs, session)))
     this.#store.sessions.notify({ about: 'job', session, queue: this.#queue.name, id: job.id })
@@ -62,6 +63,7 @@ export class Attempts {
     if (isSuspect(job)) this.#store.sessions.countSuspect(session, 1)
   }
 
+  /** Ends the job's running attempt with the outcome that its worker reports, and gives the job its next state. */
   finish(job: Job, finish: FinishJob): void {
     const { outcome, meta } = finish
     const hasPatch = meta !== undefined && this.#store.version >= since.finishOptions
@@ -82,6 +84,7 @@ export class Attempts {
     else this.#snooze(job, finish.retryInMs ?? 0, details)
   }
 
+  /** Ends the job's running attempt as timed out. The job is retried after its backoff if it has attempts left. */
   timeOut(job: Job): void {
     this.#fail(job, this.stop(job, 'timed-out', timeOut), this.#backoffMs(job, job.runs.attempts), job.details)
   }
@@ -186,10 +189,11 @@ export class Attempts {
     return { ...this.stop(job, outcome), attempts: Math.max(job.runs.attempts - 1, 0) }
   }
 
+  /** Ends the job as done with this result. Also keeps the job's data if the queue's `keepData` asks for that. */
   #succeed(job: Job, result: string, details: Details): void {
     const { totals, jobs, settings } = this.#queue
-    // A nearly full store keeps a done job's data only with `wholeJobs`. The job is then deleted a second later, so its
-    // data takes no room for long.
+    // A nearly full store keeps a done job's data only if the queue sets `wholeJobs`. Such a store deletes the job a
+    // second later, so its data takes no room for long.
     const keepsData =
       this.#store.version >= since.keptData && settings.keepData > 0 && (settings.wholeJobs || !this.#store.isCrowded)
     totals.done++
@@ -202,10 +206,13 @@ export class Attempts {
     if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
   }
 
+  /**
+   * Handles a failure that the worker reports: records the failed attempt, then retries the job or fails it for good.
+   */
   #reportFailure(job: Job, finish: FinishJob, details: Details): void {
     const { error = '', stack, retryInMs, failedStep, step } = finish
     const pauseMs = retryInMs === undefined ? this.#backoffMs(job, job.runs.attempts) : retryInMs
-    // A handler that asks for no retry or a long pause blames the job, so the failure does not pause its worker.
+    // If the handler asks for no retry or a long pause, the job is at fault, so the worker's slot is not paused.
     const isVerdict =
       this.#store.version >= since.fairBlame &&
       retryInMs !== undefined &&
@@ -218,7 +225,7 @@ export class Attempts {
     })
     const otherFailedSteps =
       this.#store.version >= since.otherFailedSteps ? otherFailedStepsOf(details, finish) : undefined
-    // Another attempt would only find the same failed step, or the same failed children.
+    // Fail the workflow for good: another attempt would only find the same failed step, or the same failed children.
     if (failedStep !== undefined && (details.family !== undefined || this.#store.version >= since.failedSteps))
       this.#fail(job, runs, null, { ...details, failedStep, otherFailedSteps })
     else this.#fail(job, runs, pauseMs, details)
@@ -234,8 +241,8 @@ export class Attempts {
   }
 
   /**
-   * Postpones the job without spending an attempt. Before `since.sharedDetails`, the details are copied, because the
-   * snapshots of release 0.5 show that copy.
+   * Postpones the job without spending an attempt. Before `since.sharedDetails`, the job's `details` object is copied
+   * as in release 0.5, so that all nodes write the same snapshot.
    */
   #snooze(job: Job, durationMs: number, details: Details): void {
     const kept = this.#store.version >= since.sharedDetails ? details : { ...details }
@@ -243,8 +250,8 @@ export class Attempts {
   }
 
   /**
-   * Postpones a workflow that cannot continue, without spending an attempt. It keeps its open waits and its place in
-   * its group.
+   * Postpones a workflow that cannot continue, without spending an attempt. The job keeps what it waits for, and its
+   * place in its group.
    */
   #hold(job: Job, asked: AskedHold, { durationMs, details }: { durationMs: number; details: Details }): void {
     const { workers, life } = this.#queue
@@ -255,7 +262,7 @@ export class Attempts {
     life.tryAgain(job, durationMs, { runs, details })
   }
 
-  /** Puts the job to sleep, outside its group. If signals were set while the job ran, it is blocked instead. */
+  /** Postpones the job, and lets later jobs of its group pass it. If it now awaits a signal, it is blocked instead. */
   #sleep(job: Job, durationMs: number, details: Details): void {
     const { version, now } = this.#store
     const runs = this.#stopUnspent(job, 'snoozed')
@@ -294,8 +301,9 @@ export class Attempts {
   }
 
   /**
-   * Returns the runs of an ended job. In a very full store (`isTight`), a child that its parent still needs omits its
-   * last attempt from the history. Retention limits other ended jobs, but such a child stays as long as its parent.
+   * Returns the attempt record to store with an ended job. In a very full store (`isTight`), a child that its parent
+   * still needs omits its last attempt from the history. Retention limits other ended jobs, but such a child stays as
+   * long as its parent.
    */
   #ofLastAttempt(job: Job, runs: Runs): Runs {
     return job.details.parent?.isPinned && this.#store.isTight ? unrecorded(job, runs) : runs
@@ -329,6 +337,7 @@ export class Attempts {
     return Math.min(pauseMs + Math.floor((pauseMs * hash) / 1024), mostMs)
   }
 
+  /** Returns the job's record of attempts with a new running attempt. Jobs that start together share one object. */
   #runsAfterStart(before: Runs, session: string): Runs {
     const { index: token, clusterTimeMs } = this.#store.now
     const last = this.#started
