@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -131,6 +132,14 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 	patient, cancel := context.WithDeadline(context.WithValue(withoutCallOptions{a.ctx}, runEndKey{}, time.Time{}), never())
 	defer cancel()
 	found, err := listChildren(patient, a.all.session.caller, a.key.Queue, a.key.ID, step).All()
+	// This attempt may have lost its job without hearing of it yet. A job that has ended lists no children, and a retried
+	// job lists them as open. The handler must not take such a list for their outcome, so an empty write checks the token.
+	isEndSaved := a.recordOf(childrenEndPrefix, step) != nil
+	if errors.Is(err, ErrJobNotFound) || err == nil && isEndSaved && (len(found) != count || hasOpenChild(found)) {
+		if err := a.write(what, new(changeList).transactionOf(a.isRunning())); err != nil {
+			return nil, err
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +151,7 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		}
 		jobs = nil
 	}
-	isKnown, isOpen := map[int]bool{}, len(found) < count
+	isKnown, isOpen := map[int]bool{}, len(found) < count || hasOpenChild(found)
 	for _, child := range found {
 		// An existing child beyond the end of this run's list shows that the list has shrunk. For a job begun by
 		// release 0.5, which saved no count of the children, that is the only sign.
@@ -150,10 +159,9 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 			return nil, otherList(fmt.Sprint("more than these ", count))
 		}
 		isKnown[child.Position] = true
-		isOpen = isOpen || !child.State.HasEnded() && child.State != "deleted"
 	}
 	// Before cluster version 10, the store does not say when the children have ended.
-	hasEnded := a.recordOf(childrenEndPrefix, step) != nil || !isOpen && a.openWaits == nil
+	hasEnded := isEndSaved || !isOpen && a.openWaits == nil
 	if !hasEnded {
 		if err := c.admit(step); err != nil {
 			return nil, err
@@ -177,6 +185,15 @@ func (c *stepCall) completeChildren(ctx context.Context, step string, jobs []Add
 		return nil, err
 	}
 	return nil, c.addWait(waiting)
+}
+
+func hasOpenChild(children []ChildInfo) bool {
+	for _, child := range children {
+		if !child.State.HasEnded() && child.State != "deleted" {
+			return true
+		}
+	}
+	return false
 }
 
 // childListOf validates the children, and returns a record with their count and hash. Later runs compare their list

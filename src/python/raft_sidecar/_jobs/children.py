@@ -12,7 +12,7 @@ from typing import Any
 from .._answers import Answer
 from .._calls.connection import Request
 from .._calls.transactions import parts_of
-from .._errors import ChildrenError
+from .._errors import ChildrenError, SidecarError
 from .._job_options import CHILD_OPTIONS
 from .._traces import current_trace, traced
 from .._values import Fields, api_fields, dumps, refuse_unknown, segment
@@ -64,15 +64,31 @@ def refuse_other_list(step: str, earlier: dict[str, Any], own: dict[str, Any], a
     raise ValueError(f'Cannot wait for the children "{step}": {difference}. {advice}')
 
 
-async def read(attempt: Owner, step: str, count: int) -> list[dict[str, Any]]:
+async def read(attempt: Owner, writes: Writes, step: str, count: int, is_end_saved: bool) -> list[dict[str, Any]]:
     """Fetches the step's existing children. Raises if an earlier attempt has added more than `count`."""
     path = f"/v1/jobs/{segment(attempt.job['queue'])}/{segment(attempt.job['id'])}/children"
     request = Request("GET", path, {"step": step, "limit": 1000})
-    found = [child async for child in attempt.caller.pages(request, "children", math.inf)]
+    try:
+        found = [child async for child in attempt.caller.pages(request, "children", math.inf)]
+    except SidecarError as error:
+        if error.code == "job-not-found":
+            await _require_running(writes, step)
+        raise
+    if is_end_saved and (len(found) != count or any(map(_is_open, found))):
+        await _require_running(writes, step)
     # Release 0.5 saved no summary of the children. Only their positions show that an earlier attempt had more.
     if found and (earlier := found[-1]["position"] + 1) > count:
         refuse_other_list(step, {"count": earlier}, {"count": count})
     return found
+
+
+async def _require_running(writes: Writes, step: str) -> None:
+    """Aborts the attempt and raises if it has lost its job, which the worker may not have heard yet.
+
+    A job that has ended lists no children, and a retried job lists them as open. The handler must not take such a list
+    for their outcome.
+    """
+    await writes.write(f'the children "{step}"', dumps({"if": [writes.running], "then": []}))
 
 
 async def complete(

@@ -417,8 +417,10 @@ class Steps:
         if not count:
             return []
         with self._counted():
-            reading = self._writes.unless_aborted(children.read(self._attempt, name, count))
-            if (saved := self._records.get(records.CHILDREN_END, name)) is not None:
+            saved = self._records.get(records.CHILDREN_END, name)
+            listing = children.read(self._attempt, self._writes, name, count, is_end_saved=saved is not None)
+            reading = self._writes.unless_aborted(listing)
+            if saved is not None:
                 ended = await self._delivery.deliver(number_of(saved), reading)
             else:
                 if len(found := await reading) < count:

@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import { jsonOf } from '../../calls/request.ts'
 import { partsOf } from '../../changes.ts'
+import { failedWith } from '../../error.ts'
 import { exactJson, type Json } from '../../exact-json.ts'
 import { type ChildInfo, isOpenChild, listChildren, missingAdds, resultsOf } from '../children.ts'
 import type { ChildJob } from '../context.ts'
@@ -95,7 +96,7 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
   const count = announced === undefined ? jobs.length : Number(announced.count)
   if (count === 0) return { value: [] }
   const end = records.get('childrenEnd', name)
-  if (end !== undefined) return outcomeOf(run, call, await order.add(numberOf(end), read(run, name)))
+  if (end !== undefined) return outcomeOf(run, call, await order.add(numberOf(end), readEnded(run, name, count)))
   if (announced !== undefined && isOpen(owner.job, 'children', name)) return { wait }
 
   const trace = currentTrace()
@@ -117,12 +118,33 @@ export async function children(run: HandlerRun, call: ChildrenCall): Promise<Nex
 }
 
 /** Reads all children that the job has added under this step's name. */
-async function read({ owner: { job, signal }, parts }: HandlerRun, step: string): Promise<readonly ChildInfo[]> {
+async function read(run: HandlerRun, step: string): Promise<readonly ChildInfo[]> {
+  const { job, signal } = run.owner
   const found: ChildInfo[] = []
   const path = `/v1/jobs/${encodeURIComponent(job.queue)}/${encodeURIComponent(job.id)}`
   const options = { step, pageSize, signal, timeoutMs: Number.POSITIVE_INFINITY }
-  for await (const child of listChildren(parts.caller, path, options)) found.push(child)
+  try {
+    for await (const child of listChildren(run.parts.caller, path, options)) found.push(child)
+  } catch (error) {
+    if (failedWith(error, 'job-not-found')) await requireRunning(run, step)
+    throw error
+  }
   return found
+}
+
+/** Reads the `count` children of a step whose end the store has recorded. */
+async function readEnded(run: HandlerRun, step: string, count: number): Promise<readonly ChildInfo[]> {
+  const found = await read(run, step)
+  if (found.length !== count || found.some(isOpenChild)) await requireRunning(run, step)
+  return found
+}
+
+/**
+ * Aborts the attempt and throws if it has lost its job, which the worker may not have heard yet. A job that has ended
+ * lists no children, and a retried job lists them as open. The handler must not take such a list for their outcome.
+ */
+function requireRunning({ records }: HandlerRun, step: string): Promise<void> {
+  return records.change(titleOf(step), '')
 }
 
 /**
