@@ -16,9 +16,13 @@ export class NodeProxy {
   url = ''
   /** All that the driver has sent. */
   sent = ''
+  /** All that the node has sent. */
+  received = ''
   connections = 0
   /** While true, the node's bytes are dropped. */
   isSilent = false
+  /** The node's bytes are dropped on each connection whose latest request matches. */
+  silences: RegExp | null = null
   /** While true, the text of each error is replaced by as many question marks. */
   rewords = false
   /** Time by which the node's bytes are late. */
@@ -56,9 +60,11 @@ export class NodeProxy {
     this.connections++
     this.#sockets.push(client.setNoDelay(), node.setNoDelay())
     let losesAnswer = false
+    let request = ''
     client.on('data', (chunk) => {
       if (client.writableEnded) return
       this.sent += chunk
+      if (/^[A-Z]+ \//.test(String(chunk))) request = String(chunk)
       if (this.#own?.request.test(String(chunk))) {
         this.#own.count++
         const { status, body } = this.#own
@@ -74,8 +80,10 @@ export class NodeProxy {
       node.write(asksForChannel ? String(chunk).replace(/^upgrade: .*\r\n/im, '') : chunk)
     })
     node.on('data', (chunk) => {
+      this.received += chunk
       if (losesAnswer) client.destroy()
-      else if (!this.isSilent) setTimeout(() => client.write(this.rewords ? reworded(chunk) : chunk), this.delayMs)
+      else if (!this.isSilent && !this.silences?.test(request))
+        setTimeout(() => client.write(this.rewords ? reworded(chunk) : chunk), this.delayMs)
     })
     client.on('error', () => {}).on('close', () => node.end())
     node.on('error', () => {}).on('close', () => setTimeout(() => client.end(), this.delayMs))

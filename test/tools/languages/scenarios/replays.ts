@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { createClient } from '../../../../src/js/client/client.ts'
 import type { Call, Fields, Scope } from '../protocol.ts'
-import { assertHas, type Scenarios } from '../scene.ts'
+import { NodeProxy } from '../proxy.ts'
+import { assertHas, type Scenarios, type Scene } from '../scene.ts'
 import { hour, runStep, savedStep, suspend, suspended } from './steps.ts'
 
 const nap = { name: 'nap', duration: 1 }
@@ -18,6 +19,21 @@ async function failStep(attempt: Scope, args: Fields, failure: Fields): Promise<
 async function failFinally(attempt: Scope, name: string, message: string): Promise<void> {
   const step = await failStep(attempt, { name }, { message, retryIn: 'never' })
   await assert.rejects(step.value(), new RegExp(message))
+}
+
+/** An attempt whose child has failed loses its job, and asks for the children before its session has told it so. */
+async function askAfterLoss(s: Scene, lose: (token: number) => Promise<unknown>): Promise<void> {
+  const proxy = await NodeProxy.withDriver(s)
+  const { worker, attempt } = await s.running()
+  const queue = `${s.name}-children`
+  const args = { name: 'parts', jobs: [{ queue, data: 1 }] }
+  await s.ask(`queues/${queue}`, 'PUT', { attempts: 1 })
+  await suspend(attempt, 'children', args)
+  ;(await s.work({ queue }).next()).end('fail', { message: 'sold out' })
+  const outdated = await worker.next()
+  proxy.silences = /^\w+ \/v1\/sessions/
+  await lose(Number(proxy.received.match(/(?<="id":"a","token":)\d+/g)?.at(-1)))
+  await assert.rejects(outdated.call('children', args), { code: 'job-passed-on' })
 }
 
 export const replays: Scenarios = {
@@ -132,6 +148,27 @@ export const replays: Scenarios = {
     await s.call('result', { queue, id: child.given.id })
     await suspend(second, 'sleep', nap)
     await assert.rejects((await worker.next()).call('children', args), { failed: [0], message: /sold out/ })
+  },
+
+  async 'an outdated attempt does not take the empty list of an ended job for successful children'(s) {
+    await askAfterLoss(s, (token) =>
+      s.ask('transactions', 'POST', { then: [{ finishJob: 'a', queue: s.name, token }] }),
+    )
+  },
+
+  async 'an outdated attempt does not take the open children of a retried job for failed ones'(s) {
+    await askAfterLoss(s, async (token) => {
+      const failure = { error: 'a child has failed', retryIn: 'never', failedStep: 'parts' }
+      await s.ask('transactions', 'POST', { then: [{ finishJob: 'a', queue: s.name, token, ...failure }] })
+      await s.ask(`jobs/${s.name}/a/retry`, 'POST')
+    })
+  },
+
+  async 'an outdated attempt is aborted when it asks for the children of a deleted job'(s) {
+    await askAfterLoss(s, async () => {
+      await s.ask(`jobs/${s.name}/a`, 'DELETE')
+      await s.ask(`jobs/${s.name}/a`, 'DELETE')
+    })
   },
 
   async 'a step does not take the record of a sleep for its own, nor a sleep that of a step'(s) {
