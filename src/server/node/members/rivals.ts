@@ -183,9 +183,7 @@ export class Rivals implements Duty {
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + decideEveryMs
     for (const place of this.#places.values()) {
-      // Forget a restored cluster once its node is a connected member again, as after `reset --undo`. Connected members
-      // are not probed, so no later answer would clear the record.
-      if (place.found?.isRestore && this.#isConnected(place.found.cluster.id)) place.found = null
+      if (this.#isRestoreUndone(place)) place.found = null
       if (this.#isDue(place, nowMs) && !this.#isMet(place)) void this.#visit(place, nowMs)
     }
     this.#decide(nowMs)
@@ -314,6 +312,15 @@ export class Rivals implements Duty {
     return options.transport.peers().some(({ id, address, connected }) => {
       return connected && (id === member || address === peerAddress) && members.some((one) => one.id === id)
     })
+  }
+
+  /**
+   * Whether the restored node that answered at this address is a connected member again, as after `reset --undo`. No
+   * later probe would tell. While the address still answers, a member with that name is another machine.
+   */
+  #isRestoreUndone(place: Place): boolean {
+    const { found, isSilent } = place
+    return found?.isRestore === true && this.#isConnected(found.cluster.id) && (isSilent || this.#isMet(place))
   }
 
   #isConnected(name: string): boolean {

@@ -100,6 +100,19 @@ for (const [how, end] of Object.entries(endings)) {
   })
 }
 
+test('a member with the name of the restored node ends the wait only when that node falls silent', async () => {
+  const formerN3 = 'former-n3.test:4000'
+  const kit = new NodeKit({ discovery: { founding, addresses: [formerN3] } })
+  kit.clock.wallMs = todayMs
+  kit.transport.places.set(formerN3, restored())
+  await kit.finish(kit.node.start())
+  await kit.advance(longMs)
+  assert.equal(hasStood(kit), false)
+  kit.transport.places.clear()
+  await kit.advance(5000)
+  assert.equal(hasStood(kit), true)
+})
+
 test('a member that waits gives no advice to give up data while a connected member has a leader', async () => {
   const kit = await startedBeside(restored())
   await kit.advance(500)
