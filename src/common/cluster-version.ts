@@ -275,6 +275,8 @@ export const since = {
    * its next run saves a step, returns, throws or waits again.
    */
   unseenMessages: 13,
+  /** On a full store, a child job does not overtake a sibling that was added before cluster version 10. */
+  olderSiblings: 13,
 } as const
 
 /** The versions that this release supports, oldest first. */

@@ -1,5 +1,6 @@
 // Which job of a queue starts next while room is short, and which attempt gives way to the lead. See room.ts.
 
+import { since } from '../../../common/cluster-version.ts'
 import { type Assignment, assignmentOf, isAtConcurrency, nextAssignment } from './assignment.ts'
 import { isSuspect, type Job } from './job.ts'
 import type { OpenQueue, StoreState } from './open-queue.ts'
@@ -14,7 +15,7 @@ export function nextWhenShort(queue: OpenQueue, room: Room, store: StoreState): 
   if (room.waitsForFailureJobs(queue) || room.waitsForUnreadJobs(queue)) return null
   const { jobs, workers } = queue
   const hasSlot = hasFreeSlot(queue)
-  const lead = waitingOfLead(queue, room)
+  const lead = waitingOfLead(queue, room, store.version)
   if (lead !== undefined) {
     const limit = lead.group === null ? null : jobs.groups.limitOf(lead.group)
     // Only one worker may be free, so a job that was lost twice cannot always avoid its like.
@@ -43,11 +44,15 @@ function hasFreeSlot(queue: OpenQueue): boolean {
  * The oldest job of the lead that waits in this queue, so that siblings keep the order of their group. It passes the
  * other waiting jobs of its group.
  */
-function waitingOfLead({ name, jobs }: OpenQueue, room: Room): Job | undefined {
+function waitingOfLead({ name, jobs }: OpenQueue, room: Room, version: number): Job | undefined {
   const { lead } = room
   if (lead === undefined) return undefined
   let child: Job | undefined
   for (const root of room.rootsOfLead()) child ??= jobs.begun.firstChildOf(root)
+  // A sibling from before cluster version 10 is older, but is listed under its parent's family instead of the root.
+  const family = child?.details.parent?.family
+  const sibling = family !== undefined && version >= since.olderSiblings ? jobs.begun.firstChildOf(family) : undefined
+  if (sibling !== undefined && sibling.sequence < (child as Job).sequence) child = sibling
   const isHeadWaiting = lead.queue === name && lead.job.state === 'waiting' && !lead.job.details.isAway
   const job = isHeadWaiting && (child === undefined || lead.job.sequence < child.sequence) ? lead.job : child
   return job === undefined || jobs.stopping.get(job.id) || jobs.begun.isBehindDelayed(job) ? undefined : job

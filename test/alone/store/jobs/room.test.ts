@@ -308,6 +308,48 @@ test('a grandchild from before cluster version 10 takes a slot for its lead', ()
   assert.deepEqual(store.running, [grandchild])
 })
 
+test('a grandchild from before cluster version 10 starts first as soon as its parent waits for it', () => {
+  const kit = new DrivenStore('s')
+  kit.run({ op: 'version', version: since.roomRules - 1 })
+  const store = new SmallStore(2, kit)
+  store.add('lead other')
+  const [child = ''] = store.addChildren('lead', {})
+  kit.finish('lead', 'blocked')
+  const [stranger] = store.addChildren('other', { queue: 'r', priority: 9 }, { queue: 'r', priority: 9 })
+  const [grandchild] = store.addChildren(child, { queue: 'r' })
+  kit.run({ op: 'version', version: since.roomRules })
+  store.becomes('tight')
+  assert.deepEqual([store.save(child), store.lead], [true, 'lead'])
+  const states = () => [stranger, grandchild].map((id) => store.job(id as string, 'r').state)
+  kit.run({ op: 'work', queue: 'r', session: 's', slots: 1 })
+  assert.deepEqual(states(), ['running', 'waiting'])
+  kit.finish(child, 'blocked')
+  kit.run({ op: 'work', queue: 'r', session: 's', slots: 2 })
+  assert.deepEqual(states(), ['running', 'running'])
+})
+
+for (const [version, first] of [
+  [since.olderSiblings - 1, 'younger'],
+  [since.olderSiblings, 'older'],
+] as const) {
+  test(`of two grandchildren from both sides of version 10 in one group, version ${version} starts the ${first}`, () => {
+    const kit = new DrivenStore('s')
+    kit.run({ op: 'version', version: since.roomRules - 1 })
+    const store = new SmallStore(2, kit)
+    store.add('lead')
+    const [child = ''] = store.addChildren('lead', {})
+    kit.finish('lead', 'blocked')
+    const [older = ''] = store.addChildren(child, { queue: 'r', group: 'g' })
+    kit.run({ op: 'version', version })
+    const parent = { queue: 'q', id: child, token: store.job(child).runs.token, step: 'c', position: 1 }
+    const [younger = ''] = store.addChildren(child, { queue: 'r', group: 'g', parent })
+    store.becomes('tight')
+    assert.deepEqual([store.save(child), store.lead], [true, 'lead'])
+    kit.run({ op: 'work', queue: 'r', session: 's', slots: 2 })
+    assert.equal(store.job({ older, younger }[first], 'r').state, 'running')
+  })
+}
+
 // Snapshots
 
 test('a snapshot holds the lead and the refused attempts, and is invalid if they do not fit its jobs', async () => {

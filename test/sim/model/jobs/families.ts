@@ -118,6 +118,13 @@ export class ModelFamilies {
     return family !== undefined && !this.#isAbandoned(family) ? family.parent : undefined
   }
 
+  /** Whether the child waits for its own children, and no older sibling does. */
+  isOldestBlocked(child: Job): boolean {
+    const siblings = [...(this.#byChild.get(child)?.family.children.values() ?? [])]
+    const blocked = siblings.filter(({ state, awaiting }) => state === 'blocked' && awaiting === null)
+    return blocked.sort((a, b) => (a.seen?.sequence ?? 0) - (b.seen?.sequence ?? 0))[0] === child
+  }
+
   /** What a job shares with all its descendants. */
   rootOf(job: Job): object | undefined {
     return this.#byChild.get(job)?.root ?? this.#byParent.get(job)

@@ -21,7 +21,12 @@ interface Surroundings extends Counting {
   readonly now: Now
   readonly sessions: ReadonlyMap<string, { readonly isSilent: boolean }>
   readonly version: number
-  readonly room: { readonly isTight: boolean; readonly mayBeShort: boolean; isOfLead(job: Job): boolean }
+  readonly room: {
+    readonly isTight: boolean
+    readonly mayBeShort: boolean
+    isOfLead(job: Job): boolean
+    mustFollow(job: Job, earlier: Job): boolean
+  }
   readonly isFull: boolean
   readonly isCrowded: boolean
   readonly runsCountFromMs: number

@@ -65,6 +65,17 @@ export class ModelRoom {
     return this.#headOf(job) === this.#lead || (root !== undefined && root === families.rootOf(this.#lead))
   }
 
+  /**
+   * Whether this job of the lead must wait for an earlier job of its group. It passes those of other families, and a
+   * cousin from before cluster version 10, which names another root.
+   */
+  mustFollow(job: Job, earlier: Job): boolean {
+    const { families } = this.#around
+    if (!this.isOfLead(earlier)) return false
+    const isSibling = families.parentOf(earlier) === families.parentOf(job)
+    return isSibling || [job, this.#lead as Job].some((one) => families.rootOf(one) === families.rootOf(earlier))
+  }
+
   // Commands
 
   begin(): void {
@@ -143,7 +154,7 @@ export class ModelRoom {
     )
     const isHeld = left.some(holdsQueue)
     // When their parent is done, the lead can end without its siblings. So they keep their usual places.
-    const isNeeded = (job: Job) => job === this.#lead || (job.isPinned && this.isOfLead(job))
+    const isNeeded = (job: Job) => job === this.#lead || (job.isPinned && this.isOfLead(job) && this.#isFound(job))
     const ofLead = queue.open.filter((job) => job.seen?.state === 'waiting' && job.away === null && isNeeded(job))
     const isLeadReady = ofLead.length > 0 && ofLead.every((job) => job.group === null && left.includes(job))
     if (isHeld && starting.length > 0 && left.some((job) => !hasBegun(job) && job.seen?.state === 'waiting'))
@@ -200,6 +211,18 @@ export class ModelRoom {
     const [oldest] = [...this.#refused].sort(([a, ofA], [b, ofB]) => ofA.age - ofB.age || byName(a, b))
     const member = oldest?.[0] ?? receiver
     if (member !== undefined) this.#lead ??= this.#headOf(member)
+  }
+
+  /**
+   * Whether the store finds this descendant of the lead. A grandchild from before cluster version 10 does not name its
+   * root, so it starts first only once its parent is the oldest that waits for children.
+   */
+  #isFound(job: Job): boolean {
+    const { families } = this.#around
+    const parent = families.parentOf(job)
+    if (parent === undefined || parent === this.#lead) return true
+    if (families.rootOf(job) === families.rootOf(this.#lead as Job)) return true
+    return families.isOldestBlocked(parent) && this.#isFound(parent)
   }
 
   #headOf(job: Job): Job {

@@ -39,7 +39,7 @@ export function start(queue: ModelQueue, job: Job): void {
     !passesHeld ||
     (hasBegun(other) &&
       !queue.places.some(({ run }) => run.id === other.id && run.isEvicted) &&
-      (!isOfLead || room.isOfLead(other) || other.seen?.state === 'delayed'))
+      (!isOfLead || room.mustFollow(job, other) || other.seen?.state === 'delayed'))
   queue.demand(leadsGroup(queue, job, isAhead), 'groups run in order', job)
   queue.demand(!isPlaceTaken(queue, job), 'a place is free when its holder has stopped', job)
   queue.demand(sessions.get(session)?.isSilent !== true, 'a silent session gets no job', job)
