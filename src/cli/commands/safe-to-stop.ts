@@ -1,4 +1,4 @@
-// `status --safe-to-stop`: whether writes continue without this node. The answer is no in case of doubt. The verdict
+// `status --safe-to-stop`: whether writes continue without this node. In doubt, it advises waiting. The verdict
 // needs only the node's status, so that it also works before an upgrade, with a node of an earlier release.
 
 import type { Client, Member, Status } from '../../js/client/client.ts'

@@ -1,4 +1,4 @@
-// Logs each line of the audit record (who did what) once on each node. A start replays the Raft log, so a small file
+// Logs each line of the audit record of operators once on each node. A start replays the Raft log, so a small file
 // keeps the index of the last printed line. A node that was down prints the lines that it has missed.
 
 import { constants, readFileSync, writeFileSync } from 'node:fs'

@@ -108,8 +108,8 @@ export class PastKeeper {
   }
 
   /**
-   * Renames the log's oldest segment so that it stays for `restore --until`, or removes it if it is unwanted or there
-   * is no room. The call may be repeated after a failure.
+   * Renames the log's oldest segment so that it stays for `restore --until`, or removes it if it is unwanted or the
+   * disk lacks room. The call may be repeated after a failure.
    */
   retire(number: number, hasRoom: () => boolean): Promise<void> {
     const { disk, directory, maxBytes } = this.#options
@@ -234,7 +234,7 @@ export class PastKeeper {
     return head
   }
 
-  /** Durably removes a file of the data directory. A missing file is no error. */
+  /** Durably removes a file of the data directory. It ignores a missing file. */
   async #remove(name: string): Promise<void> {
     const { disk, directory } = this.#options
     await disk.remove(`${directory}/${name}`).catch(unlessMissing)

@@ -31,7 +31,7 @@ export const TableCommand = either(
   ScheduleCommand,
   BackupCommand,
   /**
-   * Changes only the audit record, to which the entry says who did what. `isAction` marks an action outside the store,
+   * Changes only the audit record, which lists the actions of operators. `isAction` marks an action outside the store,
    * such as a change of members.
    */
   object({ op: oneOf('note'), isAction: flag }),
