@@ -707,7 +707,8 @@ export const problemNames = [
   /**
    * The clock of a member differs from the majority's by more than five seconds.
    *
-   * Run `timedatectl` on that machine, and synchronize its clock, for example with NTP.
+   * Run `timedatectl` on that machine, and synchronize its clock, for example with NTP. With only two voters, check
+   * both machines, because no majority shows which clock is right.
    */
   'clock-wrong',
   /**

@@ -43,6 +43,7 @@ import {
 } from './membership.ts'
 import type { Received } from './messages.ts'
 import { announceCommit } from './notices.ts'
+import { quietTimeMs } from './quiet-time.ts'
 import { handleReadIndex, handleReadIndexRequest, handleReadIndexResponse } from './reads.ts'
 import { handleCommittedEntries, handleRelayedSnapshot } from './relayed.ts'
 import { giveUpSnapshot, handleLoaded, replicateTo, sentIndex } from './replication.ts'
@@ -505,6 +506,11 @@ export class Raft {
 
   get log(): Omit<RaftLog, 'append' | 'takeUnsaved' | 'saved' | 'compactTo' | 'reset'> {
     return this.#s.log
+  }
+
+  /** The timestamp of the last entry, plus the quiet time since. It lacks any time without a leader. */
+  get logTimeMs(): number {
+    return this.#s.log.lastTimes.timestampMs + quietTimeMs(this.#s)
   }
 
   /**

@@ -2,7 +2,11 @@
 // timestamps of entries.
 
 import type { NodeId } from '../../raft/entry.ts'
+import type { Raft } from '../../raft/raft.ts'
 import type { Clock } from '../ports.ts'
+
+/** Clocks that NTP keeps right differ by much less than this. */
+const maxBehindLogMs = 5000
 
 export interface ClocksOptions {
   readonly id: NodeId
@@ -11,11 +15,13 @@ export interface ClocksOptions {
 
 export class Clocks {
   readonly #options: ClocksOptions
+  readonly #raft: Pick<Raft, 'logTimeMs'>
   /** Each other member's wall clock minus this node's monotonic time, when the member's report arrived. */
   readonly #offsets = new Map<NodeId, number>()
 
-  constructor(options: ClocksOptions) {
+  constructor(options: ClocksOptions, raft: Pick<Raft, 'logTimeMs'>) {
     this.#options = options
+    this.#raft = raft
   }
 
   told(id: NodeId, unixMs: number): void {
@@ -33,14 +39,20 @@ export class Clocks {
   }
 
   /**
-   * The median of the voters' clocks. With an even number, this is the lower one of the two middle values. The higher
-   * one could do more harm, because timestamps never go back.
+   * The median of the voters' clocks. An even number of clocks has two middle values. The earlier one usually counts,
+   * because timestamps never go back, so the later one could do more harm. But a clock that is far behind the log would
+   * stop all delays and schedules. Then the later one counts, if it is closer to the time of the log.
    */
   unixMs(voters: readonly NodeId[]): number {
     const offsets = voters.map((id) => this.#offsetOf(id)).filter((offset) => offset !== null)
     offsets.sort((a, b) => a - b)
-    const median = offsets[Math.floor((offsets.length - 1) / 2)] ?? this.#ownOffset
-    return Math.round(median + this.#options.clock.monotonicMs())
+    const middle = (offsets.length - 1) / 2
+    const earlier = offsets[Math.floor(middle)] ?? this.#ownOffset
+    const later = offsets[Math.ceil(middle)] ?? earlier
+    const nowMs = this.#options.clock.monotonicMs()
+    const logOffset = this.#raft.logTimeMs - nowMs
+    const isEarlierWrong = logOffset - earlier > Math.max(maxBehindLogMs, later - logOffset)
+    return Math.round((isEarlierWrong ? later : earlier) + nowMs)
   }
 
   /** How far a member's wall clock is ahead of the quorum's. Null until the member has reported its clock. */

@@ -191,7 +191,7 @@ export class Core {
     const { id, encodeEntry, random, storage } = options
     const { recovered, found: saved } = storage
     this.raft = new Raft({ id, encodeEntry, random, recovered, saved, ...options.raft }, this.startedMs)
-    this.clocks = new Clocks(options)
+    this.clocks = new Clocks(options, this.raft)
     this.brokenParts = options.brokenParts ?? unguarded
     this.beginning = options.beginning ?? { index: 0, isEmpty: true }
     this.receiver = options.delivery ?? options.listener ?? null

@@ -7,11 +7,20 @@ export const nodeTimeBugs: readonly PlantedBug[] = [
     ...bug(
       'own clock taken for that of the quorum',
       'server/node/shared/clocks.ts',
-      'const median = offsets[Math.floor((offsets.length - 1) / 2)] ?? this.#ownOffset',
-      'const median = this.#ownOffset',
+      '(isEarlierWrong ? later : earlier)',
+      'this.#ownOffset',
     ),
     directed:
       'test/alone/node/parts/time/clocks.test.ts: a leader with a wrong clock gives its entries the timestamps of the quorum',
+  },
+  {
+    ...bug(
+      'earlier of two clocks taken although it is far behind the log',
+      'server/node/shared/clocks.ts',
+      'isEarlierWrong ? later : earlier',
+      'earlier',
+    ),
+    directed: 'test/alone/node/parts/time/clocks.test.ts: of two clocks, one that is far behind the log does not count',
   },
   ...withSessions([
     // Sessions

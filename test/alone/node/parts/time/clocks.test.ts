@@ -11,10 +11,10 @@ const voters = ['n1', 'n2', 'n3']
 const correctMs = 1_000_000
 const yearMs = 365 * 24 * 60 * 60 * 1000
 
-function newClocks(ownMs = correctMs) {
+function newClocks(ownMs = correctMs, logTimeMs = correctMs) {
   const clock = new ManualClock()
   clock.wallMs = ownMs
-  return { clock, clocks: new Clocks({ id: 'n1', clock }) }
+  return { clock, clocks: new Clocks({ id: 'n1', clock }, { logTimeMs }) }
 }
 
 for (const [name, own, second, third] of [
@@ -52,6 +52,31 @@ test('the earlier one of two clocks counts, and the clock of a learner does not'
   assert.equal(clocks.unixMs(voters), correctMs)
   assert.equal(clocks.aheadMs('n2', voters), 50)
 })
+
+for (const [name, own, second] of [
+  ['its own', -correctMs, 0],
+  ['that of the other node', 0, -correctMs],
+] as const) {
+  test(`of two clocks, one that is far behind the log does not count: ${name}`, () => {
+    const { clocks } = newClocks(correctMs + own)
+    clocks.told('n2', correctMs + second)
+    assert.equal(clocks.unixMs(voters), correctMs)
+    assert.deepEqual([clocks.aheadMs('n1', voters), clocks.aheadMs('n2', voters)], [own, second])
+  })
+}
+
+for (const [name, laterMs, logMs] of [
+  ['the other one is far ahead', yearMs, 0],
+  ['the other one is far ahead, and the log is a minute ahead', yearMs, 60_000],
+  ['the other one and the log are a few seconds ahead', 4000, 4000],
+  ['the log is old', 60_000, -correctMs],
+] as const) {
+  test(`the earlier one of two clocks counts if ${name}`, () => {
+    const { clocks } = newClocks(correctMs, correctMs + logMs)
+    clocks.told('n2', correctMs + laterMs)
+    assert.equal(clocks.unixMs(voters), correctMs)
+  })
+}
 
 test('a leader with a wrong clock gives its entries the timestamps of the quorum', async () => {
   const kit = await leader()
