@@ -4,20 +4,24 @@
 
 import { since } from '../../../common/cluster-version.ts'
 import { timeOfBeginning } from '../../founding/beginning.ts'
+import type { StoreCommand } from '../../store/command.ts'
 import type { CoreWith } from '../shared/core.ts'
 import type { Duty } from '../shared/duty.ts'
 import type { Rivals } from './rivals.ts'
 
 type Uses = CoreWith<'raft' | 'store' | 'unixMs'>
 
+/** Commands that serve only for their timestamp. */
+type Mark = Extract<StoreCommand, { readonly op: 'sweep' | 'release' }>
+
 /** Writes a log entry which proves that this cluster has continued after another cluster was restored. */
 export class RestoreRecorder implements Duty {
   readonly runsOn = 'ready leader'
   readonly #core: Uses
   readonly #rivals: Rivals
-  readonly #writeEntry: (nowMs: number) => void
+  readonly #writeEntry: (mark: Mark, nowMs: number) => void
 
-  constructor(core: Uses, rivals: Rivals, writeEntry: (nowMs: number) => void) {
+  constructor(core: Uses, rivals: Rivals, writeEntry: (mark: Mark, nowMs: number) => void) {
     this.#core = core
     this.#rivals = rivals
     this.#writeEntry = writeEntry
@@ -32,6 +36,10 @@ export class RestoreRecorder implements Duty {
       const beganMs = timeOfBeginning(after)
       return beganMs > raft.log.lastTimes.timestampMs && beganMs < this.#core.unixMs()
     })
-    if (isDue && store.version >= since.tables) this.#writeEntry(nowMs)
+    if (!isDue) return
+    // A cluster has no version until a leader has reached every founder, and then cannot use `sweep`. Every release
+    // knows `release`, which changes nothing here because no command has the index 0.
+    const mark: Mark = store.version >= since.tables ? { op: 'sweep' } : { op: 'release', index: 0 }
+    this.#writeEntry(mark, nowMs)
   }
 }

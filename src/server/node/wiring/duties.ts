@@ -41,7 +41,7 @@ export function dutiesOf(core: Core, parts: Parts): readonly Duty[] {
     parts.timekeeper,
     new LeftSessions(core, parts.routing, parts.knownPeers),
     new Sweeper(core, parts.routing),
-    new RestoreRecorder(core, parts.rivals, (nowMs) => parts.routing.appendOwn([ownChange({ op: 'sweep' })], nowMs)),
+    new RestoreRecorder(core, parts.rivals, (mark, nowMs) => parts.routing.appendOwn([ownChange(mark)], nowMs)),
     parts.scheduler,
     parts.proposals,
     parts.resultsOfOthers,

@@ -118,7 +118,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
     ...bug(
       'quiet cluster forgets that it has outlasted a restore',
       'server/node/members/restore-recorder.ts',
-      'this.#writeEntry(nowMs)',
+      'this.#writeEntry(mark, nowMs)',
       '{}',
     ),
     directed: 'test/alone/node/whole/members/later-restores.test.ts: writes one entry',

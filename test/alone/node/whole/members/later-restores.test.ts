@@ -152,6 +152,16 @@ test('a leader beside a restore keeps leading, and writes one entry as soon as i
   }
 })
 
+// Seed 473653219: a founder was restored before it had reached the first leader.
+test('a leader beside a restore also writes that entry while its cluster has no version', async () => {
+  const kit = await leader({ discovery }, ['n2'])
+  restoreBeside(kit)
+  const before = kit.lastIndex
+  await kit.advanceAnswered(6000, 'n2')
+  const { clusterVersion, commitIndex } = kit.node.status()
+  assert.deepEqual([clusterVersion, kit.lastIndex, commitIndex], [0, before + 1, before + 1])
+})
+
 test('a restored node does not advise its own reset until the old members have a leader', async () => {
   const own = { digest: 'b6', after: begunAt(todayMs - 1000) }
   const kit = new NodeKit({ voters: ['n1'], discovery: { founding: own, addresses: [n2, n3] } })
