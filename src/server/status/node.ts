@@ -126,6 +126,8 @@ export interface NodeStatus extends Omit<View<typeof StatusSchema>, AddedByApi |
   readonly departures?: Departures
   /** Former members that may return with their data. Absent when there are none. */
   readonly departed?: readonly string[]
+  /** Members and former members whose removal is in the log, but not committed yet. Absent when there are none. */
+  readonly beingRemoved?: readonly string[]
 }
 export type OtherCluster = NonNullable<NodeStatus['otherCluster']>
 

@@ -55,7 +55,11 @@ export const erasureBugs: readonly PlantedBug[] = [
       '!reachable || erasure?.delay === null',
     ),
   ),
-  ...inScene('a departed member holds', bug('erasure overlooks a departed member', holders, ', ...absent]', ']')),
+  ...inScene('a departed member holds', bug('erasure overlooks a departed member', holders, '...absent, ', '')),
+  ...inScene(
+    'until its removal is committed',
+    bug('erasure trusts a removal that is not committed', holders, ', ...pending]', ']'),
+  ),
   ...inScene(
     'a member exits at once',
     bug(

@@ -49,6 +49,7 @@ export function describeStatus(
     store,
     upgradeWaitsFor,
     mayReturn: _,
+    beingRemoved: _beingRemoved,
     unmetVoters: _unmet,
     departures: _departures,
     departed: _departed,

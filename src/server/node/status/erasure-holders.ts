@@ -16,7 +16,7 @@ export async function describeErasure(
   return { index, holders: holdersOf(node.status(), index) }
 }
 
-function holdersOf({ members, departed = [] }: NodeStatus, index: number): Erasure['holders'] {
+function holdersOf({ members, departed = [], beingRemoved = [] }: NodeStatus, index: number): Erasure['holders'] {
   const present = members.flatMap((member) => {
     const delay = delayOf(member, index)
     return delay === null ? [] : [{ id: member.id, ...delay }]
@@ -26,7 +26,9 @@ function holdersOf({ members, departed = [] }: NodeStatus, index: number): Erasu
     reason: 'It has left the cluster, and may return with its data',
     remedy: bringBack(id),
   }))
-  return [...present, ...absent]
+  // A new leader may drop the removal. The member would then stay, with its data.
+  const pending = beingRemoved.map((id) => ({ id, reason: 'Its removal is not committed yet', remedy: null }))
+  return [...present, ...absent, ...pending]
 }
 
 function delayOf({ id, reachable, reachesBack, report }: MemberStatus, index: number): ErasureDelay | null {

@@ -53,6 +53,7 @@ type Uses = CoreWith<
   | 'hasAnnouncedStop'
   | 'isLeaving'
   | 'isManaged'
+  | 'knownIds'
   | 'leader'
   | 'members'
   | 'peer'
@@ -147,6 +148,7 @@ export class Status implements Duty {
     const departures = brokenParts.run('status.members', () => describeDepartures(this.#core)) ?? null
     const holders = () => snapshotTaker.compactionBlocked ?? this.#neighbours.listeners.holders(nowMs)
     const { departed = [] } = raft.log.configuration.configuration
+    const beingRemoved = this.#beingRemoved()
     const isLearner = members.some((member) => member.id === raft.id && member.role !== 'voter')
     return {
       id: nodeName(raft.id),
@@ -186,8 +188,18 @@ export class Status implements Duty {
       ...(unmet.length > 0 && { unmetVoters: unmet }),
       ...(departures !== null && { departures }),
       ...(departed.length > 0 && { departed: departed.map(({ id }) => nodeName(id)) }),
+      ...(beingRemoved.length > 0 && { beingRemoved }),
       uptimeMs: nowMs - this.#core.startedMs,
     }
+  }
+
+  /** Returns the names that the committed configuration lists, and the newest one no longer does. */
+  #beingRemoved(): readonly string[] {
+    const { raft } = this.#core
+    if (raft.log.configuration.index <= raft.commitIndex) return []
+    const { members, departed = [] } = raft.log.configurationAt(raft.commitIndex).configuration
+    const staying = new Set(this.#core.knownIds)
+    return [...members, ...departed].filter(({ id }) => !staying.has(id)).map(({ id }) => nodeName(id))
   }
 
   /** Records when this node gains or loses leadership, and checks which voters it still waits for after its start. */

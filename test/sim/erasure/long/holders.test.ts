@@ -36,6 +36,11 @@ class Customer {
     })
   }
 
+  /** Why members hold the data, according to the last answer. */
+  get reasons(): string {
+    return this.#erasures.holders.map(({ reason }) => reason).join('. ')
+  }
+
   isHeldBy({ id }: Member, reason: RegExp): void {
     this.#scene.run(10_000)
     const holder = this.#erasures.holders.find((each) => each.id === nodeName(id))
@@ -86,6 +91,22 @@ test('a member that was down erases too, and later members receive nothing', () 
     follower.start()
     customer.isErased()
     scene.grow(4)
+    customer.isErased()
+  }))
+
+// Seed 473653320: the leader's newest configuration no longer listed the member, so the erasure counted as complete.
+test('a member that is down holds the data until its removal is committed', () =>
+  play({}, (scene, customer, follower) => {
+    follower.crash()
+    customer.forget()
+    customer.isHeldBy(follower, /down or cut off/)
+    const { leader } = scene
+    const other = scene.members.find((member) => member !== leader && member !== follower) as Member
+    other.disk.hungUntilMs = scene.world.nowMs + 800
+    const removal = leader?.node?.changeMembers({ kind: 'remove', name: nodeName(follower.id) }, 10_000, false)
+    scene.until('the erasure waits for the commit', () => /removal is not committed/.test(customer.reasons))
+    assert.ok(follower.isMember)
+    scene.result(removal)
     customer.isErased()
   }))
 
