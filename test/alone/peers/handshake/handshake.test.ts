@@ -189,16 +189,18 @@ describe('answers', { concurrency: true }, () => {
   for (const [code, answer, line] of answers) {
     test(`a refused connection (${code}) is logged once, and is dialled again after the long backoff`, () =>
       withBench(async (bench) => {
-        let dials = 0
-        const address = await bench.server((socket) => {
-          dials++
-          socket.on('data', () => socket.write(frameBytes(answer)))
-        })
         // With this random value, the normal backoff would dial again immediately.
         const a = await bench.node('a', { foundingDigest: '01', random: () => 0 })
+        const refusals = () => a.lines.filter((logged) => line.test(logged)).length
+        // On a busy machine, earlier dials may time out before they are refused.
+        let dialsAfterRefusal = 0
+        const address = await bench.server((socket) => {
+          if (refusals() > 0) dialsAfterRefusal++
+          socket.on('data', () => socket.write(frameBytes(answer)))
+        })
         a.transport.setMembers(members({ a: a.address, b: address }))
-        await until('a dials again', () => dials === 2)
-        assert.equal(a.lines.filter((logged) => line.test(logged)).length, 1, a.lines.join('\n'))
+        await until('a dials again', () => dialsAfterRefusal === 1)
+        assert.equal(refusals(), 1, a.lines.join('\n'))
         assert.deepEqual(a.events.ups, [])
         assert.equal(a.transport.peers()[0]?.connected, false)
       }))
