@@ -364,7 +364,15 @@ for (const [name, prepare, sentence, retryMs = 1000] of [
     (log: FakeLog) => (log.snapshot = null),
     /and there is no snapshot\. Restore .* to 7 or later/,
   ],
-  ['the newest snapshot is too old', (log: FakeLog) => (log.snapshot = new FakeSnapshot(5, 5, 'x')), /ends at 5/],
+  [
+    'the newest snapshot is too old',
+    (log: FakeLog, hooks: ScriptedHooks) => {
+      log.snapshot = new FakeSnapshot(5, 5, 'x')
+      // Without this error, a node that wrongly restores the snapshot would do so forever, and the test would hang.
+      hooks.restoreScript.push(new Error('This snapshot must not be restored'))
+    },
+    /ends at 5/,
+  ],
   [
     'the snapshot has no application state',
     (log: FakeLog) => (log.snapshot = new FakeSnapshot(7, null)),

@@ -176,6 +176,6 @@ async function check(bug: PlantedBug, { from, seeds, isFresh, known }: CheckOpti
   if (!isFresh) delete known[name]
   if (directed === undefined) return { text: `MISSED by ${histories} histories`, isCaught: false }
   const outcome = await runDirected(bug, directed)
-  const words = { fails: 'caught by', hangs: 'caught by a time-out of', passes: 'MISSED by' }[outcome]
-  return { text: `${words} the directed test ${directed}`, isCaught: outcome !== 'passes' }
+  const words = { fails: 'caught by', hangs: 'TIMED OUT in', passes: 'MISSED by' }[outcome]
+  return { text: `${words} the directed test ${directed}`, isCaught: outcome === 'fails' }
 }

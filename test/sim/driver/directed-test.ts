@@ -17,7 +17,7 @@ export function parseDirected(directed: string): DirectedTest {
   return { file, title: words.replace(/…$/, '').trim() }
 }
 
-/** `hangs`: with some bugs, the test never ends. On a very busy machine, a slow test looks the same. */
+/** `hangs` proves nothing, because a slow test on a busy machine looks the same. */
 export type Outcome = 'fails' | 'hangs' | 'passes'
 
 export async function runDirected({ name, patches }: PlantedBug, directed: string): Promise<Outcome> {
@@ -30,15 +30,15 @@ export async function runDirected({ name, patches }: PlantedBug, directed: strin
 }
 
 async function outcomeOf(program: string, title: string, testNamePatterns: string): Promise<Outcome> {
-  let hasFailed = false
+  const failure = new AbortController()
   // After Node 20, the option `timeout` no longer ends a process whose test never ends.
-  const signal = AbortSignal.timeout(120_000)
-  const events = run({ files: [program], signal, testNamePatterns })
+  const timeout = AbortSignal.timeout(15 * 60_000)
+  const events = run({ files: [program], signal: AbortSignal.any([timeout, failure.signal]), testNamePatterns })
   events.on('test:fail', ({ name: failed }) => {
-    if (failed.includes(title)) hasFailed = true
+    if (failed.includes(title) && !timeout.aborted) failure.abort()
   })
   for await (const _ of events) {
     // The stream must be read to its end.
   }
-  return hasFailed ? 'fails' : signal.aborted ? 'hangs' : 'passes'
+  return failure.signal.aborted ? 'fails' : timeout.aborted ? 'hangs' : 'passes'
 }

@@ -21,8 +21,7 @@ export const nodeMembersBugs: readonly PlantedBug[] = [
       'if (then === null || then === run.id) return null',
       'if (then !== undefined) return null',
     ),
-    directed:
-      'test/alone/node/parts/members/known-peers.test.ts: is refused when it lacks a term or an entry that it acknowledged, even after a restart of this node',
+    directed: 'test/alone/node/parts/members/known-peers.test.ts: the same run of another process',
   },
   {
     ...bug(
