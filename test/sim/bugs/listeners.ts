@@ -49,8 +49,8 @@ export const listenerBugs: readonly PlantedBug[] = [
   bug(
     'log is not kept for listeners',
     'server/node/application/listeners.ts',
-    'return !options.storage.isFull &&',
-    'return false &&',
+    'return !lacksRoom(',
+    'return false && !lacksRoom(',
   ),
   inScene(
     'a command in a gap counts as delivered only',

@@ -15,7 +15,7 @@ import type { NodeId } from '../../raft/entry.ts'
 import type { ListenersCommand } from '../../store/listeners.ts'
 import type { ListenerStatus } from '../contract.ts'
 import type { DiskWatch } from '../disk/disk-watch.ts'
-import { isNearlyFull } from '../disk/disk-watch.ts'
+import { lacksRoom } from '../disk/disk-watch.ts'
 import { compactionTarget } from '../disk/log-limits.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import type { CoreWith } from '../shared/core.ts'
@@ -211,7 +211,7 @@ export class Listeners {
   get #keepsLog(): boolean {
     const { store, options } = this.#core
     if (!options.listener && store.listeners.members.length === 0) return false
-    return !options.storage.isFull && !isNearlyFull(this.#neighbours.diskWatch.status.room)
+    return !lacksRoom({ isFull: options.storage.isFull, room: this.#neighbours.diskWatch.status.room })
   }
 
   /** Returns the index through which this member's listener needs no entry again. Infinity without a listener. */

@@ -77,6 +77,11 @@ export class DiskWatch implements Duty {
   }
 }
 
+/** A node with such a disk no longer keeps its log for listeners. */
+export function lacksRoom({ isFull, room }: Pick<DiskStatus, 'isFull' | 'room'>): boolean {
+  return isFull || isNearlyFull(room)
+}
+
 export function isNearlyFull(room: DiskStatus['room']): boolean {
   return room !== null && room.freeBytes < Math.min(room.totalBytes / 10, enoughRoomBytes)
 }

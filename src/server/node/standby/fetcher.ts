@@ -6,6 +6,7 @@ import { since } from '../../../common/cluster-version.ts'
 import { isMember, isVoter, nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
 import type { CommittedEntries } from '../../raft/messages.ts'
+import { lacksRoom } from '../disk/disk-watch.ts'
 import type { Contacts } from '../members/contacts.ts'
 import type { MemberReports } from '../members/member-reports.ts'
 import { sortedBy } from '../members/voter-plan.ts'
@@ -259,6 +260,8 @@ export class Fetcher implements Duty {
       const votes = report === null ? voters.includes(id) : report.source === undefined
       // A zone that is still unknown is worth a connection.
       const isFar = report !== null && (report.zone ?? null) !== (options.zone ?? null)
+      // A source without room drops its log and sends a snapshot instead, so this node's listener would miss commands.
+      const dropsCommands = Boolean(options.listener) && report !== null && lacksRoom(report.disk)
       const failedMs = this.#failedMs.get(id)
       // Each member prefers another follower, and keeps it when other voters come and go.
       const order = hash(`${options.id} ${id}`)
@@ -266,6 +269,7 @@ export class Fetcher implements Duty {
         Number(failedMs !== undefined),
         failedMs ?? 0,
         Number(!votes),
+        Number(dropsCommands),
         Number(this.#leads(id)),
         Number(isFar),
         order,

@@ -18,4 +18,13 @@ const relaysItsWholeLog = [
 export const nodeStandbyBugs: readonly PlantedBug[] = [
   bugs('relay passes on uncommitted entries', relaysItsWholeLog),
   ...inFleets([bug('relay sends no snapshot', 'server/node/standby/relay.ts', 'this.#snapshots.relay(id)', '{}')]),
+  {
+    ...bug(
+      'listener stays with a source whose disk is full',
+      'server/node/standby/fetcher.ts',
+      'Number(dropsCommands),',
+      '',
+    ),
+    directed: 'test/sim/status/long/truth.test.ts: misses no command when the disk of its source fills up',
+  },
 ]

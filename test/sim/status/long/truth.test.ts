@@ -45,6 +45,18 @@ test('a node that keeps crashing holds no job for so long that the users notice'
   assert.equal(await play({ receiver: 'none', faults: [['crashing-node', 'leader']], calmMs: 3000 }), 0)
 })
 
+// Seed 175698160: the learner stayed with that follower, and got its snapshots in place of the commands.
+test("a learner's listener misses no command when the disk of its source fills up", async () => {
+  await play({
+    seed: 2,
+    members: 4,
+    learners: 1,
+    receiver: 'listener',
+    faults: [['filled-disk', 'other']],
+    calmMs: 3000,
+  })
+})
+
 test('ten minutes of load without a fault give no warning', async () => {
   assert.equal(await play({ calmMs: 600_000 }), 0)
 })
