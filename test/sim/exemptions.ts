@@ -238,8 +238,8 @@ export const excusedOutcomes = {
     ],
   },
   'skip after removal': {
-    files: ['invariants/snapshots.ts'],
-    what: 'The snapshot of a removed node may hold a command that was skipped later.',
+    files: ['invariants/snapshots.ts', 'invariants/invariants.ts', 'world/application.ts'],
+    what: 'The application and the snapshot of a removed node may hold a command that was skipped later.',
     guarantees: ['A skip does not ask a node that has left or was removed'],
   },
   'listener gap': {

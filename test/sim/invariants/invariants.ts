@@ -5,7 +5,7 @@ import type { Leadership, NewCommand } from '../../../src/server/node/contract.t
 import type { PeerMessage } from '../../../src/server/node/peer-messages.ts'
 import type { CommitState, SnapshotFile, Standing } from '../../../src/server/node/ports.ts'
 import type { Configuration, Member } from '../../../src/server/raft/configuration.ts'
-import { hasDeparted } from '../../../src/server/raft/configuration.ts'
+import { hasDeparted, isMember } from '../../../src/server/raft/configuration.ts'
 import type { Entry, EntryId, NodeId } from '../../../src/server/raft/entry.ts'
 import type { SnapshotMetadata } from '../../../src/server/raft/snapshot.ts'
 import type { Recovered, Save } from '../../../src/server/raft/work.ts'
@@ -155,6 +155,15 @@ export class Invariants {
   /** Index of the last command through this entry that the application takes. */
   lastTaken(index: number): number {
     return this.#log.lastTaken(index)
+  }
+
+  /** Whether the cluster has skipped this command after it had removed this node, and so without asking it. */
+  wasSkippedWithout(id: NodeId, command: number): boolean {
+    const { configurations, committedTerms, world } = this.#truth
+    const skippedAt = this.#log.at(command)?.skippedAt ?? null
+    if (skippedAt === null) return false
+    const configuration = configurations.of(committedTerms, skippedAt)
+    return !isMember(configuration, id) && !hasDeparted(configuration, id) && world.excuse('skip after removal')
   }
 
   /** The committed entry that has this idempotency key, or null. */

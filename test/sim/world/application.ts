@@ -426,7 +426,7 @@ export class Application {
     this.#invariants.versions.delivered(this.#name, index, version)
     if (index > this.#position) {
       const previous = this.#previous(command)
-      if (previous !== this.#position)
+      if (previous !== this.#position && !this.#hasOnlySkippedAfter(previous))
         this.#violated(
           'commands are delivered in order',
           `is at ${this.#position} and gets ${index}, after ${previous}`,
@@ -453,6 +453,12 @@ export class Application {
     if (!this.#aftermath.hasBegun) return this.#invariants.lastTaken(command.index - 1)
     const between = this.#aftermath.commandsBetween(this.#name, this.#position, command)
     return between.findLast((each) => !isMarked(each.payload))?.index ?? this.#position
+  }
+
+  /** Whether its node was removed, and every command that it has applied after this one was skipped later. */
+  #hasOnlySkippedAfter(command: number): boolean {
+    const invariants = this.#invariants
+    return invariants.lastTaken(this.#position) === command && invariants.wasSkippedWithout(this.#name, this.#position)
   }
 
   #violated(invariant: string, message: string): void {
