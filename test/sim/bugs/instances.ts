@@ -520,4 +520,13 @@ export const instanceBugs: readonly PlantedBug[] = [
   ...setAsideBugs,
   ...repairBugs,
   ...copyBugs,
+  {
+    ...bug(
+      'removal ends a difference from a copy',
+      'server/node/application/findings.ts',
+      'replaceRemovedOpponents(records, facts.knownIds)',
+      '',
+    ),
+    directed: 'test/alone/node/parts/application/findings.test.ts: a difference stays open after one side is removed',
+  },
 ]

@@ -57,6 +57,7 @@ export function judgeInstances(before: readonly AppInstance[], facts: Facts): re
   for (const verdict of facts.verdicts) followDigests(records, verdict)
   for (const { id, report } of facts.members) if (report !== null) applyReportedDifference(records, id, report, facts)
   for (const { member } of records.instances) passOnToCopies(records, member)
+  replaceRemovedOpponents(records, facts.knownIds)
   // An instance is not suspect just because it differs from an outvoted or removed instance, so forget such
   // differences.
   records.dropOpponents((id) => !facts.knownIds.includes(id) || records.of(id).finding?.isOutvoted === true)
@@ -192,6 +193,22 @@ function passOnToCopies(records: Records, id: NodeId): void {
     if (finding === before) continue
     records.change(member, { finding })
     passOnToCopies(records, member)
+  }
+}
+
+/**
+ * Keeps a difference open after one side was removed, if a copy of that side's state remains. Otherwise the other side
+ * and its own copies would count as a majority against that copy.
+ */
+function replaceRemovedOpponents(records: Records, knownIds: readonly NodeId[]): void {
+  for (const { member, finding } of records.instances) {
+    if (finding === null || finding.isOutvoted) continue
+    const removed = finding.others.filter((id) => !knownIds.includes(id))
+    const copies = records.instances
+      .filter((each) => each.member !== member && removed.some((id) => id === each.finding?.copiedFrom))
+      .map((each) => each.member)
+    if (copies.length === 0) continue
+    records.change(member, { finding: { ...finding, others: [...new Set([...finding.others, ...copies])] } })
   }
 }
 

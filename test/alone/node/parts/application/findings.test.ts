@@ -58,3 +58,14 @@ test('a repair fails when a disputed snapshot has arrived in place of the chosen
   assert.deepEqual([after(20).repair?.state, after(20).finding?.copiedFrom], ['failed', 'n1'])
   assert.deepEqual([after(19).repair?.state, after(19).finding], ['done', null])
 })
+
+// Seed 709809868: n1 and its copy lost their findings, and then counted as a majority against the other copy.
+test('a difference stays open after one side is removed, but only while a copy of that side remains', () => {
+  const disputed = { by: 'results', index: 10, isOutvoted: false, isDeterministic: true, isSetAside: false } as const
+  const oneSide = [{ ...source, finding: { ...disputed, others: ['removed'] } }, copyOf('n1', 'n2', 20)]
+  const otherSide = { ...copyOf('removed', 'n3', 20), finding: { ...disputed, others: ['n1'], copiedFrom: 'removed' } }
+  const of = judge([...oneSide, otherSide])
+  assert.deepEqual(of('n1').finding?.others, ['n3'])
+  assert.deepEqual([of('n2').finding?.copiedFrom, of('n2').finding?.others], ['n1', ['n3']])
+  assert.equal(judge(oneSide)('n1').finding, null)
+})
