@@ -33,6 +33,15 @@ const ofRandomSeeds = [
 ]
 
 export const erasureBugs: readonly PlantedBug[] = [
+  ...inScene(
+    'a member whose application is behind counts as a holder',
+    bug(
+      'erasure does not wait for an old application',
+      'server/node/disk/eraser.ts',
+      'delivery.appliedIndex < index',
+      'false',
+    ),
+  ),
   ...ofRandomSeeds.map((each) => ({ ...each, needsErasures: true })),
   ...inScene(
     'a member that was down erases too',

@@ -27,6 +27,7 @@ interface Neighbours {
 
 /** Interval for checking whether an operator has deleted the old copies of the data that delay an erasure. */
 const listEveryMs = 2000
+const fixTheCause = 'Fix the cause. `raft-sidecar status` on that machine may say more'
 
 /** Removes the snapshots and log files that may still hold deleted data, after an operator has asked for an erasure. */
 export class Eraser implements Duty {
@@ -35,9 +36,10 @@ export class Eraser implements Duty {
   readonly #neighbours: Neighbours
   /**
    * The index and time of the last removal of old files on this node. `copies` are the paths that still hold old data,
-   * which only an operator may delete.
+   * which only an operator may delete. `mayGetCopy`: the application was still behind the erasure, and a restore may
+   * save its old state in the data directory.
    */
-  #erased = { index: 0, copies: [] as readonly string[], atMs: 0 }
+  #erased = { index: 0, copies: [] as readonly string[], mayGetCopy: false, atMs: 0 }
   #isRemoving = false
 
   constructor(core: Uses, neighbours: Neighbours) {
@@ -67,7 +69,11 @@ export class Eraser implements Duty {
     const { snapshotTaker, installation, forgetAnswers } = this.#neighbours
     const index = this.#index
     const erased = this.#erased
-    if (erased.index === index && (erased.copies.length === 0 || nowMs - erased.atMs < listEveryMs)) return
+    const { delivery } = this.#core.options
+    const mayGetCopy = delivery !== null && delivery.appliedIndex < index
+    const hasCaughtUp = erased.mayGetCopy && !mayGetCopy
+    const isListingDue = hasCaughtUp || (erased.copies.length > 0 && nowMs - erased.atMs >= listEveryMs)
+    if (erased.index === index && !isListingDue) return
     snapshotTaker.requireThrough(this.dueIndex)
     if (this.#isRemoving || this.#core.firstIndex <= index) return
     installation.dropBefore(index)
@@ -77,7 +83,7 @@ export class Eraser implements Duty {
       .then(
         (copies) => {
           this.#isRemoving = false
-          if (copies !== null) this.#erased = { index, copies, atMs: nowMs }
+          if (copies !== null) this.#erased = { index, copies, mayGetCopy, atMs: nowMs }
         },
         (error: unknown) => this.#core.fail(error),
       )
@@ -97,12 +103,22 @@ export class Eraser implements Duty {
   /** Returns why this node still has files with data that must be erased, or null if none is left. */
   #whyFilesRemain(): ErasureDelay | null {
     if (this.#core.firstIndex <= this.#index) return this.#whyLogIsNotCompacted()
-    const { index, copies } = this.#erased
+    const { index, copies, mayGetCopy } = this.#erased
     if (index < this.#core.store.erasureIndex) return { reason: 'It is removing old files', remedy: null }
-    if (copies.length === 0) return null
+    if (copies.length === 0) return mayGetCopy ? this.#delayOfApplication() : null
     const remedy =
       'That may be the only copy of what was replaced. Delete it when you are sure that you need none of it'
     return { reason: `It keeps earlier data in ${some(copies)}`, remedy }
+  }
+
+  #delayOfApplication(): ErasureDelay {
+    const reason = 'Its application still has a state from before the erasure'
+    return { reason, remedy: this.#isApplicationStopped ? fixTheCause : null }
+  }
+
+  get #isApplicationStopped(): boolean {
+    const { delivery } = this.#core.options
+    return delivery !== null && (delivery.blocked ?? delivery.rejected) !== null
   }
 
   /** Reports audit lines that still quote the filter of a request. An erasure before cluster version 13 leaves them. */
@@ -114,7 +130,7 @@ export class Eraser implements Duty {
 
   #whyLogIsNotCompacted(): ErasureDelay {
     const { snapshotTaker, listeners } = this.#neighbours
-    const { storage, delivery } = this.#core.options
+    const { storage } = this.#core.options
     const needing = listeners.needing(this.#index)
     if (needing.length > 0) {
       const stuck = needing.filter(({ isStuck }) => isStuck)
@@ -123,12 +139,11 @@ export class Eraser implements Duty {
       return { reason: `It keeps the log for the listener of ${names}`, remedy }
     }
     if ((storage.newestSnapshot?.lastIncluded.index ?? 0) < this.#index) {
-      const isStopped = delivery !== null && (delivery.blocked ?? delivery.rejected) !== null
-      const reason = isStopped
+      const reason = this.#isApplicationStopped
         ? 'Its snapshot waits for the application, which takes no commands'
         : snapshotTaker.failure
       if (reason === null) return { reason: 'It is taking a snapshot', remedy: null }
-      return { reason, remedy: 'Fix the cause. `raft-sidecar status` on that machine may say more' }
+      return { reason, remedy: fixTheCause }
     }
     if (snapshotTaker.neededFrom > this.#index)
       return { reason: 'It keeps the log while members catch up', remedy: null }

@@ -4,7 +4,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { nodeName } from '../../../../src/server/raft/configuration.ts'
 import { encodeSet, encodeStoreCommand } from '../../../../src/server/store/command.ts'
-import { play as playWithApplication, propose, restart, setAside, untilEvent } from '../../instances/kit.ts'
+import {
+  findingOf,
+  play as playWithApplication,
+  propose,
+  proposeTelling,
+  restart,
+  setAside,
+  untilEvent,
+} from '../../instances/kit.ts'
 import { Requests } from '../../instances/requests.ts'
 import type { Member } from '../../member.ts'
 import type { Profile } from '../../profile.ts'
@@ -254,6 +262,25 @@ test('an instance that is set aside counts as a holder', () =>
     setAside(scene, wrong, leader)
     customer.forget()
     customer.isHeldBy(wrong, /set aside/)
+  }))
+
+// Seed 709809868: the member counted as erased, and then saved the old state of its application in a file.
+test('a member whose application is behind counts as a holder, and then names the file with its replaced state', () =>
+  playWithApplication({ memory: 'durable', raft: { maxLogEntries: 0 } }, (scene, leader, _right, copy) => {
+    const customer = new Customer(scene)
+    propose(scene, copy)
+    copy.crash()
+    copy.app.isDown = true
+    leader.app.goWrong('shown')
+    proposeTelling(scene, leader)
+    scene.until('there is a finding', () => findingOf(scene, leader) !== null)
+    customer.forget()
+    scene.run(10_000)
+    copy.start()
+    customer.isHeldBy(copy, /application still has a state from before/)
+    copy.app.isDown = false
+    scene.until('it has the wrong state', () => copy.app.flaw !== undefined, 60_000)
+    customer.isHeldBy(copy, /keeps earlier data in \S+replaced-state-/)
   }))
 
 test('failing calls and deliveries no longer quote earlier answers', () =>

@@ -9,7 +9,7 @@ import { change, commandOf, newStore } from '../../../../tools/store/store-kit.t
 
 test('an erasure is not complete while the audit record keeps an earlier filter', async () => {
   const store = newStore()
-  const options = { storage: { erase: async () => [] } }
+  const options = { delivery: null, storage: { erase: async () => [] } }
   const core = { store, options, firstIndex: 100, beginning: { index: 0 }, gate: { erasureDelay: null } }
   const neighbours = { snapshotTaker: { requireThrough() {} }, installation: { dropBefore() {} } }
   const eraser = new Eraser(core as never, neighbours as never)
