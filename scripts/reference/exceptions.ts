@@ -74,6 +74,7 @@ const exceptions: Readonly<Record<string, readonly string[]>> = {
     'The audit record loses each filter that has a text, such as that of `cancel --search`.',
   ],
   'The status': [
+    'While a machine joins after a replacement or a recovery, the other nodes may show no problem for some seconds, although its instance still lacks commands.',
     'A call that times out does not count as failed if the client has shortened the timeout.',
     "An answer with `internal-error` is a bug of raft-sidecar, and may show only in the node's log.",
     'A job that waits for the rate or the turn of its group does not count as late.',
