@@ -1,10 +1,11 @@
 // Compiles programs of this project to plain JavaScript, so that many processes start quickly from one compilation.
 // Code that asks for its own path (import.meta) gets the path of the source file, and finds the files beside it.
 
-import { readFile } from 'node:fs/promises'
+import { randomUUID } from 'node:crypto'
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { type BuildOptions, build, type Plugin, transform } from 'esbuild'
+import { type BuildOptions, build, type OutputFile, type Plugin, transform } from 'esbuild'
 
 export const project = resolve(import.meta.dirname, '../..')
 
@@ -111,7 +112,7 @@ export async function compileTexts(
 }
 
 async function compile(options: BuildOptions): Promise<void> {
-  await build({
+  const { outputFiles } = await build({
     bundle: true,
     format: 'esm',
     platform: 'node',
@@ -120,7 +121,20 @@ async function compile(options: BuildOptions): Promise<void> {
     sourcemap: 'inline',
     logLevel: 'warning',
     ...options,
+    write: false,
   })
+  await Promise.all(outputFiles.map(replaceFile))
+}
+
+/**
+ * Another test process may be starting the same program right now. esbuild would empty the file before it writes, and
+ * an empty program ends at once with status 0.
+ */
+async function replaceFile({ path, contents }: OutputFile): Promise<void> {
+  const temporary = `${path}.${randomUUID()}`
+  await mkdir(dirname(path), { recursive: true })
+  await writeFile(temporary, contents)
+  await rename(temporary, path)
 }
 
 /** Bundles this package, because its hundreds of files would double the start time of a process. */
