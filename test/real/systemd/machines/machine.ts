@@ -4,6 +4,7 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises'
+import { connect } from 'node:net'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { until } from '../../../../scripts/harness/until.ts'
@@ -41,7 +42,7 @@ export class Machine {
     this.#hosts = hostsOf(number)
   }
 
-  /** Resolves when systemd has started every service, or when the given command succeeds. */
+  /** Resolves when systemd has started every service, or the given command succeeds, and the operator can log in. */
   async boot(isBooted = "systemctl is-system-running | grep -E 'running|degraded'"): Promise<void> {
     const root = await this.#mount()
     const { mounts } = this.#site
@@ -69,6 +70,8 @@ export class Machine {
       this.#pid = Number(children.trim().split(' ')[0])
       return this.#pid > 0 && (await this.sh(isBooted).catch(() => null)) !== null
     })
+    // The kernel may still be searching in vain for the address, and then fails a new connection too.
+    await until(`SSH on ${this.name}`, () => this.#acceptsSsh())
   }
 
   /** Runs a command in the container, and returns its output. */
@@ -107,6 +110,18 @@ export class Machine {
 
   get #disk(): string {
     return join(this.#site.directory, this.name)
+  }
+
+  async #acceptsSsh(): Promise<boolean> {
+    const socket = connect(22, this.address)
+    try {
+      await once(socket, 'connect')
+      return true
+    } catch {
+      return false
+    } finally {
+      socket.destroy()
+    }
   }
 
   async #mount(): Promise<string> {
