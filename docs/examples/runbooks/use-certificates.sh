@@ -16,7 +16,7 @@ for machine in $machines; do
   [ -s ca.key ] || { echo 'Put ca.key into this directory first.' >&2; break; }
   $new -subj "/CN=$machine" -keyout $machine.key -out $machine.csr && echo "subjectAltName=DNS:$machine" > $machine.ext &&
     openssl x509 -req -in $machine.csr -extfile $machine.ext -days 800 -CA ca.crt -CAkey ca.key -CAcreateserial -out $machine.crt &&
-    scp -q ca.crt $machine.crt $machine.key root@$machine: || break
+    scp ca.crt $machine.crt $machine.key root@$machine: || break
 done
 
 # 2. Switch the nodes over in two rounds of restarts. After the first round they accept the secret and certificates, and
