@@ -1,7 +1,9 @@
 // Runs the directed test of a planted bug, with the bug in the code. The test must fail.
 
+import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { run } from 'node:test'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
 import { compileText } from '../../../scripts/build/compile.ts'
 import type { PlantedBug } from '../bugs/bug.ts'
 
@@ -29,16 +31,32 @@ export async function runDirected({ name, patches }: PlantedBug, directed: strin
   return alone === 'passes' ? await outcomeOf(program, title, '.') : alone
 }
 
-async function outcomeOf(program: string, title: string, testNamePatterns: string): Promise<Outcome> {
-  const failure = new AbortController()
-  // After Node 20, the option `timeout` no longer ends a process whose test never ends.
-  const timeout = AbortSignal.timeout(15 * 60_000)
-  const events = run({ files: [program], signal: AbortSignal.any([timeout, failure.signal]), testNamePatterns })
-  events.on('test:fail', ({ name: failed }) => {
-    if (failed.includes(title) && !timeout.aborted) failure.abort()
-  })
-  for await (const _ of events) {
-    // The stream must be read to its end.
+/**
+ * Ends the test process at the first failure. `run` of node:test cannot do that: it loops forever if the process ends
+ * in the middle of a message.
+ */
+export async function outcomeOf(program: string, title: string, namePattern: string): Promise<Outcome> {
+  // With this variable, a process reports to a test runner and ignores the reporter.
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const flags = ['--test-reporter=tap', `--test-name-pattern=${namePattern}`]
+  const child = spawn(process.execPath, [...flags, program], { env, stdio: ['pipe', 'pipe', 'ignore'] })
+  let outcome: Outcome = 'passes'
+  const end = (reason: Outcome) => {
+    if (outcome === 'passes') outcome = reason
+    child.kill()
+    // A process that the test has started may keep the pipe open.
+    child.stdout.destroy()
   }
-  return failure.signal.aborted ? 'fails' : timeout.aborted ? 'hangs' : 'passes'
+  const timeout = setTimeout(end, 15 * 60_000, 'hangs')
+  createInterface(child.stdout).on('line', (line) => {
+    if (failedTestIn(line)?.includes(title)) end('fails')
+  })
+  await once(child, 'close')
+  clearTimeout(timeout)
+  return outcome
+}
+
+/** The name of the test, if this line of TAP reports a failure. TAP puts a backslash before `#` and `\`. */
+function failedTestIn(line: string): string | undefined {
+  return /^ *not ok \d+ - (.*)/.exec(line)?.[1]?.replace(/\\([#\\])/g, '$1')
 }
