@@ -32,8 +32,8 @@ export async function runDirected({ name, patches }: PlantedBug, directed: strin
 }
 
 /**
- * Ends the test process at the first failure. `run` of node:test cannot do that: it loops forever if the process ends
- * in the middle of a message.
+ * Ends the process as soon as a test with this title fails. `run` of node:test cannot do that: it loops forever if the
+ * process ends in the middle of a message.
  */
 export async function outcomeOf(program: string, title: string, namePattern: string): Promise<Outcome> {
   // With this variable, a process reports to a test runner and ignores the reporter.

@@ -42,7 +42,7 @@ export class Machine {
     this.#hosts = hostsOf(number)
   }
 
-  /** Resolves when systemd has started every service, or the given command succeeds, and the operator can log in. */
+  /** Waits until `isBooted` succeeds, by default when systemd has started every service. Then waits for SSH. */
   async boot(isBooted = "systemctl is-system-running | grep -E 'running|degraded'"): Promise<void> {
     const root = await this.#mount()
     const { mounts } = this.#site
@@ -70,7 +70,7 @@ export class Machine {
       this.#pid = Number(children.trim().split(' ')[0])
       return this.#pid > 0 && (await this.sh(isBooted).catch(() => null)) !== null
     })
-    // The kernel may still be searching in vain for the address, and then fails a new connection too.
+    // An ARP lookup from before the boot may still be pending. When it fails, new connections to the address fail too.
     await until(`SSH on ${this.name}`, () => this.#acceptsSsh())
   }
 
