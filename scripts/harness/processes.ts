@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { StatusResponse } from '../../src/server/api/cluster/status.ts'
+import { messageOf } from '../../src/server/base/errors.ts'
 import { sidecarProgram } from '../build/compile.ts'
 import { isGuardedError } from './guarded-errors.ts'
 import { freePorts } from './ports.ts'
@@ -17,6 +18,9 @@ const defaultProgram = process.env.CACHED_SIDECAR ?? sidecarProgram
 
 /** Longer election timeouts, so that the leader keeps its quorum when a busy machine delays it. */
 export const patientElections = { ELECTION_TIMEOUT_MIN_MS: '3000', ELECTION_TIMEOUT_MAX_MS: '4000' }
+
+/** How much of each node's output a time-out shows. */
+const shownCharacters = 2000
 
 export interface SidecarProcess {
   readonly id: string
@@ -180,7 +184,7 @@ export class ClusterProcesses {
 
   /** The node that leads and holds a quorum, as soon as there is one. */
   async leader(): Promise<SidecarProcess> {
-    return await until('a leader with a quorum', async () => {
+    return await this.#until('a leader with a quorum', async () => {
       const running = this.sidecars.filter(({ child }) => child !== null)
       const states = await Promise.all(running.map(({ id }) => this.status(id)))
       const found = states.find((status) => status?.role === 'leader' && status.holdsQuorum)
@@ -194,7 +198,8 @@ export class ClusterProcesses {
    */
   async serve(): Promise<void> {
     await this.leader()
-    for (const { id, child } of this.sidecars) if (child !== null) await until(`${id} to serve`, () => this.status(id))
+    for (const { id, child } of this.sidecars)
+      if (child !== null) await this.#until(`${id} to serve`, () => this.status(id))
   }
 
   /**
@@ -218,6 +223,19 @@ export class ClusterProcesses {
       const appliedIndex = Math.min(storeIndex, application?.appliedIndex ?? storeIndex)
       return appliedIndex >= goal ? appliedIndex : null
     })
+  }
+
+  /** A time-out also shows what became of each node, because `close` removes all other traces. */
+  async #until<T>(what: string, probe: () => Promise<T | null>): Promise<T> {
+    try {
+      return await until(what, probe)
+    } catch (error) {
+      const nodes = this.sidecars.map(
+        ({ id, child, log }) =>
+          `${id} ${child === null ? 'is not running' : 'runs'}. The end of its output:\n${log.join('').slice(-shownCharacters)}`,
+      )
+      throw new Error([messageOf(error), ...this.surprises, ...nodes].join('\n'))
+    }
   }
 
   /** Clients that still use the cluster stop when this is true. */
