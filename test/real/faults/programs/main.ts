@@ -25,6 +25,8 @@ for (const [path] of readFileSync('/proc/self/mounts', 'utf8').matchAll(/(?<= )\
 process.env.TMPDIR = join(directory, 'machines')
 mkdirSync(process.env.TMPDIR)
 execFileSync('mount', ['--no-mtab', '-t', 'tmpfs', 'tmpfs', process.env.TMPDIR])
+// libfaketime 0.9.10 leaves two files in /dev/shm for each killed process, so the run gets its own.
+if (!directory.startsWith('/dev/shm/')) execFileSync('mount', ['--no-mtab', '-t', 'tmpfs', 'tmpfs', '/dev/shm'])
 writeFileSync(files.log, '')
 
 const faults = allFaults.filter(({ name }) => order.faults.includes(name))

@@ -151,11 +151,16 @@ async function jumpTo(day: number): Promise<void> {
   }
 }
 
-/** Runs the block of the manual. The nodes read the files where it writes them. */
+/**
+ * Runs the block of the manual. The nodes read the files where it writes them. Only openssl gets the false clock: below
+ * a shell with libfaketime 0.9.10, a program does not start if a killed process with its pid left files in /dev/shm.
+ */
 async function issueCertificates(): Promise<void> {
   const [block] = readRunbooks().blocks.get('Use certificates') ?? assert.fail()
-  const env = { PATH: process.env.PATH, ...clock, name: 'test', machines: ids.join(' ') }
-  await promisify(execFile)('bash', ['-ec', `scp() { :; }\n${block}`], { cwd: cluster.directory, env })
+  const { LD_PRELOAD: faketime, ...settings } = clock
+  const env = { PATH: process.env.PATH, ...settings, faketime, name: 'test', machines: ids.join(' ') }
+  const script = `scp() { :; }\nopenssl() { LD_PRELOAD=$faketime command openssl "$@"; }\n${block}`
+  await promisify(execFile)('bash', ['-ec', script], { cwd: cluster.directory, env })
 }
 
 async function restart(id: string): Promise<void> {
