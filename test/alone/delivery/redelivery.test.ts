@@ -86,3 +86,13 @@ test('a redelivery fails when its commands leave the log while the new position 
   const reason = 'The listener misses the commands after 2 through 6, which have left the log'
   assert.deepEqual(await listener.redeliver(2, 5000), { outcome: 'failing', reason })
 })
+
+// Seed 960812720: the operator heard that there was nothing to deliver.
+test('a redelivery is refused when its commands have left the log, also if the store has no record of them', async () => {
+  const { route, disk, start, compact } = setUp(6)
+  const listener = await start()
+  compact(6, 0)
+  for (const after of [0, 6])
+    await assert.rejects(listener.redeliver(after, 5000), /the log no longer has any command that the listener has got/)
+  assert.deepEqual([route.calls, disk.saved.position], [[], 6])
+})

@@ -90,6 +90,9 @@ export class Redelivery {
       return "the listener's database was refused at that position. Run `raft-sidecar why`"
     const notReady = 'this node has not caught up with the cluster yet. Try again in a moment'
     if (commitIndex < Math.max(position, source.firstIndex - 1)) return notReady
+    // The store has no record of commands from before release 0.7. Only the position shows that some have left the log.
+    if (source.commandBeforeLog === 0 && position > source.beginning.index && position < source.firstIndex)
+      return 'the log no longer has any command that the listener has got'
     if (after <= position) {
       const entry = await entryAt(source, after)
       const { kept } = source
