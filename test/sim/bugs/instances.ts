@@ -444,6 +444,11 @@ const copyBugs: readonly PlantedBug[] = [
   ),
   shownBy(
     'slow/copies',
+    'a voter and its copy do not outvote',
+    bug('copy of a disputed voter counted', duties, '!voters.some(isDisputed)', 'true'),
+  ),
+  shownBy(
+    'slow/copies',
     'a copy of a disputed state outvotes no',
     bug('results of a copy counted', comparer, '!hasInheritedFinding(store.application, id)', 'true'),
   ),

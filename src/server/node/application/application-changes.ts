@@ -7,7 +7,7 @@ import { smallestOf } from '../../../common/lists.ts'
 import { messageOf } from '../../base/errors.ts'
 import { nodeName } from '../../raft/configuration.ts'
 import type { NodeId } from '../../raft/entry.ts'
-import type { ApplicationCommand } from '../../store/application.ts'
+import { type ApplicationCommand, instanceOf } from '../../store/application.ts'
 import { DigestTally } from '../members/digest-tally.ts'
 import type { CoreWith } from '../shared/core.ts'
 import { type DigestVerdict, judgeInstances, type ReportedInstance } from './findings.ts'
@@ -102,10 +102,8 @@ export class ApplicationChanges {
       const { version = 0, digest = null } = report?.digest?.index === index ? report.digest : {}
       return { id, version: report?.comparison === 'off' ? 0 : version, digest }
     })
-    const votersWith = (version: number, digest: number | null) =>
-      voters.filter((id) =>
-        answers.some((each) => each.id === id && each.version === version && each.digest === digest),
-      )
+    const membersWith = (version: number, digest: number | null) =>
+      answers.flatMap((each) => (each.version === version && each.digest === digest ? [each.id] : []))
     const idsOf = (names: readonly string[]): readonly NodeId[] =>
       members.flatMap(({ id }) => (names.includes(nodeName(id)) ? [id] : []))
     return [...new Set(answers.map(({ version }) => version))].flatMap((wanted) => {
@@ -117,7 +115,7 @@ export class ApplicationChanges {
         return {
           id,
           isVoter,
-          isCopy: isVoter && this.#isCopy(id, votersWith(version, digest)),
+          isCopy: isVoter && this.#isCopy(id, membersWith(version, digest)),
           digests: version === wanted && digest !== null ? [{ index, digest }] : [],
         }
       })
@@ -129,12 +127,16 @@ export class ApplicationChanges {
 
   /**
    * Whether this instance's agreement is not independent evidence, because its state is a copy of another instance.
-   * When all voters agree, copies count too, unless their source is known to differ. Otherwise copies of a single
-   * instance would never be confirmed.
+   * When all voters agree, copies count too, because copies of a single instance would otherwise never be confirmed.
+   * They do not count if a voter is known to differ from a member that does not agree.
    */
   #isCopy(id: NodeId, agreeing: readonly NodeId[]): boolean {
     const { store, voters } = this.#core
-    if (agreeing.length === voters.length) return hasInheritedFinding(store.application, id)
-    return !witnessesAmong(store.application, agreeing).includes(id)
+    const agreeingVoters = voters.filter((voter) => agreeing.includes(voter))
+    const isDisputed = (voter: NodeId) =>
+      instanceOf(store.application, voter).finding?.others.some((other) => !agreeing.includes(other))
+    if (agreeingVoters.length === voters.length && !voters.some(isDisputed))
+      return hasInheritedFinding(store.application, id)
+    return !witnessesAmong(store.application, agreeingVoters).includes(id)
   }
 }

@@ -222,6 +222,29 @@ test('the first digest of a copy does not confirm its source', () =>
     assert.equal(findingOf(scene, copy)?.copiedFrom, leader.id)
   }))
 
+// Seed 960812714: all voters agreed, so the copy counted, although its source was known to differ.
+test('a voter and its copy do not outvote a member without a vote that disputes their state', () =>
+  play({ ...withDigests, members: 4, learners: 1 }, (scene, leader, ...others) => {
+    const right = others.find(({ isVoter }) => !isVoter) ?? assert.fail()
+    const [copy, removed] = others.filter(({ isVoter }) => isVoter) as [Host, Host]
+    copy.crash()
+    leader.app.goWrong('hidden')
+    propose(scene, leader)
+    compact(scene, leader, removed)
+    removed.crash()
+    returnAsCopy(scene, copy)
+    scene.result(leader.node?.changeMembers({ kind: 'remove', name: removed.id }, 20_000, false))
+    copy.app.isDown = true
+    scene.result(leader.node?.compareStates(10_000))
+    scene.until('there is a finding', () => findingOf(scene, right) !== null)
+    copy.app.isDown = false
+    assertUndecided(scene, right)
+    assert.equal(findingOf(scene, copy)?.copiedFrom, leader.id)
+    scene.result(leader.node?.repair(leader.id, right.id, 20_000))
+    scene.result(leader.node?.repair(copy.id, right.id, 20_000))
+    assert.deepEqual(leader.node?.status().machine?.findings, [])
+  }))
+
 test('a copy of an undisputed state is a witness of later differences', async () => {
   for (const flaw of ['shown', 'hidden'] as const)
     await play(withDigests, (scene, leader, wrong, copy) => {
