@@ -86,6 +86,11 @@ export const excusedOutcomes = {
     what: 'A disk that went back may hold erased data, until its node reports an erasure on that disk.',
     guarantees: ['Like a backup, an old copy of a disk brings erased data back.'],
   },
+  'application goes back': {
+    files: ['erasure/erasures.ts'],
+    what: 'A replaced state may hold erased data, if the application returned to a state from before the deletion.',
+    guarantees: ['An application that restarts with an older state brings its deleted data back.'],
+  },
   'failed disk': {
     files: ['member.ts'],
     what: 'A node may exit after a failed sync, or at a start on a full disk.',

@@ -1,10 +1,12 @@
 // Requests erasures, and checks what their answers promise. Once an answer has cleared a member, no file of
 // that member may hold a mark that was deleted before the erasure. A complete erasure also clears all later members.
 
+import { basename } from 'node:path'
 import { since } from '../../../src/common/cluster-version.ts'
 import { describeErasure } from '../../../src/server/node/status/erasure-holders.ts'
 import { nodeName } from '../../../src/server/raft/configuration.ts'
 import type { Erasure } from '../../../src/server/status/erasure.ts'
+import { isReplacedStateName } from '../../../src/server/storage/replaced-states.ts'
 import { encodeStoreCommand } from '../../../src/server/store/command.ts'
 import type { StoreResult } from '../../../src/server/store/store.ts'
 import { Requests } from '../instances/requests.ts'
@@ -78,6 +80,8 @@ export class Erasures implements Watcher {
           const deletedIndex = this.#deleted.get(mark) ?? index
           if (deletedIndex >= index) continue
           if ((this.#oldDisks.get(member)?.clearedIndex ?? index) < deletedIndex) world.excuse('erased data returns')
+          else if (isReplacedStateName(basename(path)) && member.app?.wentBackBefore(deletedIndex))
+            world.excuse('application goes back')
           else
             world.violated(
               'erased data is gone',

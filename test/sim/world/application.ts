@@ -71,6 +71,8 @@ export class Application {
   #flaw: Flaw | undefined
   #release: number
   #older: State = { items: new ReferenceItems(), position: 0 }
+  /** The older states to which restarts have returned, and the commit index at each of these restarts. */
+  readonly #setbacks: { readonly position: number; readonly commitIndex: number }[] = []
   /** Number of restarts. */
   #starts = 0
   #told: Told = { position: 0, atMs: 0 }
@@ -193,10 +195,17 @@ export class Application {
     if (this.#profile.memory === 'durable' || this.#profile.hidesPosition) return
     const { items, position, flaw }: State =
       this.#profile.memory === 'none' ? { items: new ReferenceItems(), position: 0 } : this.#older
+    if (position > 0 && position < this.#position)
+      this.#setbacks.push({ position, commitIndex: this.#invariants.commitIndex })
     this.#flaw = flaw
     this.#items = items.copy()
     this.#position = position
     this.#world.tell(this.#name, `app   restarts at ${this.#position}`)
+  }
+
+  /** Whether a restart after the commit of this entry has brought back a state from before it. */
+  wentBackBefore(index: number): boolean {
+    return this.#setbacks.some(({ position, commitIndex }) => position < index && index <= commitIndex)
   }
 
   heal(): void {

@@ -36,8 +36,8 @@ export class Eraser implements Duty {
   readonly #neighbours: Neighbours
   /**
    * The index and time of the last removal of old files on this node. `copies` are the paths that still hold old data,
-   * which only an operator may delete. `mayGetCopy`: the application was still behind the erasure, and a restore may
-   * save its old state in the data directory.
+   * which only an operator may delete. `mayGetCopy`: the application was behind the erasure, and a restore may save
+   * its old state in the data directory.
    */
   #erased = { index: 0, copies: [] as readonly string[], mayGetCopy: false, atMs: 0 }
   #isRemoving = false
@@ -71,8 +71,9 @@ export class Eraser implements Duty {
     const erased = this.#erased
     const { delivery } = this.#core.options
     const mayGetCopy = delivery !== null && delivery.appliedIndex < index
-    const hasCaughtUp = erased.mayGetCopy && !mayGetCopy
-    const isListingDue = hasCaughtUp || (erased.copies.length > 0 && nowMs - erased.atMs >= listEveryMs)
+    // An application that has caught up can fall behind again, when it restarts with an older state.
+    const hasMoved = mayGetCopy !== erased.mayGetCopy
+    const isListingDue = hasMoved || (erased.copies.length > 0 && nowMs - erased.atMs >= listEveryMs)
     if (erased.index === index && !isListingDue) return
     snapshotTaker.requireThrough(this.dueIndex)
     if (this.#isRemoving || this.#core.firstIndex <= index) return
