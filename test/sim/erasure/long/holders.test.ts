@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { nodeName } from '../../../../src/server/raft/configuration.ts'
 import { encodeSet, encodeStoreCommand } from '../../../../src/server/store/command.ts'
 import {
+  command,
   findingOf,
   play as playWithApplication,
   propose,
@@ -281,6 +282,40 @@ test('a member whose application is behind counts as a holder, and then names th
     copy.app.isDown = false
     scene.until('it has the wrong state', () => copy.app.flaw !== undefined, 60_000)
     customer.isHeldBy(copy, /keeps earlier data in \S+replaced-state-/)
+  }))
+
+// Seed 960813364: the state may be the only right one, so the node must save it although it holds erased data.
+test('an application that goes back brings erased data with it, and the next erasure names the file', () =>
+  playWithApplication({ memory: 'rewinds', raft: { maxLogEntries: 0 } }, (scene, leader, _right, copy) => {
+    const erasures = new Erasures(scene)
+    const mark = markOf('1')
+    const set = (value: string) =>
+      scene.result(
+        leader.node?.propose(
+          { ...command(), payload: Buffer.from(JSON.stringify({ op: 'set', key: 'a', value })) },
+          5000,
+        ),
+      )
+    // The application saves its state now and then.
+    for (let count = 0; count < 100; count++) set(mark)
+    erasures.deleted([mark], set('').index)
+    scene.result(erasures.erase())
+    copy.crash()
+    copy.app.restart()
+    copy.app.isDown = true
+    leader.app.goWrong('shown')
+    proposeTelling(scene, leader)
+    scene.until('there is a finding', () => findingOf(scene, leader) !== null)
+    scene.run(5000)
+    takeSnapshots(scene)
+    copy.start()
+    scene.run(5000)
+    copy.app.isDown = false
+    scene.until('it has the wrong state', () => copy.app.flaw !== undefined, 60_000)
+    void erasures.erase()
+    scene.run(10_000)
+    assert.match(`${erasures.holders.find(({ id }) => id === copy.id)?.reason}`, /earlier data in \S+replaced-state-/)
+    assert.ok(scene.world.excuses.has('application goes back'))
   }))
 
 test('failing calls and deliveries no longer quote earlier answers', () =>
