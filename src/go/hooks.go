@@ -40,7 +40,8 @@ type HooksOptions struct {
 	// later parts must not show later commands. It is closed if it is an io.Closer. It needs Restore.
 	// Beware that encoding/json leaves out unexported fields, and rounds large integers that it reads into an `any`.
 	Snapshot func(ctx context.Context) (io.Reader, error)
-	// Restore replaces the state. Read the new one to its end before you change anything, because it may break off.
+	// Restore replaces the state. It is called when the whole state has arrived, and a state above 32 MiB waits in
+	// os.TempDir. A sidecar of release 0.9 streams the state instead, so read it to its end before you change anything.
 	Restore func(ctx context.Context, state io.Reader, position int64) error
 	// Leadership gets changes in order, independently of the commands.
 	Leadership func(ctx context.Context, change LeadershipChange) error
@@ -155,6 +156,8 @@ func (h *Hooks) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		answer = refusal(500, "%v", err)
 	}
+	// This keeps a middleware or a proxy from compressing the answer, which the sidecar could not read.
+	w.Header().Set("Cache-Control", "no-transform")
 	switch {
 	case answer != nil:
 		text, _ := encode(answer.body)
@@ -351,13 +354,14 @@ func (h *Hooks) restore(r *http.Request) error {
 			return err
 		}
 	}
-	return inTurn(&h.stateMutex, r, func(ctx context.Context) error {
-		if err := h.options.Restore(ctx, r.Body, int64(position)); err != nil {
-			return err
-		}
-		h.delivery.restored(int64(position))
-		_, err := io.Copy(io.Discard, r.Body)
-		return err
+	return receiveState(r, func(state io.Reader) error {
+		return inTurn(&h.stateMutex, r, func(ctx context.Context) error {
+			if err := h.options.Restore(ctx, state, int64(position)); err != nil {
+				return err
+			}
+			h.delivery.restored(int64(position))
+			return nil
+		})
 	})
 }
 

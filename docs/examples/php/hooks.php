@@ -101,8 +101,12 @@ switch ($hook) {
     case 'PUT /raft/snapshot':
         require_version($_SERVER['HTTP_RAFT_VERSION'] ?? 1);
         $path = stream_get_meta_data($file = tmpfile())['uri'];
-        if (stream_copy_to_stream(fopen('php://input', 'r'), $file) !== (int) $_SERVER['CONTENT_LENGTH'])
+        $size = stream_copy_to_stream(fopen('php://input', 'r'), $file);
+        if ($size !== (int) $_SERVER['CONTENT_LENGTH'])
             respond(500, ['error' => 'cannot save the whole snapshot: is the disk full?']);
+        // A proxy can shorten the body, and SQLite takes an empty file for an empty database.
+        $length = (int) ($_SERVER['HTTP_RAFT_LENGTH'] ?? $size);
+        if ($size !== $length) respond(400, ['error' => "$size bytes have arrived, but raft-length is $length"]);
         $snapshot = open_database($path);
         save_position($snapshot, (int) $content);
         // `backup` replaces the whole database in one transaction.

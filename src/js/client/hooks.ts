@@ -13,7 +13,8 @@ import { readBatch } from './hooks/batch.ts'
 import { closeLast, liftTimeLimit } from './hooks/connections.ts'
 import { type Apply, type ApplyBatch, CommandApplier } from './hooks/delivery.ts'
 import { type FastifyPlugin, fastifyPlugin } from './hooks/fastify-plugin.ts'
-import { bodyConsumed, openHookBody, readHookBody } from './hooks/hook-body.ts'
+import { bodyConsumed, readHookBody } from './hooks/hook-body.ts'
+import { receiveState } from './hooks/incoming-state.ts'
 import { type LeadershipChange, readLeadership } from './hooks/leadership.ts'
 import {
   addReport,
@@ -76,6 +77,9 @@ interface OtherOptions extends CapabilityOptions {
   /**
    * Replaces the current state with a snapshot, which was taken at the given position. Read the snapshot to its end
    * before you change anything. If the transfer breaks off, the current state must stay.
+   *
+   * A snapshot whose length a proxy or a middleware has changed is refused before this call. For that check, one that
+   * arrives in chunks is received first, in the temporary directory if it exceeds 32 MiB.
    */
   readonly restore?: (state: RestoredState, position: number) => unknown
   /** Called for each change of leadership, in order. The calls are independent of the commands. */
@@ -201,6 +205,7 @@ export function createHooks(options: HooksOptions): Hooks {
     const out = outgoing(await take(), stateFormat)
     response.setHeader('raft-position', String(at))
     response.setHeader('content-type', 'application/octet-stream')
+    response.setHeader('cache-control', 'no-transform')
     if (out instanceof Uint8Array) {
       response.setHeader('content-length', out.length)
       response.end(out)
@@ -212,7 +217,7 @@ export function createHooks(options: HooksOptions): Hooks {
     const at = positionOf(request)
     const needed = versionOf(request)
     if (needed > version) throw unknownVersion('restore the snapshot', needed, version)
-    await put(new RestoredState(openHookBody(request), stateFormat), at)
+    await receiveState(request, (parts) => put(new RestoredState(parts, stateFormat), at))
     delivery.restored(at)
     // Reads and drops what the application did not read.
     if (!request.readableEnded) await finished(request.resume(), { writable: false })

@@ -32,12 +32,15 @@ export async function readHookBody(request: IncomingMessage, limitBytes: number)
   return { bytes: chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks) }
 }
 
-/** Yields the parts as they arrive. The caller may stop early. Throws when the request ends early. */
-export function openHookBody(request: IncomingMessage): AsyncIterable<Uint8Array> {
+/**
+ * Yields the parts as they arrive. The caller may stop early. Throws when the request ends early. Null if a body parser
+ * has consumed the bytes.
+ */
+export function openHookBody(request: IncomingMessage): AsyncIterable<Uint8Array> | null {
   if (!isConsumed(request)) return request.iterator({ destroyOnReturn: false })
   const { rawBody, body } = request as Parsed
   const bytes = [rawBody, body].find((kept) => kept instanceof Uint8Array)
-  if (bytes === undefined) throw bodyConsumed('the snapshot in the request is gone')
+  if (bytes === undefined) return null
   return (async function* () {
     yield bytes
   })()

@@ -41,5 +41,6 @@ export function sendReply(response: ServerResponse, { status, body, headers = {}
   }
   // Node adds the length only to headers that it writes itself.
   const about = { 'content-type': 'application/json; charset=utf-8', 'content-length': Buffer.byteLength(body) }
-  response.writeHead(status, { ...about, ...headers }).end(body)
+  // `no-transform` keeps a middleware or a proxy from compressing the answer, which the sidecar could not read.
+  response.writeHead(status, { ...about, 'cache-control': 'no-transform', ...headers }).end(body)
 }

@@ -107,7 +107,8 @@ class _BaseHooks:
             server.close()
 
     def _handle(self, request: BaseHTTPRequestHandler) -> None:
-        headers: dict[str, object] = {"content-type": "application/json"}
+        # `no-transform` keeps a proxy from compressing the answer, which the sidecar could not read.
+        headers: dict[str, object] = {"content-type": "application/json", "cache-control": "no-transform"}
         body: str | IO[bytes]
         try:
             status, body = self._answer(request, headers)
@@ -187,8 +188,14 @@ class _BaseHooks:
         if not re.fullmatch("[0-9]{1,10}", version) or not is_version(int(version)):
             raise Refusal(400, "The header raft-version is not a version")
         self._refuse_later("restore a snapshot", int(version))
+        length = request.headers.get("raft-length")  # A node of release 0.9 sends none.
+        if length is not None and not re.fullmatch("[0-9]{1,15}", length):
+            raise Refusal(400, "The header raft-length is not a number of bytes")
         with tempfile.NamedTemporaryFile() as file:
             file.writelines(parts_of(request, math.inf))
+            if length is not None and file.tell() != int(length):
+                cause = f"{file.tell()} bytes have arrived, but raft-length is {length}"
+                raise Refusal(400, f"Cannot restore the snapshot: {cause}. Let no proxy change the body.")
             file.seek(0)
             with _turn(self._state_turn, request):
                 restore(file, int(text))

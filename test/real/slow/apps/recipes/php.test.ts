@@ -5,6 +5,7 @@ import { execFile } from 'node:child_process'
 import { rename, rm } from 'node:fs/promises'
 import { describe, it, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
+import { Webhook } from 'standardwebhooks'
 import { sidecarProgram } from '../../../../../scripts/build/compile.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { printedBlocks, RecipeCluster, secret } from '../../../../tools/apps/recipes/recipe-cluster.ts'
@@ -82,6 +83,25 @@ describe('the recipe for PHP', { skip: whyNoPhp() }, () => {
     for (const text of texts) await propose(`{"text":"${text}"}`)
     const expected = texts.map((text, at) => [at + 1, Buffer.from(JSON.parse(`"${text}"`)).toString()])
     assert.deepEqual(site.notes(), expected)
+  })
+
+  it('refuses a snapshot that is not as long as raft-length says', async (t) => {
+    const { cluster, site } = await startOne(t)
+    await cluster.resultOf({ text: 'kept' })
+    const now = new Date()
+    const headers = {
+      'raft-position': '99',
+      'raft-length': '5',
+      'webhook-id': 'a',
+      'webhook-timestamp': String(Math.floor(now.getTime() / 1000)),
+      'webhook-signature': new Webhook(secret).sign('a', now, '99'),
+    }
+    for (const body of ['', 'stat', 'states']) {
+      const response = await fetch(`${site.hooksUrl}/snapshot`, { method: 'PUT', headers, body })
+      const error = `${body.length} bytes have arrived, but raft-length is 5`
+      assert.deepEqual([response.status, await response.json()], [400, { error }])
+    }
+    assert.deepEqual(await cluster.resultOf({ text: 'next' }), { id: 2 })
   })
 
   it('restores a database that exceeds the default limits of nginx and PHP', async (t) => {

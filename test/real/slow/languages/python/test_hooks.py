@@ -87,6 +87,29 @@ class Snapshots(Case):
     def snapshot_of(self, state, **options):
         return Application(self, snapshot=lambda: state, restore=print, **options).ask("POST", "snapshot")
 
+    def test_only_a_state_of_the_announced_length_is_restored(self):
+        restored = []
+        application = Application(self, snapshot=dict, restore=lambda file, _: restored.append(file.read(2)))
+
+        def put(length, body):
+            return application.ask("PUT", "snapshot", body, {"raft-position": "7", "raft-length": length})
+
+        for state in (b"", b"stat", b"states"):
+            for body in (state, iter([state])):  # An iterator is sent in chunks.
+                status, text = put("5", body)
+                self.assertEqual(status, 400)
+                self.assertIn(f" {len(state)} bytes have arrived, but raft-length is 5.", text)
+        for length in ("", "five", "-5"):
+            self.assertIn("raft-length is not a number", put(length, b"state")[1])
+        self.assertEqual((restored, application.ask("GET", "position")[1]), ([], '{"position":0}'))
+        self.assertEqual([put("5", b"state")[0], put("5", iter([b"st", b"ate"]))[0], put("0", b"")[0]], [204] * 3)
+        self.assertEqual((restored, application.ask("GET", "position")[1]), ([b"st", b"st", b""], '{"position":7}'))
+
+    def test_the_answers_forbid_compression(self):
+        application = Application(self, snapshot=dict, restore=print)
+        for ask in (lambda: application.deliver({}), lambda: application.ask("POST", "snapshot")):
+            self.assertEqual((ask()[0], application.headers["cache-control"]), (200, "no-transform"))
+
     def test_a_snapshot_in_parts_proves_its_end_by_its_length(self):
         application = Application(self, snapshot=lambda: iter((b"st", b"ate")), restore=print)
         self.assertEqual(application.ask("POST", "snapshot", None, {"raft-end": "END"}), (200, "state"))
