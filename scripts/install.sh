@@ -101,6 +101,9 @@ Secrets, which are copied to where only root can read them:
       The secret that signs requests to your application. Under
       application@.service, the application finds it in
       `$CREDENTIALS_DIRECTORY/APP_SECRET`.
+  APP_HEADERS_FILE=FILE
+      Headers for every request to your application, one on each line. An empty
+      value removes them.
 
 Files:
   /etc/raft-sidecar/NAME.env
@@ -249,7 +252,7 @@ set_setting() { # NAME VALUE
 $1=$2"
 }
 
-credentials='PEER_SECRET API_TOKEN APP_SECRET TLS_CERT TLS_KEY TLS_CA'
+credentials='PEER_SECRET API_TOKEN APP_SECRET APP_HEADERS TLS_CERT TLS_KEY TLS_CA'
 
 # Prints the path of a file that only root may read. The service gets it as a credential with the name of the setting.
 credential() { # SETTING
@@ -257,6 +260,7 @@ credential() { # SETTING
     PEER_SECRET) echo "$settings/$name.secret" ;;
     API_TOKEN) echo "$settings/$name.token" ;;
     APP_SECRET) echo "$settings/$name.app-secret" ;;
+    APP_HEADERS) echo "$settings/$name.app-headers" ;;
     TLS_CERT) echo "$settings/$name.crt" ;;
     TLS_KEY) echo "$settings/$name.key" ;;
     TLS_CA) echo "$settings/$name.ca" ;;
@@ -267,6 +271,7 @@ credential() { # SETTING
 is_credential() { # SETTING CONTENT
   case $1 in
     PEER_SECRET) pattern='^(peer_[A-Za-z0-9_-]{43} ){1,2}$' ;;
+    APP_HEADERS) pattern='[A-Za-z0-9] ?: ?[!-~]' ;;
     TLS_KEY) pattern='-----BEGIN .*PRIVATE KEY-----' ;;
     TLS_*) pattern='-----BEGIN .*CERTIFICATE-----' ;;
     *) pattern='[!-~]{16}' ;;
@@ -474,7 +479,7 @@ LoadCredential='
   esac
   secret=PEER_SECRET
   [ -z "$certificates" ] || keeps_secret "$@" || secret=
-  for setting in $secret $certificates API_TOKEN APP_SECRET; do
+  for setting in $secret $certificates API_TOKEN APP_SECRET APP_HEADERS; do
     [ ! -e "$(credential "$setting")" ] || lines="$lines
 LoadCredential=$setting:$(credential "$setting")"
   done
@@ -593,8 +598,10 @@ install_instance() { # NAME [SETTING=VALUE ...]
         ;;
       API_TOKEN_FILE=*) keep_single_token "$value" ;;
       APP_SECRET_FILE=*) keep_credential APP_SECRET "$value" ;;
+      APP_HEADERS_FILE=) rm -f "$(credential APP_HEADERS)" ;;
+      APP_HEADERS_FILE=*) keep_credential APP_HEADERS "$value" ;;
       TLS_CERT=* | TLS_KEY=* | TLS_CA=*) keep_credential "${setting%%=*}" "$value" ;;
-      PEER_SECRET=* | API_TOKEN=* | API_TOKENS=* | APP_SECRET=*)
+      PEER_SECRET=* | API_TOKEN=* | API_TOKENS=* | APP_SECRET=* | APP_HEADERS=*)
         fail "Every user could read ${setting%%=*} in $env: write it into a file, and give ${setting%%=*}_FILE=PATH"
         ;;
       NODE_EXTRA_CA_CERTS=?*) keep_authorities "$value" ;;

@@ -53,8 +53,10 @@ const offline = [
 /** `check-hooks` judges an application's answers by the node's own rules. */
 const hookRules = [
   'delivery/http/answers.ts',
+  'delivery/http/censor.ts',
   'delivery/http/end-mark.ts',
-  'delivery/listener/url-secrets.ts',
+  'delivery/http/no-answer.ts',
+  'delivery/http/response.ts',
   'delivery/release/machine.ts',
   'json/json.ts',
 ]

@@ -26,7 +26,7 @@ export function addCheckHooksCommand(
     .option('--commands <file>', 'a file with one such command per line; - is standard input')
     .option('--peer <url>', 'the hooks of a second new instance, which must reach the same state')
     .option('--secret <secret>', 'sign the requests with this secret (default: APP_SECRET or APP_SECRET_FILE)')
-    .option('--instance <name>', 'use the APP_SECRET of the service raft-sidecar@NAME')
+    .option('--instance <name>', 'use APP_SECRET and APP_HEADERS of the service raft-sidecar@NAME')
     .option(
       '--allow-reset',
       'run even if the application holds data, or does not report its position; the data is lost',
@@ -36,7 +36,7 @@ export function addCheckHooksCommand(
     .addHelpText(
       'after',
       `
-Run the instance behind the web server that you use in production. The secret is also read from .env.
+Run the instance behind the web server that you use in production. APP_SECRET and APP_HEADERS are also read from .env.
 Give one command whose result depends on the state that it changes.
 Give another that adds a new row, to find a restore that keeps old rows. A failed check makes the exit code 1.
 

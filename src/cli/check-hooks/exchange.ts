@@ -3,7 +3,9 @@
 
 import { type Agent, type ClientRequest, type IncomingMessage, request as requestByHttp } from 'node:http'
 import { request as requestByHttps } from 'node:https'
-import { messageOf } from '../../server/base/errors.ts'
+import type { HookAnswer } from '../../server/delivery/hooks.ts'
+import { whyNoAnswer } from '../../server/delivery/http/no-answer.ts'
+import { answerOf } from '../../server/delivery/http/response.ts'
 import { Failure } from './finding.ts'
 
 export interface ExchangeOptions {
@@ -12,13 +14,17 @@ export interface ExchangeOptions {
   /** `url` without its secrets. */
   readonly shownUrl: string
   readonly headers: Readonly<Record<string, string>>
-  /** Size of the body. Null: the body is sent in chunks. */
+  /** Size of the body. Null: the request has no body. */
   readonly sizeBytes: number | null
   /** Limit for the whole exchange. */
   readonly timeoutMs: number
   /** Without an agent, the exchange has its own connection. */
   readonly agent?: Agent
+  readonly censor: HookAnswer['censor']
 }
+
+/** What a node reads of the results of a batch. */
+const maxAnswerBytes = 16 * 1024 * 1024
 
 const unaskedContinue =
   'The application sent "100 Continue" unasked, so a node cannot read its answer: send it only to a request with the header Expect'
@@ -80,6 +86,14 @@ export class HookExchange {
     return Buffer.concat(chunks)
   }
 
+  /** Reads the body of a response, and returns the answer as a node would see it. */
+  async answer(response: IncomingMessage): Promise<HookAnswer> {
+    const { url, censor } = this.#options
+    const { statusCode: status = 0, headers } = response
+    const bytes = await this.read(response)
+    return answerOf({ status, headers, bytes }, { url: url.href, maxBytes: maxAnswerBytes, censor })
+  }
+
   /** Closes the connection immediately. Resolves when it is closed. */
   async cut(): Promise<void> {
     if (this.#request.closed) return
@@ -90,7 +104,7 @@ export class HookExchange {
 
   #noAnswer(error: unknown): Failure {
     const { method, shownUrl, timeoutMs } = this.#options
-    const why = this.#timeout.aborted ? `timed out after ${timeoutMs} ms` : messageOf(error)
+    const why = this.#timeout.aborted ? `timed out after ${timeoutMs} ms` : whyNoAnswer(error)
     return new Failure(`${method} ${shownUrl} got no complete answer: ${why}`, { cause: error })
   }
 }

@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { Agent as HttpAgent, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
 import { messageOf } from '../../server/base/errors.ts'
+import type { HeaderValues } from '../../server/config/app-headers.ts'
 import { shownUrl } from '../../server/config/urls.ts'
 import type { ApplyOutcome, RestoreOutcome } from '../../server/delivery/hooks.ts'
 import {
@@ -16,6 +17,9 @@ import {
   judgeRestoreAnswer,
   judgeSnapshotAnswer,
 } from '../../server/delivery/http/answers.ts'
+import { censorFor } from '../../server/delivery/http/censor.ts'
+import { hiddenEnd } from '../../server/delivery/http/end-mark.ts'
+import { baseHeaders, encodingOf } from '../../server/delivery/http/response.ts'
 import { type Description, undescribed } from '../../server/delivery/release/machine.ts'
 import type { Entry } from '../../server/raft/entry.ts'
 import { sender } from './apply-body.ts'
@@ -27,6 +31,7 @@ export interface HookCallerOptions {
   readonly url: string
   /** The secret that signs the requests, or null to send them unsigned. */
   readonly secret: string | null
+  readonly headers?: HeaderValues
   readonly timeoutMs: number
 }
 
@@ -53,6 +58,15 @@ export interface OpenedSnapshot {
   read(): Promise<Buffer>
 }
 
+interface RestoreRequest {
+  readonly position: number
+  readonly version: number | null
+  /** For Content-Length. */
+  readonly sizeBytes: number
+  /** For raft-length. */
+  readonly stateBytes?: number
+}
+
 export type HookTarget = Pick<ExchangeOptions, 'url' | 'shownUrl'>
 
 type Headers = Readonly<Record<string, string>>
@@ -69,11 +83,14 @@ export class HookCaller {
   readonly kind: 'hooks' | 'listener' = 'hooks'
   readonly #options: HookCallerOptions
   readonly #agent: HttpAgent | HttpsAgent
+  readonly #censor: HookAnswer['censor']
   #asked = 0
   #lastStatus: number | null = null
 
-  constructor(options: HookCallerOptions) {
+  /** No message quotes the path or the query of `secretUrl`. */
+  constructor(options: HookCallerOptions, secretUrl?: URL) {
     this.#options = options
+    this.#censor = censorFor(options.headers, secretUrl)
     // One persistent connection for all requests that are sent one after the other.
     const keptAlive = { keepAlive: true, maxSockets: 1 }
     this.#agent = new URL(options.url).protocol === 'https:' ? new HttpsAgent(keptAlive) : new HttpAgent(keptAlive)
@@ -153,11 +170,11 @@ export class HookCaller {
     const response = await exchange.head()
     const isBounded = ['content-length', 'transfer-encoding', 'raft-end'].some((name) => name in response.headers)
     const status = response.statusCode ?? 0
-    const answer = status === 200 ? { status, retryAfter: null, body: '' } : await read(exchange, response)
+    const answer = status === 200 ? { status, retryAfter: null, body: '' } : await exchange.answer(response)
     const raftPosition = response.headers['raft-position']
     const position = judged(() => judgeSnapshotAnswer(answer, raftPosition, isBounded))
     if (position === null) return null
-    const readState = async () => stripEndMarker(await exchange.read(response), end, response.headers['raft-end'])
+    const readState = async () => stripEndMarker(await exchange.read(response), end, response.headers)
     return { position, headers: response.headers, read: readState }
   }
 
@@ -171,24 +188,28 @@ export class HookCaller {
     return judgeRestoreAnswer(await this.putSnapshot(snapshot, version), true, Date.now())
   }
 
-  /** Sends a whole snapshot to the restore hook, and returns the raw HTTP answer. */
-  async putSnapshot({ position, body }: FetchedSnapshot, version: number | null): Promise<HookAnswer> {
-    const exchange = this.beginRestore({ position, version })
+  /** Sends a snapshot to the restore hook, and returns the raw HTTP answer. `stateBytes` goes into raft-length. */
+  async putSnapshot(
+    { position, body }: FetchedSnapshot,
+    version: number | null,
+    stateBytes = body.length,
+  ): Promise<HookAnswer> {
+    const exchange = this.beginRestore({ position, version, sizeBytes: body.length, stateBytes })
     await exchange.write(body)
     return await answerOf(exchange)
   }
 
   /**
-   * Begins a restore request, whose body the caller writes in chunks. Only the position is signed, because a real
-   * sidecar does not know the whole state in advance.
+   * Begins a restore request, whose body the caller writes. Only the position is signed, because a real sidecar does
+   * not read the whole state in advance.
    */
-  beginRestore({ position, version }: { readonly position: number; readonly version: number | null }): HookExchange {
+  beginRestore({ position, version, sizeBytes, stateBytes = sizeBytes }: RestoreRequest): HookExchange {
     const headers = {
       ...this.signed(this.#id(`restore-${position}`), Buffer.from(String(position))),
-      ...restoreHeaders(position),
+      ...restoreHeaders(position, stateBytes),
       ...(version === null ? {} : { 'raft-version': String(version) }),
     }
-    return this.#begin({ method: 'PUT', hook: '/snapshot', headers, sizeBytes: null })
+    return this.#begin({ method: 'PUT', hook: '/snapshot', headers, sizeBytes })
   }
 
   /** Posts a signed change of leadership to the hook /leadership, and returns the answer. */
@@ -208,8 +229,8 @@ export class HookCaller {
     if (hook === 'digest')
       return await this.#ask({ method: 'GET', hook: '/digest', headers: {}, sizeBytes: null }, body)
     if (hook === 'restore') {
-      const call = { method: 'PUT', hook: '/snapshot', headers: restoreHeaders(position) } as const
-      return await this.#ask({ ...call, sizeBytes: null }, body)
+      const call = { method: 'PUT', hook: '/snapshot', headers: restoreHeaders(position, body.length) } as const
+      return await this.#ask({ ...call, sizeBytes: body.length }, body)
     }
     const call = { method: 'POST', hook: `/${hook}`, headers: hook === 'leadership' ? json : {} } as const
     return await this.#ask({ ...call, sizeBytes: body.length }, body)
@@ -249,7 +270,14 @@ export class HookCaller {
 
   /** Starts an HTTP request to a hook. The caller writes the body. */
   #begin({ hook, ...call }: Call): HookExchange {
-    return new HookExchange({ timeoutMs: this.#options.timeoutMs, ...call, ...this.target(hook) })
+    const headers = { ...baseHeaders(this.#options.headers), ...call.headers }
+    return new HookExchange({
+      timeoutMs: this.#options.timeoutMs,
+      ...call,
+      ...this.target(hook),
+      headers,
+      censor: this.#censor,
+    })
   }
 
   /** Sends a whole request to a hook and returns the answer. Remembers the answer's status for `lacksSecret`. */
@@ -264,10 +292,11 @@ export class HookCaller {
 }
 
 /**
- * Removes the marker `end`, which proves that a snapshot is whole. `repeated` is the answer's header `raft-end`. Throws
- * Failure unless the answer has both the marker and that header, or neither.
+ * Removes the marker `end`, which proves that a snapshot is whole. Throws Failure unless the answer has both the
+ * marker and the header `raft-end`, or neither.
  */
-function stripEndMarker(body: Buffer, end: string, repeated: unknown): Buffer {
+function stripEndMarker(body: Buffer, end: string, headers: IncomingMessage['headers']): Buffer {
+  const [repeated, encoding] = [headers['raft-end'], encodingOf(headers)]
   const hasEnd = body.subarray(-end.length).toString() === end
   if (repeated === undefined && !hasEnd) return body
   if (repeated !== end)
@@ -275,29 +304,24 @@ function stripEndMarker(body: Buffer, end: string, repeated: unknown): Buffer {
       'The snapshot lacks the header raft-end with the text of the request: repeat that header unchanged',
     )
   if (hasEnd) return body.subarray(0, -end.length)
+  if (encoding !== undefined) throw new Failure(`Cannot take a snapshot: ${hiddenEnd(encoding)}`)
   throw new Failure(
     'The snapshot has the header raft-end, but does not end with its text: append the text to the state, without a line break after it',
   )
 }
 
 /** Returns the headers of a request that restores the snapshot taken at `position`, without a signature. */
-function restoreHeaders(position: number): Headers {
-  return { 'content-type': 'application/octet-stream', 'raft-position': String(position) }
+function restoreHeaders(position: number, stateBytes: number): Headers {
+  return {
+    'content-type': 'application/octet-stream',
+    'raft-position': String(position),
+    'raft-length': String(stateBytes),
+  }
 }
 
 /** Ends the request, and reads the whole answer. */
 async function answerOf(exchange: HookExchange): Promise<HookAnswer> {
-  return await read(exchange, await exchange.head())
-}
-
-/** Reads the body of a response, and returns it with the status and the header Retry-After. */
-async function read(exchange: HookExchange, response: IncomingMessage): Promise<HookAnswer> {
-  const body = await exchange.read(response)
-  return {
-    status: response.statusCode ?? 0,
-    retryAfter: response.headers['retry-after'] ?? null,
-    body: body.toString('utf8'),
-  }
+  return await exchange.answer(await exchange.head())
 }
 
 /** Returns the result of `judge`, and rethrows any error as a Failure of the check. */

@@ -4,7 +4,6 @@
 import { shownListenerUrl } from '../../server/config/urls.ts'
 import type { ApplyOutcome } from '../../server/delivery/hooks.ts'
 import { type HookAnswer, judgeListenerAnswer, type NamedPosition } from '../../server/delivery/http/answers.ts'
-import { censorOf } from '../../server/delivery/listener/url-secrets.ts'
 import type { Entry } from '../../server/raft/entry.ts'
 import { applyBody } from './apply-body.ts'
 import { Failure } from './finding.ts'
@@ -17,13 +16,13 @@ export class ListenerRoute extends HookCaller {
   readonly #log: SampleLog
 
   constructor(options: HookCallerOptions, log: SampleLog) {
-    super(options)
+    super(options, new URL(options.url))
     this.#url = new URL(options.url)
     this.#log = log
   }
 
   override judgeApply(answer: HookAnswer, commands: readonly Entry[]): ApplyOutcome | NamedPosition {
-    const outcome = judgeListenerAnswer({ ...answer, censor: censorOf(this.#url) }, Date.now())
+    const outcome = judgeListenerAnswer(answer, Date.now())
     if (outcome.type === 'acknowledged') return { type: 'applied', results: commands.map(() => 'null') }
     return outcome
   }

@@ -1,6 +1,7 @@
 // Validates the options of `check-hooks`.
 
-import { findAppSecret } from '../../server/config/app-secret.ts'
+import type { HeaderValues } from '../../server/config/app-headers.ts'
+import { findAppHeaders, findAppSecret } from '../../server/config/app-secret.ts'
 import { wanted } from '../../server/config/settings.ts'
 import { parseHttpUrl, shownListenerUrl, shownUrl } from '../../server/config/urls.ts'
 import { usageError } from '../failure.ts'
@@ -28,6 +29,7 @@ export interface Options {
   /** URL of the hooks of a second instance. Null: there is none. */
   readonly peerUrl: string | null
   readonly secret: string | null
+  readonly headers: HeaderValues
   /** JSON texts. `{n}` is replaced by the number of the command. */
   readonly commands: readonly string[]
   /** The commands that the user gave. Without any, `commands` holds a neutral one. */
@@ -61,6 +63,7 @@ export async function readFlags(url: string, flags: CheckFlags, stdin: AsyncIter
     isListener,
     peerUrl: flags.peer === undefined ? null : hooksUrl(flags.peer),
     secret: secrets === undefined ? null : firstSecret(secrets),
+    headers: findAppHeaders(flags.instance),
     commands: own.length === 0 ? [neutralCommand] : own,
     samples: own,
     allowReset: flags.allowReset === true,

@@ -18,15 +18,22 @@ export interface BackupTarget {
   readonly part?: string
 }
 
-/** Downloads a backup into a temporary file, verifies it, and renames it to `path`. Throws if it is invalid. */
-export async function saveBackup(backup: Backup, { path, force, part = `${path}.part` }: BackupTarget): Promise<void> {
-  let problem: string | null
+/**
+ * Downloads a backup into a temporary file, verifies it, and renames it to `path`. Throws if it is invalid. Resolves
+ * with a warning if the application may be unable to restore its state, and otherwise with null.
+ */
+export async function saveBackup(
+  backup: Backup,
+  { path, force, part = `${path}.part` }: BackupTarget,
+): Promise<string | null> {
+  let found: Inspection
   // A backup that fails the check is kept under this name. It may be the best copy that exists, and a later release may
   // be able to read it.
   const invalid = `${path}.${backup.index}.invalid`
   try {
     await writeFile(part, withChecksums(backup, path), { mode: 0o640, flush: true })
-    problem = await rowProblem(part)
+    found = await inspect(part)
+    const { problem } = found
     if (problem === null) await refuseExisting(path, force)
     await rename(part, problem === null ? path : invalid)
     await syncDirectory(dirname(path))
@@ -35,7 +42,8 @@ export async function saveBackup(backup: Backup, { path, force, part = `${path}.
     await rm(part, { force: true }).catch(() => {})
     throw error instanceof Error && 'syscall' in error ? cannotWrite(path, error) : error
   }
-  if (problem === null) return
+  const { problem, doubt } = found
+  if (problem === null) return doubt
   const advice = 'Keep your earlier backups, and try another node'
   throw new InvalidSnapshotError(`Cannot verify the backup: ${problem} It is kept as ${invalid}. ${advice}.`)
 }
@@ -60,18 +68,25 @@ async function* withChecksums({ body, index, term }: Backup, path: string): Asyn
   }
 }
 
-/** Checks the store's rows in a backup file. Returns the first problem as a sentence, or null if all rows are valid. */
-async function rowProblem(path: string): Promise<string | null> {
+interface Inspection {
+  /** The first invalid row of the store, as a sentence. */
+  readonly problem: string | null
+  /** Why the application may be unable to restore its state, as a sentence. */
+  readonly doubt: string | null
+}
+
+async function inspect(path: string): Promise<Inspection> {
   // Import the code of the storage and of the store only here, so that other commands start faster.
   const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
   const { OpenSnapshot, verifySnapshot } = await import('../../server/storage/snapshots/stored-snapshot.ts')
   const { checkStoreLines } = await import('../../server/store/snapshot.ts')
+  const { doubtAboutState } = await import('../../server/storage/snapshots/application-part.ts')
   const file = await OpenSnapshot.open(nodeDisk, path, await verifySnapshot(nodeDisk, path, null))
   try {
     await checkStoreLines(file.store(), file.metadata, nextTurn)
-    return null
+    return { problem: null, doubt: await doubtAboutState(file.application()) }
   } catch (error) {
-    if (error instanceof InvalidSnapshotError) return error.message
+    if (error instanceof InvalidSnapshotError) return { problem: error.message, doubt: null }
     throw error
   } finally {
     await file.close()

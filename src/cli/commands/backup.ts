@@ -97,11 +97,17 @@ async function downloadBackup(client: Client, path: string, force: boolean): Pro
 
 /** Writes a backup to its file, and returns the command's output. */
 async function save(backup: Backup, target: BackupTarget): Promise<Saved> {
-  await saveBackup(backup, target)
+  const doubt = await saveBackup(backup, target)
   const { index, term, sizeBytes, warning, unconfirmedAfter } = backup
   const flaw = unconfirmedAfter !== null ? ' but unconfirmed' : warning !== null ? ' but incomplete' : ''
-  const text = withWarning(`Saved ${target.path}: a verified${flaw} ${describe(backup)}`, backup)
-  return { json: { file: target.path, index, term, sizeBytes, warning, unconfirmedAfter }, text }
+  const kind = doubt === null ? `a verified${flaw}` : unconfirmedAfter === null ? 'a' : 'an unconfirmed'
+  const text = [withWarning(`Saved ${target.path}: ${kind} ${describe(backup)}`, backup), doubt]
+    .filter(Boolean)
+    .join('\n')
+  return {
+    json: { file: target.path, index, term, sizeBytes, warning, unconfirmedAfter, ...(doubt && { doubt }) },
+    text,
+  }
 }
 
 /** Adds a backup to a directory. If a majority has confirmed the backup, deletes all but the newest `keep` backups. */

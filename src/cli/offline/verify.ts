@@ -4,7 +4,9 @@ import { resolve } from 'node:path'
 import { nodeName } from '../../server/raft/configuration.ts'
 import { checkBackup, checkContents } from '../../server/recovery/check-backup.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import { doubtAboutState } from '../../server/storage/snapshots/application-part.ts'
 import { hasApplicationState } from '../../server/storage/snapshots/snapshot-file.ts'
+import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
 import { jobStates } from '../../server/store/commands/job-changes.ts'
 import type { Queue } from '../../server/store/jobs/queue.ts'
 import { fieldLines } from '../commands/table.ts'
@@ -17,6 +19,8 @@ export async function verify(file: string, { state }: { readonly state?: string 
   const backup = await checkBackup(nodeDisk, resolve(file))
   const store = await checkContents(nodeDisk, backup, watchHeap())
   if (state !== undefined) await saveState(backup, state)
+  const opened = await OpenSnapshot.open(nodeDisk, backup.path, backup.verified)
+  const doubt = await doubtAboutState(opened.application()).finally(() => opened.close())
   const { lastIncluded, timestampMs, configuration } = backup.verified.metadata
   const queues = store.queues.all().map(describeQueue)
   const json = {
@@ -28,6 +32,7 @@ export async function verify(file: string, { state }: { readonly state?: string 
     clusterVersion: store.version,
     members: configuration.configuration.members.map(({ id }) => nodeName(id)),
     hasApplicationState: hasApplicationState(backup.verified),
+    ...(doubt && { doubt }),
     keys: store.values.size,
     schedules: store.schedules.size,
     queues,
@@ -48,7 +53,9 @@ export async function verify(file: string, { state }: { readonly state?: string 
   ])
   const heading = ['QUEUE', ...jobStates.map((state) => state.toUpperCase())]
   const table = rows.length === 0 ? [] : ['', ...columns([heading, ...rows])]
-  return { json, text: [`${file} is intact, and this release can restore it.`, ...facts, ...table].join('\n') }
+  const verdict =
+    doubt === null ? `${file} is intact, and this release can restore it.` : `${file} is intact. ${doubt}.`
+  return { json, text: [verdict, ...facts, ...table].join('\n') }
 }
 
 /** Returns a queue's name, whether it is paused, and its number of jobs in each state. */

@@ -1,7 +1,8 @@
-// Finds APP_SECRET for `check-hooks`: in the environment, `.env`, APP_SECRET_FILE or a credential of systemd.
+// Finds APP_SECRET and APP_HEADERS for `check-hooks`: in the environment, `.env`, a file or a credential of systemd.
 
 import { join } from 'node:path'
 import { Type } from 'typebox'
+import { type HeaderValues, readAppHeaders } from './app-headers.ts'
 import { credentialFile, instanceDirectory, readInstance } from './client-config.ts'
 import { type Environment, readEnvironment, readSettings } from './environment.ts'
 import { SettingProblems } from './problems.ts'
@@ -13,6 +14,25 @@ export function findAppSecret(instance: string | undefined, directory = instance
   const given = readInstance(instance, directory)
   const hasOwn = given.APP_SECRET || given.APP_SECRET_FILE
   return secretIn(hasOwn ? given : credentialFile('APP_SECRET', join(directory, `${instance}.app-secret`)), directory)
+}
+
+export function findAppHeaders(instance: string | undefined, directory = instanceDirectory): HeaderValues {
+  if (instance === undefined) return headersIn(process.env, process.cwd())
+  const given = readInstance(instance, directory)
+  const hasOwn = given.APP_HEADERS || given.APP_HEADERS_FILE
+  return headersIn(
+    hasOwn ? given : credentialFile('APP_HEADERS', join(directory, `${instance}.app-headers`)),
+    directory,
+  )
+}
+
+function headersIn(env: Environment, directory: string): HeaderValues {
+  const problems = new SettingProblems()
+  const given = readEnvironment(env, directory, problems)
+  const text = readSettings(Type.Pick(settings, ['APP_HEADERS']), given, directory, problems).APP_HEADERS
+  const headers = readAppHeaders(text, problems)
+  problems.throwIfAny()
+  return headers
 }
 
 function secretIn(env: Environment, directory: string): string | undefined {

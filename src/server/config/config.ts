@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Member } from '../raft/configuration.ts'
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, parseListen } from './address.ts'
+import { readAppHeaders } from './app-headers.ts'
 import { credentialFile, instanceDirectory, readInstance } from './client-config.ts'
 import { type Environment, readEnvironment, readSettings, secretFile } from './environment.ts'
 import { parseMembers } from './members.ts'
@@ -194,6 +195,7 @@ function parse(
     appWebhookUrl: url('APP_WEBHOOK_URL', parseHttpUrl),
     /** Secrets that sign requests to the application. Without any, requests are not signed. */
     appSecrets: given.APP_SECRET?.split(/[ ,]+/) ?? [],
+    appHeaders: readAppHeaders(given.APP_HEADERS, problems),
     /** Path of the health check on the application's origin, with or without a query. */
     appHealth: given.APP_HEALTH ?? null,
     advertiseAppUrl: url('ADVERTISE_APP_URL'),

@@ -71,6 +71,6 @@ function show(name: string, value: unknown): string {
 function withoutSecrets(name: string, value: string): string {
   if (name === 'APP_WEBHOOK_URL') return shownListenerUrl(value)
   // After a lost line break, a value includes the next setting.
-  const own = value.replace(/APP_WEBHOOK_URL=.*/s, 'APP_WEBHOOK_URL=***')
+  const own = value.replace(/(APP_WEBHOOK_URL|APP_HEADERS)=.*/s, '$1=***')
   return name.endsWith('_URL') ? shownUrl(own) : own.replace(/\/\/.*@/s, '//***@')
 }

@@ -103,6 +103,12 @@ export const settings = Type.Object({
         'whsec_ and the base64 of 24 to 64 bytes, or two of them, separated by a space, while one replaces the other',
     }),
   ),
+  APP_HEADERS: Type.Optional(
+    Type.String({
+      maxLength: 8192,
+      description: 'headers such as Host: shop.example, X-Forwarded-Proto: https, in at most 8192 characters',
+    }),
+  ),
   APP_HEALTH: Type.Optional(
     Type.String({
       maxLength: 4096,
@@ -192,7 +198,7 @@ export function wanted(name: string): string {
  * Each may also be given as NAME_FILE, or as a file of that name in $CREDENTIALS_DIRECTORY. The values are never
  * printed.
  */
-export const secretNames: readonly SettingName[] = ['API_TOKEN', 'APP_SECRET', 'PEER_SECRET']
+export const secretNames: readonly SettingName[] = ['API_TOKEN', 'APP_SECRET', 'APP_HEADERS', 'PEER_SECRET']
 
 /** Every variable that sets something. */
 export const knownNames: readonly string[] = [

@@ -2,6 +2,7 @@
 
 import type { Clock, HookReceiver } from '../node/ports.ts'
 import { ApplicationDelivery, type DeliveryOptions } from './delivery.ts'
+import type { AppHeaders } from './hooks.ts'
 import { HealthCheck } from './http/health.ts'
 import { type AcquiredStore, type LeadershipEvent, LeadershipHook } from './http/leadership-hook.ts'
 import { Webhook } from './http/webhook.ts'
@@ -22,6 +23,8 @@ export interface ApplicationOptions
   readonly timeoutMs: number
   /** Secrets that sign the requests. With an empty list, requests are not signed. */
   readonly secrets: readonly string[]
+  /** APP_HEADERS */
+  readonly headers?: AppHeaders
   readonly cursor: CursorStore
   readonly acquired: AcquiredStore
   /** The newest term that this node knows. */
@@ -39,11 +42,12 @@ export interface Application {
 }
 
 export function connectApplication(options: ApplicationOptions): Application {
-  const { url, healthPath, cluster, node, timeoutMs, secrets, clock, logger } = options
+  const { url, healthPath, cluster, node, timeoutMs, secrets, headers, clock, logger } = options
   const signer = secrets.length === 0 ? null : new WebhookSigner({ secrets, cluster, node, clock })
-  const hooks = new Webhook({ url, cluster, node, clock, timeoutMs, signer })
+  const hooks = new Webhook({ url, cluster, node, clock, timeoutMs, signer, headers })
   const { origin } = new URL(url)
-  const gate = healthPath === null ? null : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer })
+  const gate =
+    healthPath === null ? null : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer, headers })
   const leadership = new LeadershipHook({ ...options, signer, recheck: () => delivery.doubt() })
   const delivery = new ApplicationDelivery({
     ...options,

@@ -68,8 +68,11 @@ export class ApplicationDelivery implements HookReceiver {
   }
 
   get warning(): string | null {
-    if (!this.#loop?.parts.at.usesCursor) return this.#marker.doubt
-    return 'The application has no GET /position hook, so a restart that empties its state goes unnoticed: add that hook'
+    const { doubt } = this.#marker
+    if (!this.#loop?.parts.at.usesCursor) return doubt
+    const lack =
+      'The application has no GET /position hook, so a restart that empties its state goes unnoticed: add that hook'
+    return doubt === null ? lack : `${doubt}. ${lack}`
   }
 
   get rejected(): HookReceiver['rejected'] {

@@ -5,13 +5,25 @@ import type { Entry } from '../raft/entry.ts'
 import type { Description } from './release/machine.ts'
 import type { FailedAttempt } from './shared/obstacle.ts'
 
+/** APP_HEADERS, by name in lower case. */
+export type AppHeaders = Readonly<Record<string, string>>
+
+export interface Redirect {
+  readonly target: string
+  /** `https`: from HTTP to HTTPS. `slash`: to the same path, with or without a slash at its end. */
+  readonly kind: 'https' | 'slash' | 'other'
+}
+
 export interface HookAnswer {
   readonly status: number
   readonly retryAfter: string | null
-  /** Null when the body was too long to read. */
+  /** Null when the body was too long to read, or could not be unpacked. */
   readonly body: string | null
+  /** The Content-Encoding of a body that could not be unpacked. */
+  readonly unreadEncoding?: string
+  readonly redirect?: Redirect
   /** Removes secrets from a quote of the body. */
-  readonly censor?: (text: string, status: number) => string
+  readonly censor?: ((text: string, status: number) => string) | undefined
 }
 
 /**
@@ -20,8 +32,11 @@ export interface HookAnswer {
  */
 export interface HookFailure extends FailedAttempt {
   readonly kind: 'unavailable' | 'malformed' | 'misconfigured'
-  /** `refused`: the request has not reached the application. `timeout`: the application may still work on it. */
-  readonly cause?: 'refused' | 'timeout'
+  /**
+   * `refused`: the request has not reached the application. `timeout`: the application may still work on it. `general`:
+   * the answer suggests that any other command would get it too.
+   */
+  readonly cause?: 'refused' | 'timeout' | 'general'
 }
 
 /** Only `applied` counts as delivered. */
@@ -55,10 +70,17 @@ export interface ApplicationState {
   readonly position: number
   /** The application version of the state. Only for `restore` of an application that describes itself. */
   readonly version?: number
-  /** Why the state may be cut short unnoticed, as a sentence. Only from `snapshot`. */
+  /** Why the state may not be restorable, as a sentence. Only from `snapshot`. */
   readonly doubt?: string | null
+  /** The Content-Encoding of the body, which stays encoded. Only from `snapshot`. */
+  readonly encoding?: string | undefined
   /** Callers must read the body to its end or call `return` of its iterator. Until then it keeps a connection open. */
   readonly body: AsyncIterable<Uint8Array>
+}
+
+export interface StateToRestore extends ApplicationState {
+  /** Size of the body. */
+  readonly sizeBytes: number
 }
 
 /** One call at a time, except that `apply` may be called while the body of a state is being read. */
@@ -84,6 +106,6 @@ export interface ApplicationHooks {
   /** Null when the application does not have this hook. Throws when there is no usable answer. */
   snapshot(): Promise<ApplicationState | null>
   /** Replaces the whole state of the application. When reading `state.body` fails, rejects with the same error. */
-  restore(state: ApplicationState): Promise<RestoreOutcome>
+  restore(state: StateToRestore): Promise<RestoreOutcome>
   close(): Promise<void>
 }

@@ -147,6 +147,8 @@ export interface StoredSnapshot {
   store(): AsyncIterable<Uint8Array>
   /** The application's state. Each chunk is verified before it is returned. Empty when the snapshot holds no state. */
   application(): AsyncIterable<Uint8Array>
+  /** Number of bytes that `application` yields. */
+  readonly applicationBytes: number
   /** Reads the whole file again. Rejects with FatalError (dataError) when it is damaged. */
   verify(): Promise<void>
   close(): Promise<void>

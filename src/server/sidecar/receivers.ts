@@ -49,6 +49,7 @@ export async function openReceivers(
     node: config.nodeId,
     timeoutMs: config.appTimeoutMs,
     secrets: config.appSecrets,
+    headers: config.appHeaders,
     maxBatchCommands: config.applyBatchCommands,
     maxBatchBytes: config.applyBatchBytes,
     clock: systemClock,

@@ -358,6 +358,7 @@ describe('the defaults', () => {
       appUrl: null,
       appWebhookUrl: null,
       appSecrets: [],
+      appHeaders: {},
       appHealth: null,
       advertiseAppUrl: null,
       electionTimeoutMinMs: 1000,
@@ -415,7 +416,13 @@ describe('the defaults', () => {
     ])
     assert.deepEqual(
       { ...example },
-      { ...Object.fromEntries(expected), API_TOKEN_FILE: '', APP_SECRET_FILE: '', PEER_SECRET_FILE: '' },
+      {
+        ...Object.fromEntries(expected),
+        API_TOKEN_FILE: '',
+        APP_SECRET_FILE: '',
+        APP_HEADERS_FILE: '',
+        PEER_SECRET_FILE: '',
+      },
     )
   })
 

@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { until } from '../../../scripts/harness/until.ts'
 import { Webhook } from '../../../src/server/delivery/http/webhook.ts'
 import { decodePart } from '../../../src/server/storage/snapshots/application-part.ts'
-import { FakeClock, setEntry } from '../../tools/delivery/fixtures.ts'
+import { collect, FakeClock, setEntry } from '../../tools/delivery/fixtures.ts'
 import { startServer } from '../../tools/delivery/test-server.ts'
 import { commands, type Kit, setUpWith } from './kit.ts'
 import { startKvApp } from './kv-app.ts'
@@ -162,8 +163,10 @@ test('the snapshot of one application restores another application', async () =>
     await until(() => delivery.appliedIndex === 3001)
     const decoded = await decodePart((await part) ?? assert.fail())
     assert.equal(decoded?.state.position, 3000)
+    const bytes = await collect(decoded.state.body)
+    const whole = { position: 3000, body: Readable.from([bytes]), sizeBytes: bytes.length }
     await withDelivery(second.url, async (other) => {
-      assert.deepEqual(await other.hooks.restore(decoded.state), { type: 'restored' })
+      assert.deepEqual(await other.hooks.restore(whole), { type: 'restored' })
       assert.equal(await other.hooks.position(), 3000)
     })
     assert.equal(await hooks.position(), 3001)

@@ -87,8 +87,8 @@ describe('versions', () => {
     const batch = [jsonEntry(1, 0), jsonEntry(3, 0), jsonEntry(4, 0)]
     await webhook.apply(0, batch)
     await webhook.apply(0, batch, (index) => (index < 2 ? 1 : 2 ** 31 - 1))
-    await webhook.restore({ position: 1, body: (async function* () {})() })
-    await webhook.restore({ position: 1, version: 7, body: (async function* () {})() })
+    await webhook.restore({ position: 1, sizeBytes: 0, body: (async function* () {})() })
+    await webhook.restore({ position: 1, version: 7, sizeBytes: 0, body: (async function* () {})() })
     assert.deepEqual(received, ['[null,null,null]', '[1,2147483647,2147483647]', 'undefined', '7'])
   })
 

@@ -11,7 +11,7 @@ import {
   judgeSnapshotAnswer,
   startOf,
 } from '../../../src/server/delivery/http/answers.ts'
-import { censorOf } from '../../../src/server/delivery/listener/url-secrets.ts'
+import { censorOf } from '../../../src/server/delivery/http/censor.ts'
 import { commands } from './kit.ts'
 
 const answer = (status: number, body: string) => ({ status, body, retryAfter: null })

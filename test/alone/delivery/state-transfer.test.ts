@@ -145,7 +145,7 @@ test('a refused connection fails a snapshot and a restore', async () => {
   await server.stop()
   const webhook = webhookAt(server.url, new FakeClock())
   await assert.rejects(webhook.snapshot(), /ECONNREFUSED/)
-  const outcome = await webhook.restore({ position: 4, body: bodyOf('state') })
+  const outcome = await webhook.restore({ position: 4, body: bodyOf('state'), sizeBytes: 5 })
   assert.match(JSON.stringify(outcome), /"kind":"unavailable".*ECONNREFUSED/)
   await webhook.close()
 })
@@ -299,7 +299,7 @@ test('the application receives the state with its position, even if the source r
       reused.fill('x')
     }
   }
-  assert.deepEqual(await webhook.restore({ position: 41, body: body() }), { type: 'restored' })
+  assert.deepEqual(await webhook.restore({ position: 41, body: body(), sizeBytes: 12 }), { type: 'restored' })
   assert.deepEqual(seen, ['PUT', '/raft/snapshot', '41', 'application/octet-stream', 'somemoredata'])
   await webhook.close()
   await server.stop()
@@ -339,7 +339,7 @@ const answers: readonly [name: string, answer: Answer, outcome: Outcome][] = [
 for (const [name, answer, expected] of answers) {
   test(`the outcome of a restore is "${expected.kind ?? expected.type}" after ${name}`, async () => {
     await withApp('whole', answer, async ({ webhook }) => {
-      const outcome = await webhook.restore({ position: 4, body: bodyOf('state') })
+      const outcome = await webhook.restore({ position: 4, body: bodyOf('state'), sizeBytes: 5 })
       if ('reason' in outcome) assert.match(outcome.reason, /^(The application answered \d|PUT http)/)
       assert.deepEqual(JSON.parse(JSON.stringify({ ...outcome, reason: undefined })), expected)
     })
@@ -370,7 +370,7 @@ for (const [name, answer, expected] of [
   test(`a restore stops sending the state when the application answers early ${name}`, async () => {
     await withApp('at once', answer, async ({ webhook }) => {
       const source = endless()
-      const outcome = await webhook.restore({ position: 4, body: source.body })
+      const outcome = await webhook.restore({ position: 4, body: source.body, sizeBytes: 2 ** 40 })
       assert.equal(outcome.type, expected)
       assert.equal(source.isEnded, true)
     })
@@ -381,7 +381,7 @@ test('the state is read only as fast as the application reads it, and the time-o
   const answer: Answer = (_response, request) => request.pause()
   await withApp('at once', answer, async ({ webhook, clock }) => {
     const source = endless(256 * 1024)
-    const outcome = webhook.restore({ position: 4, body: source.body })
+    const outcome = webhook.restore({ position: 4, body: source.body, sizeBytes: 2 ** 40 })
     await until('the reading to stand still for 1,000 turns', async () => {
       const before = source.pulled
       for (let turns = 0; turns < 1000; turns++) await new Promise(setImmediate)
@@ -405,7 +405,7 @@ test('the time-out does not include the time that the source of the state takes'
         yield Buffer.from('part')
       }
     }
-    const outcome = webhook.restore({ position: 4, body: body() })
+    const outcome = webhook.restore({ position: 4, body: body(), sizeBytes: 20 })
     for (let i = 0; i < 5; i++) {
       await until(() => releases.length === i + 1)
       await clock.advance(100 * timeoutMs)
@@ -421,7 +421,7 @@ test('the time-out applies to the answer after the whole state has been sent', a
     hasAll = true
   }
   await withApp('whole', answer, async ({ webhook, clock }) => {
-    const outcome = webhook.restore({ position: 4, body: bodyOf('state') })
+    const outcome = webhook.restore({ position: 4, body: bodyOf('state'), sizeBytes: 5 })
     await until(() => hasAll)
     await clock.advance(timeoutMs)
     assert.match(JSON.stringify(await outcome), /"kind":"unavailable".*neither sent nor read anything/)
@@ -441,7 +441,7 @@ test('a source that fails truncates the request, and the caller gets its error',
       await until(() => request !== null)
       throw rot
     }
-    await assert.rejects(webhook.restore({ position: 4, body: body() }), rot)
+    await assert.rejects(webhook.restore({ position: 4, body: body(), sizeBytes: 20 }), rot)
     await until(() => request?.destroyed === true)
     assert.equal((request as IncomingMessage | null)?.complete, false)
   })
@@ -453,7 +453,7 @@ test('closing ends a restore', async () => {
     (_response, request) => request.pause(),
     async ({ webhook }) => {
       const source = endless()
-      const outcome = webhook.restore({ position: 4, body: source.body })
+      const outcome = webhook.restore({ position: 4, body: source.body, sizeBytes: 2 ** 40 })
       await until(() => source.pulled > 0)
       await webhook.close()
       assert.match(JSON.stringify(await outcome), /"kind":"unavailable".*this node is closing/)

@@ -137,7 +137,7 @@ test('a restore is signed with its position instead of its body, and keeps its w
       const body = (async function* () {
         yield Buffer.from('state')
       })()
-      assert.deepEqual(await webhook.restore({ position: 41, body }), { type: 'restored' })
+      assert.deepEqual(await webhook.restore({ position: 41, body, sizeBytes: 5 }), { type: 'restored' })
     }
     for (const request of received) {
       assert.equal(request.line, 'PUT /raft/snapshot')

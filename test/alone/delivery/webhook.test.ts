@@ -95,8 +95,8 @@ const table: readonly [name: string, answer: Answer, outcome: Outcome][] = [
   ['409 with a negative position', reply(409, { position: -1 }), malformed],
   ['409 with a fractional position', reply(409, { position: 1.5 }), malformed],
   ['409 with a position that is a string', reply(409, { position: '7' }), malformed],
-  ['429', reply(429), retry()],
-  ['429 with Retry-After in seconds', reply(429, '', { 'retry-after': '7' }), retry(7000)],
+  ['429', reply(429), { ...retry(), cause: 'general' }],
+  ['429 with Retry-After in seconds', reply(429, '', { 'retry-after': '7' }), { ...retry(7000), cause: 'general' }],
   ['503 with Retry-After: 0', reply(503, 'busy', { 'retry-after': ' 0 ' }), retry(100)],
   ['503 with a date in Retry-After', reply(503, '', { 'retry-after': dateIn(4877) }), retry(4877)],
   ['503 with a past date in Retry-After', reply(503, '', { 'retry-after': dateIn(-60_000) }), retry(100)],
@@ -123,13 +123,13 @@ const table: readonly [name: string, answer: Answer, outcome: Outcome][] = [
   ['304', reply(304), misconfigured],
   ['307', reply(307, '', { location: '/' }), misconfigured],
   ['404', reply(404), { ...misconfigured, retryAfterMs: null }],
-  ...[401, 403, 405, 410].map((status): [string, Answer, Outcome] => [`${status}`, reply(status), misconfigured]),
-  // Another command may get another answer.
-  ...[400, 406, 413, 415, 418, 431, 451].map((status): [string, Answer, Outcome] => [
+  ...[401, 403, 405, 410, 415, 431].map((status): [string, Answer, Outcome] => [
     `${status}`,
     reply(status),
-    malformed,
+    misconfigured,
   ]),
+  // Another command may get another answer.
+  ...[400, 406, 413, 418, 451].map((status): [string, Answer, Outcome] => [`${status}`, reply(status), malformed]),
   ['a connection reset', (response) => response.socket?.resetAndDestroy(), retry()],
   ['a closed connection', (response) => response.socket?.destroy(), retry()],
   [
@@ -387,7 +387,7 @@ const positions: readonly [name: string, answer: Answer, position: number | null
   ['200 with a body that is not JSON', reply(200, 'OK'), /: answer 200 \{"position":N\}/],
   ['200 with a negative position', reply(200, { position: -1 }), /: answer 200 \{"position":N\}/],
   ['204', reply(204), /answered 204 .*: answer 200/],
-  ['401', reply(401), /answered 401 .*, so it denies access: configure it to accept requests from this node/],
+  ['401', reply(401), /answered 401 .*, so it denies access: exempt the route from logins/],
   ['500', reply(500), /answered 500 when asked for its position$/],
   ['302', reply(302, '', { location: '/' }), /answered 302 .* redirects are not followed/],
   ['by a connection reset', (response) => response.socket?.resetAndDestroy(), /got no answer/],

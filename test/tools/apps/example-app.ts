@@ -63,11 +63,17 @@ export class ExampleApp {
     const signed = isRestore ? Buffer.from(String(headers['raft-position'])) : body
     if (this.isToBeSigned(hook) && !this.isSigned(headers, signed)) {
       send(response, { status: 401 })
+    } else if (isRestore && this.isShort(headers, body)) {
+      send(response, { status: 400 })
     } else if (hook === 'POST /raft/snapshot') {
       await this.sendSnapshot(response)
     } else {
       send(response, this.answer(hook, body, Number(headers['raft-position'])))
     }
+  }
+
+  isShort(headers: IncomingMessage['headers'], body: Buffer): boolean {
+    return Number(headers['raft-length'] ?? body.length) !== body.length
   }
 
   receive(request: IncomingMessage): Promise<Buffer> {

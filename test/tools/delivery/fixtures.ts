@@ -212,6 +212,14 @@ export class FakeSnapshot implements StoredSnapshot {
     yield* encodePart({ state: { position: this.#position, body: this.#state() }, results: this.results })
   }
 
+  get applicationBytes(): number {
+    const head = { format: 'raft-sidecar-application', version: 1, position: this.#position }
+    const lines = [head, ...this.results.map(({ index, resultJson }) => [index, resultJson])]
+    const headBytes = Buffer.byteLength(lines.map((line) => `${JSON.stringify(line)}\n`).join('')) + 1
+    // An error stands for a part that cannot be read.
+    return this.#chunks.reduce((sum, chunk) => sum + (chunk instanceof Error ? 1 : chunk.length), headBytes)
+  }
+
   async *#state(): AsyncGenerator<Uint8Array> {
     for (const chunk of this.#chunks) {
       if (chunk instanceof Error) throw chunk

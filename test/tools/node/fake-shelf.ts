@@ -139,6 +139,7 @@ export class FakeShelf {
       async *store() {
         yield Buffer.from(storeOf(newest.bytes))
       },
+      applicationBytes: applicationOf(newest.bytes).length,
       async *application() {
         const application = applicationOf(newest.bytes)
         if (application.length > 0) yield application

@@ -2,7 +2,9 @@
 // state.
 
 import { doubtAboutEnd } from '../../../server/delivery/http/end-mark.ts'
+import { encodingOf } from '../../../server/delivery/http/response.ts'
 import type { Entry } from '../../../server/raft/entry.ts'
+import { encodingWarning } from '../../../server/storage/snapshots/application-part.ts'
 import type { Check } from '../check.ts'
 import { Failure, Skip } from '../finding.ts'
 import type { FetchedSnapshot } from '../hooks.ts'
@@ -40,6 +42,18 @@ export const snapshots: readonly Check[] = [
       const doubt = doubtAboutEnd(headers)
       if (doubt !== null) throw new Failure(doubt)
       return 'only without a proxy, because the snapshot has no proof of its end: send Content-Length, or repeat the header raft-end and append its text to the state'
+    },
+  },
+  {
+    name: 'snapshot-encoding',
+    claim: 'no middleware compresses the snapshot',
+    async run({ subject }) {
+      const { headers, read } = await subject.openSnapshot()
+      await read()
+      const encoding = encodingOf(headers)
+      // This is no failure, because the hook may unpack the state. The next check shows whether it does.
+      if (encoding !== undefined) throw new Skip(encodingWarning(encoding))
+      return undefined
     },
   },
   {
@@ -89,23 +103,39 @@ export const snapshots: readonly Check[] = [
       const half = old.body.length >> 1
       for (const [what, size] of [
         [`half of a snapshot (${half} bytes)`, half],
-        [`a snapshot of ${old.body.length} bytes without the end of the request`, old.body.length],
+        [`a snapshot of ${old.body.length} bytes, one less than its Content-Length`, old.body.length],
       ] as const) {
         const exchange = subject.hooks.beginRestore({
           position: old.position,
           version: subject.log.versionAt(old.position),
+          sizeBytes: old.body.length + 1,
         })
         await exchange.write(old.body.subarray(0, size))
         await exchange.cut()
         const changed = difference(before, await subject.stateAfterCut())
         if (changed === null) continue
         throw new Failure(
-          `The connection ended after ${what}, and ${changed}: replace the old state only after the last byte has arrived`,
+          `The connection ended after ${what}, and ${changed}: replace the old state only after the last byte has arrived, and compare its size with the header raft-length`,
         )
       }
       // An application without the hook has also changed nothing.
       await subject.restore(old)
       return undefined
+    },
+  },
+  {
+    name: 'restore-length',
+    claim: 'a snapshot whose size differs from raft-length is refused',
+    async run({ subject }) {
+      const current = await subject.snapshot()
+      if (!subject.restoresWell) throw new Skip('this check needs a working restore hook')
+      // The body is a valid state, so a hook that ignores the header comes to no harm.
+      const version = subject.log.versionAt(current.position)
+      const { status } = await subject.hooks.putSnapshot(current, version, current.body.length + 1)
+      if (status >= 400) return undefined
+      throw new Skip(
+        'the hook ignores the header raft-length, so it would restore a body that a proxy or a framework has dropped: answer 400 unless you have read that many bytes',
+      )
     },
   },
   {
@@ -208,7 +238,11 @@ async function expectSnapshot(subject: Subject, expected: FetchedSnapshot, when:
   const found = await subject.snapshot()
   expectAt(found.position, expected.position, `${when}, the snapshot`)
   if (!(await subject.bytesShowState()) || found.body.equals(expected.body)) return
+  const unread =
+    found.body.length < expected.body.length
+      ? '. If the state is empty, the hook has not read the body: compare its size with the header raft-length'
+      : ''
   throw new Failure(
-    `${when}, the snapshot differs from the expected one (${found.body.length} bytes, expected ${expected.body.length}): restore the whole state and nothing else`,
+    `${when}, the snapshot differs from the expected one (${found.body.length} bytes, expected ${expected.body.length}): restore the whole state and nothing else${unread}`,
   )
 }

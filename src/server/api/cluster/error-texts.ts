@@ -12,7 +12,7 @@ const message = '`raft-sidecar why` shows the error.'
  * come from members of earlier releases. A long sentence may have lost its closing quotation mark on the way.
  */
 const quote =
-  /(answered \d{3} |with raft-position |rejects command \d+[^:"]*: |last error: (?:\([^)]*\) )?)"(?:[^"\\]|\\.)*"?/g
+  /(answered \d{3} |with raft-position |a redirect to |rejects command \d+[^:"]*: |last error: (?:\([^)]*\) )?)"(?:[^"\\]|\\.)*"?/g
 /** The reason of a rejected command is a quote without a sentence. It is also the last error of the deliveries. */
 const bareQuote = /^(\([^)]*\) )?".*/s
 const parserQuote = /(, but not with JSON): .*/s

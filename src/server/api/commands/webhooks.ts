@@ -196,7 +196,7 @@ export const webhooks = {
       answers: {
         200: {
           description:
-            'The state at one position. Send Content-Length or raft-end. Chunks without either are accepted, but a proxy can make a truncated state look complete.',
+            'The state at one position. Send Content-Length or raft-end. Chunks without either are accepted, but a proxy can make a truncated state look complete. A state with Content-Encoding gets a warning, because it is stored and sent back without being unpacked.',
           headers: {
             'raft-position': positionHeader,
             'raft-end': {
@@ -218,11 +218,14 @@ export const webhooks = {
       body: { 'application/octet-stream': { schema: State } },
       headers: {
         'raft-position': positionHeader.description,
+        'raft-length':
+          'Size of the state in bytes, which equals Content-Length unless a proxy has dropped that. Nodes before release 0.10 send chunks, and neither header.',
         'raft-version':
           'The application version that the state needs. Sent only to an application that answers with `machine`. Missing means 1.',
       },
       answers: {
         204: { description: 'The state is replaced. 200 means the same.' },
+        400: { description: 'Answer this, and keep the state, if the size of the body differs from raft-length.' },
         503: {
           description:
             'The same as 429. Answer this, and keep the state, if raft-version is higher than the version that the application knows.',

@@ -114,6 +114,8 @@ export class Batches {
   fail(batch: Batch, { kind, cause }: HookFailure): void {
     if (cause === 'timeout') this.suspects.hangs(rangeOf(batch))
     else if (cause !== 'refused' && kind !== 'misconfigured') this.suspects.failed(rangeOf(batch))
+    // After a general refusal, the commands still go one at a time, because the batch may only be too large.
+    if (cause === 'general' || kind === 'misconfigured') this.suspects.acquit()
   }
 
   /**

@@ -60,6 +60,11 @@ export class Suspects {
     this.#suspect(batch, maxFailures)
   }
 
+  /** The application refuses every request, so no command is named until one fails in another way. */
+  acquit(): void {
+    if (this.#suspicion !== null) this.#become({ ...this.#suspicion, stopsAt: 0 })
+  }
+
   /** Every command through this index is delivered. */
   passed(index: number): void {
     if (this.#suspicion === null) return

@@ -15,19 +15,22 @@ export type { HookAnswer }
 /** Upper limit for `Retry-After`, so that an application that has recovered gets requests within an hour. */
 export const maxRetryAfterMs = 60 * 60 * 1000
 
+/** The application has refused a request without any command, so it would refuse every command too. */
+export class RefusedError extends Error {}
+
 /** Interprets the application's answer to a batch of commands: applied, rejected, a position, or a failure. */
 export function judgeApplyAnswer(answer: HookAnswer, commands: readonly Entry[], unixMs: number): ApplyOutcome {
   const { status } = answer
   if (status >= 200 && status < 300) return judgeApplied(answer, commands)
   if (status === 409) return readPositionIn409(answer)
   if (status === 422) return judgeRejected(answer, commands)
-  if (isTransient(status)) return unavailable(answer, unixMs)
-  const sentence = `${describe(answer)}, ${remedy(status, 'an apply hook')}`
+  if (isTransient(status)) return withCause(unavailable(answer, unixMs), answer)
+  const sentence = `${describe(answer)}, ${remedy(answer, 'an apply hook')}`
   // A web server answers 404 for a moment while the files of a release are replaced.
   if (status === 404) return { ...misconfigured(sentence), retryAfterMs: null }
   // A status such as 400 or 413 may be caused by a single unreadable or large command, so it does not count as a wrong
   // setup.
-  return isAboutHook(status) ? misconfigured(sentence) : malformed(sentence)
+  return isAboutHook(status) ? misconfigured(sentence) : withCause(malformed(sentence), answer)
 }
 
 /** A listener's 409 answer, in which it names the last command that it has applied. */
@@ -43,9 +46,21 @@ export function judgeListenerAnswer(answer: HookAnswer, unixMs: number): Listene
   const { status } = answer
   if (status >= 200 && status < 300) return { type: 'acknowledged' }
   if (status === 409) return judgeNamedPosition(answer)
-  const isExplained = !isTransient(status) && (isAboutHook(status) || status === 413)
-  const failure = unavailable(answer, unixMs, isExplained ? `, ${remedy(status, 'its route', 'APP_WEBHOOK_URL')}` : '')
-  return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : failure
+  const isExplained = !isTransient(status) && (isAboutHook(status) || status === 413 || status === 400)
+  const failure = unavailable(answer, unixMs, isExplained ? `, ${remedy(answer, 'its route', 'APP_WEBHOOK_URL')}` : '')
+  return isAboutHook(status) ? { ...failure, kind: 'misconfigured' } : withCause(failure, answer)
+}
+
+/**
+ * What frameworks say when they refuse a request before its route runs. Django's page says nothing more than its
+ * status. A false match only withholds the advice to skip a command.
+ */
+const generalRefusal = /\b(host|hostname|signature|csrf|https)\b|Bad Request \(400\)/i
+
+/** Marks a failure whose answer is about the sender, and not about its commands. */
+function withCause(failure: HookFailure, answer: HookAnswer): HookFailure {
+  const isGeneral = answer.status === 429 || (answer.status === 400 && generalRefusal.test(startOf(answer) ?? ''))
+  return isGeneral ? { ...failure, cause: 'general' } : failure
 }
 
 /** Accepted timestamps: RFC 3339, and the shorter forms that PostgreSQL and Java print. A time zone is required. */
@@ -69,7 +84,7 @@ function judgeNamedPosition(answer: HookAnswer): NamedPosition | HookFailure {
  */
 export function refusedInPlace(position: number): HookFailure {
   return malformed(
-    `The application answered 409 although it is at ${position}, as expected. It may be unable to decode the request`,
+    `The application answered 409 although it is at ${position}, as expected. It may not have read the body of the request, or be unable to decode it`,
   )
 }
 
@@ -82,7 +97,7 @@ export function judgePositionAnswer(answer: HookAnswer): number | null {
   if (isNotOffered(status)) return null
   const asked = `${describe(answer)} when asked for its position`
   if (isTransient(status)) throw new Error(asked)
-  if (status < 200 || status >= 300) throw new Error(`${asked}, ${remedy(status, 'a position hook')}`)
+  if (status < 200 || status >= 300) throw new RefusedError(`${asked}, ${remedy(answer, 'a position hook')}`)
   const { position } = parseBodyFields(answer)
   if (status === 200 && isIndex(position)) return position
   throw new Error(`${asked}: answer 200 {"position":N}`)
@@ -101,7 +116,8 @@ export function judgeDigestAnswer(answer: HookAnswer): { readonly position: numb
   const isDigest = typeof digest === 'string' && digest !== '' && digest.length <= maxDigestLength
   if (answer.status === 200 && isIndex(position) && isDigest) return { position, digest }
   const wanted = `answer 200 {"position":N,"digest":"…"} with a text of 1 to ${maxDigestLength} characters`
-  throw new Error(`The application answered ${answer.status} without a valid digest: ${wanted}`)
+  const cause = answer.redirect === undefined ? wanted : `that is ${redirectClause(answer)}`
+  throw new Error(`The application answered ${answer.status} without a valid digest: ${cause}`)
 }
 
 /**
@@ -118,10 +134,12 @@ export function judgeSnapshotAnswer(
   // The hooks libraries use the field `error` to say why the state cannot be saved, and how to fix that.
   const { error } = parseBodyFields(answer)
   if (status === 500 && typeof error === 'string' && error.startsWith('Cannot '))
-    throw new Error(`The application answered 500 ${clipped(error.replace(/^Cannot [^:]*snapshot[^:]*: /, ''), 500)}`)
+    throw new Error(
+      `The application answered 500 ${clipped(censored(answer, error.replace(/^Cannot [^:]*snapshot[^:]*: /, '')), 500)}`,
+    )
   if (isTransient(status)) throw new Error(`${describe(answer)} when asked for a snapshot`)
   if (status !== 200)
-    throw new Error(`${describe(answer)} when asked for a snapshot, ${remedy(status, 'a snapshot hook')}`)
+    throw new Error(`${describe(answer)} when asked for a snapshot, ${remedy(answer, 'a snapshot hook')}`)
   const wanted = 'answer 200 with the header raft-position: N, the index of the last command in the state'
   if (raftPosition === undefined)
     throw new Error(`${describe(answer)} without raft-position when asked for a snapshot: ${wanted}`)
@@ -144,7 +162,9 @@ export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs:
   if (isNotOffered(status)) return { type: 'not-offered' }
   if (status === 200 || status === 204) {
     if (isWhole) return { type: 'restored' }
-    return malformed(`${describe(answer)} to a snapshot before all of it was sent`)
+    return malformed(
+      `${describe(answer)} to a snapshot before all of it was sent, so it has not read the body: read it to its end, and compare its size with the header raft-length`,
+    )
   }
   if (isTransient(status)) return unavailable(answer, unixMs, ' to a snapshot')
   // 202 only says that the application will restore the state later. 409 and 422 depend on the content of the snapshot,
@@ -156,7 +176,11 @@ export function judgeRestoreAnswer(answer: HookAnswer, isWhole: boolean, unixMs:
     return misconfigured(
       `${describe(answer)} to a snapshot: raise the limit of its server for the body of PUT /snapshot (in nginx: client_max_body_size)`,
     )
-  return misconfigured(`${describe(answer)} to a snapshot, ${remedy(status, 'a snapshot hook')}`)
+  if (status === 400)
+    return misconfigured(
+      `${describe(answer)} to a snapshot: check that the whole body reaches the hook, and that no limit of its framework refuses that size`,
+    )
+  return misconfigured(`${describe(answer)} to a snapshot, ${remedy(answer, 'a snapshot hook')}`)
 }
 
 export type EventOutcome = { readonly type: 'acknowledged' } | { readonly type: 'not-offered' } | HookFailure
@@ -167,7 +191,7 @@ export function judgeEventAnswer(answer: HookAnswer, unixMs: number): EventOutco
   if (status >= 200 && status < 300) return { type: 'acknowledged' }
   if (isNotOffered(status)) return { type: 'not-offered' }
   if (isTransient(status)) return unavailable(answer, unixMs)
-  return misconfigured(`${describe(answer)}, ${remedy(status, 'a leadership hook')}`)
+  return misconfigured(`${describe(answer)}, ${remedy(answer, 'a leadership hook')}`)
 }
 
 /**
@@ -186,7 +210,11 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
   const { status, body } = answer
   // 202 says that the application will apply the commands later, which is not enough.
   if (body === '' && (status === 200 || status === 204)) return { type: 'applied', results: commands.map(() => 'null') }
-  if (body === null) return unfit(answer, 'send shorter results')
+  if (body === null)
+    return unfit(
+      answer,
+      answer.unreadEncoding === undefined ? 'send shorter results' : 'turn off compression for the hooks',
+    )
   const results = textsOfResults(body)
   if (results === null) {
     if (jsonProblem(Buffer.from(body), maxAnswerDepth) !== null) return unreadable(answer, body)
@@ -205,7 +233,7 @@ function unreadable(answer: HookAnswer, body: string): HookFailure {
   } catch (error) {
     // The parser's message shows where in the body the error is.
     return malformed(
-      `The application answered ${answer.status}, but not with JSON: ${messageOf(error).replaceAll(/\s+/g, ' ')}`,
+      `The application answered ${answer.status}, but not with JSON: ${censored(answer, messageOf(error)).replaceAll(/\s+/g, ' ')}`,
     )
   }
   return unfit(answer, `its body ${depthProblem(Buffer.from(body), maxAnswerDepth)}`)
@@ -230,7 +258,7 @@ function judgeRejected(answer: HookAnswer, commands: readonly Entry[]): ApplyOut
   return {
     type: 'rejected',
     index: index as number,
-    reason: reason === undefined ? 'no reason given' : clipped(reason),
+    reason: reason === undefined ? 'no reason given' : clipped(censored(answer, reason)),
   }
 }
 
@@ -241,8 +269,22 @@ function isNotOffered(status: number): boolean {
 
 /** Whether the status says that the hook cannot be called at all, whatever the commands are. */
 function isAboutHook(status: number): boolean {
-  return (status >= 300 && status < 400) || status === 401 || status === 403 || status === 410 || isNotOffered(status)
+  return (
+    (status >= 300 && status < 400) ||
+    isDenial(status) ||
+    aboutHead.includes(status) ||
+    status === 410 ||
+    isNotOffered(status)
+  )
 }
+
+/** 419 is how Laravel refuses a request without a CSRF token. */
+function isDenial(status: number): boolean {
+  return status === 401 || status === 403 || status === 407 || status === 419
+}
+
+/** Statuses that refuse the URL or the headers, which are the same for every command. */
+const aboutHead = [411, 414, 415, 417, 421, 426, 431]
 
 /** Whether the same request may succeed later. */
 function isTransient(status: number): boolean {
@@ -277,16 +319,34 @@ function misconfigured(reason: string): HookFailure {
  * Returns a clause for an error message: what this HTTP status means, and how to fix it. `wanted` describes the route
  * that was called, such as "an apply hook".
  */
-function remedy(status: number, wanted: string, setting = 'APP_URL'): string {
-  if (status >= 300 && status < 400)
-    return `and redirects are not followed: set ${setting} to the address of the application itself`
-  if (status === 401 || status === 403)
-    return 'so it denies access: configure it to accept requests from this node, and check how it verifies the signature of APP_SECRET'
+function remedy(answer: HookAnswer, wanted: string, setting = 'APP_URL'): string {
+  const { status } = answer
+  if (status >= 300 && status < 400) return redirectClause(answer, setting)
+  if (isDenial(status))
+    return 'so it denies access: exempt the route from logins and CSRF checks, allow the host or set Host in APP_HEADERS, and check how it verifies the signature of APP_SECRET'
+  if (status === 400)
+    return 'so it refuses the request: look for the cause in its log. If it allows only certain hosts, set Host in APP_HEADERS'
   if (status === 404 || status === 405 || status === 410)
     return `so ${wanted} was not found: check the path of ${setting}`
   if (status === 413)
     return 'so the request is too large: raise the limit of the application, or lower APPLY_BATCH_BYTES'
-  return 'which the contract does not define: check APP_URL and the application'
+  return `which the contract does not define: check ${setting} and the application`
+}
+
+/** Returns a clause that names the target of a redirect, and says how to avoid it. `setting` holds the URL. */
+export function redirectClause(answer: HookAnswer, setting = 'APP_URL'): string {
+  const { redirect } = answer
+  const target = redirect === undefined ? '' : ` to ${clipped(censored(answer, redirect.target))}`
+  const advice = {
+    https:
+      'exempt the route from the redirect to HTTPS, or set X-Forwarded-Proto: https in APP_HEADERS if the application trusts that header',
+    slash:
+      setting === 'APP_URL'
+        ? 'serve the hooks without a slash at the end of their paths'
+        : `end ${setting} as that target does, with or without a slash`,
+    other: `exempt the route from that redirect, or correct ${setting}`,
+  }
+  return `a redirect${target}, and redirects are not followed: ${advice[redirect?.kind ?? 'other']}`
 }
 
 /** Returns the failure for an answer that breaks the protocol, with the quoted answer and `why` in its reason. */
@@ -296,7 +356,9 @@ function unfit(answer: HookAnswer, why: string): HookFailure {
 
 /** Describes an answer for an error message. api/cluster/error-texts.ts finds the quoted body by this wording. */
 function describe(answer: HookAnswer): string {
-  const { status, body } = answer
+  const { status, body, unreadEncoding } = answer
+  if (unreadEncoding !== undefined)
+    return `The application answered ${status} with Content-Encoding ${unreadEncoding} in spite of Accept-Encoding: identity`
   if (body === null) return `The application answered ${status} with a body that is too long`
   const text = startOf(answer)
   return `The application answered ${status}${text === null ? '' : ` ${clipped(text)}`}`
@@ -305,11 +367,14 @@ function describe(answer: HookAnswer): string {
 const maxStartLength = 1000
 
 /** The readable start of an answer. Null when it has no text. */
-export function startOf({ status, body, censor }: HookAnswer): string | null {
-  const readable = readableText(body ?? '')
-  const text = censor?.(readable, status) ?? readable
+export function startOf(answer: HookAnswer): string | null {
+  const text = censored(answer, readableText(answer.body ?? ''))
   // This makes a copy. A slice would keep the whole body in memory.
   return Buffer.from(text.length > maxStartLength ? `${text.slice(0, maxStartLength)}…` : text).toString() || null
+}
+
+function censored({ censor, status }: HookAnswer, text: string): string {
+  return censor?.(text, status) ?? text
 }
 
 /** Quotes and shortens a text, so that it fits into a log line. */

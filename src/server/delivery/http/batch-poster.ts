@@ -8,7 +8,7 @@ import { sharedTraceparent } from './apply-request.ts'
 import type { HookClient } from './hook-client.ts'
 import { unanswered } from './no-answer.ts'
 
-export interface BatchPosterOptions extends Pick<HookAnswer, 'censor'> {
+export interface BatchPosterOptions {
   readonly client: HookClient
   readonly path: string
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -34,7 +34,7 @@ export class BatchPoster {
     body: Buffer,
     judge: (answer: HookAnswer) => Outcome,
   ): Promise<(Outcome | HookFailure) & Exchange> {
-    const { client, path, clock, timeoutMs, censor } = this.#options
+    const { client, path, clock, timeoutMs } = this.#options
     const name = `${commands[0]?.index}-${commands.at(-1)?.index}`
     const sentMs = clock.monotonicMs()
     const timeShare = () => (clock.monotonicMs() - sentMs) / timeoutMs
@@ -45,17 +45,16 @@ export class BatchPoster {
       return { ...unanswered(error), load: timeShare(), http: null }
     }
     const load = Math.max(timeShare(), this.#sizeShare(body.length, answer))
-    const http = censor === undefined ? answer : { ...answer, censor }
-    return { ...judge(http), load, http }
+    return { ...judge(answer), load, http: answer }
   }
 
   /** Part of the limits for size that a request and its answer have used. */
-  #sizeShare(requestBytes: number, { status, body }: HookAnswer): number {
+  #sizeShare(requestBytes: number, { status, body, unreadEncoding }: HookAnswer): number {
     const { maxResponseBytes } = this.#options
     if (status === 413) this.#refusedBytes = Math.min(this.#refusedBytes, requestBytes)
     else if (requestBytes >= this.#refusedBytes) this.#refusedBytes = Number.POSITIVE_INFINITY
     const ofRequest = requestBytes / this.#refusedBytes
-    if (maxResponseBytes === null) return ofRequest
+    if (maxResponseBytes === null || unreadEncoding !== undefined) return ofRequest
     return Math.max(ofRequest, body === null ? 1 : Buffer.byteLength(body) / maxResponseBytes)
   }
 }

@@ -1,8 +1,14 @@
 // Proves that a snapshot has arrived whole. When an application dies amid its answer, a proxy such as nginx may still
 // end that answer in the regular way. So the node sends a random text, which the application appends to its state.
 
+import type { ResponseHeaders } from './response.ts'
+
 /** The state without the mark. Throws at its end when the mark is missing. */
-export function withoutEndMark(body: AsyncIterable<Uint8Array>, mark: string): AsyncIterableIterator<Uint8Array> {
+export function withoutEndMark(
+  body: AsyncIterable<Uint8Array>,
+  mark: string,
+  encoding?: string,
+): AsyncIterableIterator<Uint8Array> {
   const chunks = body[Symbol.asyncIterator]()
   const wanted = Buffer.from(mark)
   let tail = Buffer.alloc(0)
@@ -17,6 +23,7 @@ export function withoutEndMark(body: AsyncIterable<Uint8Array>, mark: string): A
         if (bytes.length > tail.length) return { done: false, value: bytes.subarray(0, -tail.length) }
       }
       if (tail.equals(wanted)) return { done: true, value: undefined }
+      if (encoding !== undefined) throw new Error(hiddenEnd(encoding))
       throw new Error(
         `the state of the application ends after ${sizeBytes} bytes without the text of raft-end, so it may be cut short. ` +
           'Look for an error in the log of the application, and send nothing after that text',
@@ -32,12 +39,14 @@ export function withoutEndMark(body: AsyncIterable<Uint8Array>, mark: string): A
   }
 }
 
-type Headers = Readonly<Record<string, string | readonly string[] | undefined>>
+export function hiddenEnd(encoding: string): string {
+  return `the state of the application has Content-Encoding ${encoding}, which hides the text of raft-end. Turn off compression for the hooks`
+}
 
 const proxies = /nginx|openresty|angie|apache(?!-coyote)|caddy|envoy|traefik|haproxy|varnish|litespeed|lighttpd|-iis/i
 
 /** Why a snapshot with these headers may be cut short unnoticed, as a sentence. Null when nothing suggests that. */
-export function doubtAboutEnd(headers: Headers): string | null {
+export function doubtAboutEnd(headers: ResponseHeaders): string | null {
   if ('content-length' in headers || 'raft-end' in headers) return null
   if (headers.via === undefined && !proxies.test(String(headers.server))) return null
   return (

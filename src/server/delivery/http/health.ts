@@ -4,7 +4,8 @@
 import { messageOf } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
 import type { Clock } from '../../node/ports.ts'
-import { HookClient } from './hook-client.ts'
+import { redirectClause } from './answers.ts'
+import { HookClient, type HookClientOptions } from './hook-client.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
 export type Health =
@@ -25,15 +26,13 @@ export interface HealthGate {
   close(): Promise<void>
 }
 
-export interface HealthOptions {
+export interface HealthOptions extends Pick<HookClientOptions, 'shownAs' | 'secretUrl' | 'headers'> {
   readonly origin: string
   /** Path, with a query or without. */
   readonly path: string
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
   readonly timeoutMs: number
   readonly signer: WebhookSigner | null
-  /** See HookClientOptions. */
-  readonly shownAs?: string
 }
 
 /** Pause between an answer and the next request. */
@@ -58,7 +57,8 @@ export class HealthCheck implements HealthGate {
   #doubts = 0
   #isClosed = false
 
-  constructor({ origin, path, clock, timeoutMs, signer, shownAs }: HealthOptions) {
+  constructor(options: HealthOptions) {
+    const { origin, path, clock, timeoutMs, shownAs } = options
     this.#clock = clock
     this.#path = path
     this.#url = shownAs ?? `${origin}${path.split('?')[0]}`
@@ -67,7 +67,7 @@ export class HealthCheck implements HealthGate {
     this.#health = this.#unknown
     this.#sleeper = new Sleeper(clock)
     const boundedMs = Math.min(timeoutMs, maxTimeoutMs)
-    this.#client = new HookClient({ origin, clock, timeoutMs: boundedMs, maxResponseBytes, signer, shownAs: this.#url })
+    this.#client = new HookClient({ ...options, timeoutMs: boundedMs, maxResponseBytes, shownAs: this.#url })
   }
 
   get health(): Health {
@@ -107,9 +107,11 @@ export class HealthCheck implements HealthGate {
   async #ask(): Promise<Health> {
     try {
       const request = { method: 'GET', path: this.#path, name: 'health', isMomentary: true, body: null } as const
-      const { status } = await this.#client.request(request)
+      const answer = await this.#client.request(request)
+      const { status } = answer
       if (status >= 200 && status < 300) return healthy
-      return unhealthy(`GET ${this.#url} answered ${status}, and delivery waits for 2xx there`)
+      const cause = answer.redirect === undefined ? '' : `. That is ${redirectClause(answer, 'APP_HEALTH')}`
+      return unhealthy(`GET ${this.#url} answered ${status}, and delivery waits for 2xx there${cause}`)
     } catch (error) {
       return unhealthy(`${messageOf(error)}, and delivery waits for 2xx there`)
     }

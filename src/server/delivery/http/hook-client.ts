@@ -3,8 +3,11 @@
 
 import { Client, type Dispatcher, errors } from 'undici'
 import type { Clock } from '../../node/ports.ts'
+import type { AppHeaders } from '../hooks.ts'
 import type { HookAnswer } from './answers.ts'
+import { censorFor } from './censor.ts'
 import { UnsentError, whyNoAnswer } from './no-answer.ts'
+import { answerOf, baseHeaders, type Response, type ResponseHeaders } from './response.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
 export interface HookClientOptions {
@@ -18,6 +21,9 @@ export interface HookClientOptions {
   readonly signer: WebhookSigner | null
   /** What errors call the target, if its path may hold a secret. Default: the URL without its query. */
   readonly shownAs?: string
+  /** A URL whose path and query must not be quoted from an answer. */
+  readonly secretUrl?: URL | undefined
+  readonly headers?: AppHeaders | undefined
 }
 
 export interface HookRequest {
@@ -36,9 +42,6 @@ export interface HookRequest {
 // server has just closed.
 const keepAliveMs = 3500
 
-const json = { accept: 'application/json' }
-const jsonBoth = { ...json, 'content-type': 'application/json' }
-
 export class HookClient {
   readonly #client: Client
   readonly #origin: string
@@ -47,11 +50,20 @@ export class HookClient {
   readonly #signer: WebhookSigner | null
   readonly #needsNoBody: boolean
   readonly #shownAs: string | undefined
+  readonly #maxBytes: number
+  readonly #censor: HookAnswer['censor']
+  readonly #withoutBody: Record<string, string>
+  readonly #withBody: Record<string, string>
   #reader: AnswerReader | null = null
   /** Counts the connections that have closed. */
   disconnects = 0
 
-  constructor({ origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false, shownAs }: HookClientOptions) {
+  constructor(options: HookClientOptions) {
+    const { origin, clock, timeoutMs, maxResponseBytes, signer, needsNoBody = false, shownAs, headers } = options
+    this.#maxBytes = maxResponseBytes
+    this.#censor = censorFor(headers, options.secretUrl)
+    this.#withoutBody = { ...baseHeaders(headers), accept: 'application/json' }
+    this.#withBody = { ...this.#withoutBody, 'content-type': 'application/json' }
     this.#shownAs = shownAs
     this.#needsNoBody = needsNoBody
     this.#origin = origin
@@ -87,13 +99,14 @@ export class HookClient {
     )
     try {
       this.#client.dispatch({ method, path, headers: this.#headers(request), body }, reader)
-      return await reader.answer
+      const reading = { url: `${this.#origin}${path}`, maxBytes: this.#maxBytes, censor: this.#censor }
+      return answerOf(await reader.answer, reading)
     } catch (error) {
       const { status } = reader
       if (this.#needsNoBody && status >= 200 && status < 300) return { status, retryAfter: null, body: null }
       // A query may hold a token, and this sentence goes to the log and to every member.
       const target = this.#shownAs ?? `${this.#origin}${path.split('?')[0]}`
-      const sentence = `${method} ${target} got no answer: ${whyNoAnswer(error)}`
+      const sentence = `${method} ${target} got no answer: ${this.#censor?.(whyNoAnswer(error), 500) ?? whyNoAnswer(error)}`
       throw reader.isSent ? new Error(sentence, { cause: error }) : new UnsentError(sentence, { cause: error })
     } finally {
       cancel()
@@ -107,7 +120,7 @@ export class HookClient {
   }
 
   #headers({ name, isMomentary, body, traceparent = null }: HookRequest): Record<string, string> {
-    const plain = body === null ? json : jsonBoth
+    const plain = body === null ? this.#withoutBody : this.#withBody
     const traced = traceparent === null ? plain : { ...plain, traceparent }
     if (this.#signer === null) return traced
     const fullName = isMomentary === true ? `${name}-${this.#signer.moment()}` : name
@@ -117,9 +130,9 @@ export class HookClient {
 
 /** Collects one answer. undici's `request` would create a stream and need an abort signal, and both are slow. */
 class AnswerReader implements Dispatcher.DispatchHandler {
-  #resolve: (answer: HookAnswer) => void = () => {}
+  #resolve: (response: Response) => void = () => {}
   #reject: (error: Error) => void = () => {}
-  readonly answer = new Promise<HookAnswer>((resolve, reject) => {
+  readonly answer = new Promise<Response>((resolve, reject) => {
     this.#resolve = resolve
     this.#reject = reject
   })
@@ -127,7 +140,7 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   #controller: Dispatcher.DispatchController | null = null
   #abortReason: Error | null = null
   #status = 0
-  #retryAfter: string | null = null
+  #headers: ResponseHeaders = {}
   readonly #parts: Buffer[] = []
 
   get isSent(): boolean {
@@ -150,10 +163,9 @@ class AnswerReader implements Dispatcher.DispatchHandler {
     if (this.#abortReason !== null) controller.abort(this.#abortReason)
   }
 
-  onResponseStart(_controller: unknown, status: number, headers: Record<string, unknown>): void {
-    const retryAfter = headers['retry-after']
+  onResponseStart(_controller: unknown, status: number, headers: ResponseHeaders): void {
     this.#status = status
-    this.#retryAfter = typeof retryAfter === 'string' ? retryAfter : null
+    this.#headers = headers
   }
 
   onResponseData(_controller: unknown, part: Buffer): void {
@@ -161,8 +173,7 @@ class AnswerReader implements Dispatcher.DispatchHandler {
   }
 
   onResponseEnd(): void {
-    const text = Buffer.concat(this.#parts).toString()
-    this.#end(text.startsWith('\ufeff') ? text.slice(1) : text)
+    this.#end(Buffer.concat(this.#parts))
   }
 
   onResponseError(_controller: unknown, error: Error): void {
@@ -170,7 +181,7 @@ class AnswerReader implements Dispatcher.DispatchHandler {
     else this.#reject(error)
   }
 
-  #end(body: string | null): void {
-    this.#resolve({ status: this.#status, retryAfter: this.#retryAfter, body })
+  #end(bytes: Buffer | null): void {
+    this.#resolve({ status: this.#status, headers: this.#headers, bytes })
   }
 }

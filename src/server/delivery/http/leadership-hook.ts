@@ -8,6 +8,7 @@ import { messageOf } from '../../base/errors.ts'
 import { Sleeper } from '../../base/sleeper.ts'
 import type { Clock } from '../../node/ports.ts'
 import type { NodeId } from '../../raft/entry.ts'
+import type { AppHeaders } from '../hooks.ts'
 import { atMost } from '../shared/at-most.ts'
 import type { Logger } from '../shared/logger.ts'
 import { Obstacle } from '../shared/obstacle.ts'
@@ -42,6 +43,7 @@ export interface LeadershipHookOptions {
   readonly random: () => number
   readonly timeoutMs: number
   readonly signer: WebhookSigner | null
+  readonly headers?: AppHeaders | undefined
   readonly acquired: AcquiredStore
   /** The newest term that this node knew when it started. */
   readonly startTerm: number
@@ -93,11 +95,11 @@ export class LeadershipHook {
   readonly #running: Promise<void>
 
   constructor(options: LeadershipHookOptions) {
-    const { url, clock, timeoutMs, signer } = options
+    const { url, clock, timeoutMs, signer, headers } = options
     const { origin, pathname } = new URL(url)
     this.#options = options
     this.#path = `${pathname.replace(/\/+$/, '')}/leadership`
-    this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer })
+    this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer, headers })
     this.#obstacle = new Obstacle({ ...options, activity: 'leadership' })
     this.#sleeper = new Sleeper(clock)
     this.#acquiredTerm = options.acquired.load()

@@ -11,6 +11,9 @@ export class UnsentError extends Error {}
  */
 const refusedRetryMs = 1000
 
+export const unreadBody =
+  'The server closed the connection before it had read the body: look for an error in its log, and check its limit for the size of a body'
+
 const timeoutCodes = ['ETIMEDOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT']
 const unknownAuthorityCodes = [
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
@@ -24,6 +27,7 @@ const unknownAuthorityCodes = [
 export function whyNoAnswer(error: unknown): string {
   if (isUnaskedContinue(error))
     return 'the server sent "100 Continue" without being asked, and this node cannot read an answer after that. Turn it off in the server'
+  if (hasCode(error, 'EPIPE')) return `${messageOf(error)}. ${unreadBody}`
   if (!unknownAuthorityCodes.some((code) => hasCode(error, code))) return messageOf(error)
   // Newer releases of Node.js append their own advice.
   const [message] = messageOf(error).split(';')

@@ -5,12 +5,15 @@
 import { randomBytes } from 'node:crypto'
 import type { Readable } from 'node:stream'
 import { Client, type Dispatcher } from 'undici'
-import { messageOf } from '../../base/errors.ts'
+import { hasCode, messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../node/ports.ts'
-import type { ApplicationState, RestoreOutcome } from '../hooks.ts'
+import { encodingWarning } from '../../storage/snapshots/application-part.ts'
+import type { AppHeaders, ApplicationState, RestoreOutcome, StateToRestore } from '../hooks.ts'
 import { type HookAnswer, judgeRestoreAnswer, judgeSnapshotAnswer } from './answers.ts'
+import { censorFor } from './censor.ts'
 import { doubtAboutEnd, withoutEndMark } from './end-mark.ts'
-import { unanswered } from './no-answer.ts'
+import { unanswered, unreadBody } from './no-answer.ts'
+import { answerOf, baseHeaders, encodingOf } from './response.ts'
 import type { WebhookSigner } from './webhook-signature.ts'
 
 export interface StateTransfersOptions {
@@ -19,10 +22,12 @@ export interface StateTransfersOptions {
   readonly clock: Pick<Clock, 'after' | 'unixMs'>
   readonly timeoutMs: number
   readonly signer: WebhookSigner | null
+  readonly headers?: AppHeaders | undefined
 }
 
 /** Limit for an answer without a state, which is only quoted in an error. */
 const maxAnswerBytes = 64 * 1024
+const closedCodes = ['EPIPE', 'ECONNRESET', 'UND_ERR_SOCKET']
 
 export class StateTransfers {
   readonly #options: StateTransfersOptions
@@ -47,7 +52,9 @@ export class StateTransfers {
       const position = judgeSnapshotAnswer(answer, response.headers['raft-position'], isBounded)
       if (position !== null) {
         const body = download(transfer, response.body)
-        return { position, body: isMarked ? withoutEndMark(body, mark) : body, doubt: doubtAboutEnd(response.headers) }
+        const encoding = encodingOf(response.headers)
+        const doubt = encoding === undefined ? doubtAboutEnd(response.headers) : encodingWarning(encoding)
+        return { position, body: isMarked ? withoutEndMark(body, mark, encoding) : body, doubt, encoding }
       }
       await transfer.end()
       return null
@@ -58,24 +65,29 @@ export class StateTransfers {
   }
 
   /** When reading `body` fails, rejects with the same error. */
-  async restore({ position, version, body }: ApplicationState): Promise<RestoreOutcome> {
+  async restore({ position, version, body, sizeBytes }: StateToRestore): Promise<RestoreOutcome> {
     const transfer = this.#begin('PUT')
-    const sent: Sent = { isWhole: false, failure: null }
+    const sent: Sent = { bytes: 0, failure: null }
     const chunks = upload(transfer, body, sent)
     try {
       const raftPosition = String(position)
       const headers = {
         'content-type': 'application/octet-stream',
+        // Without a length, WSGI frameworks give their hook an empty body. A proxy may drop it, but keeps raft-length.
+        'content-length': String(sizeBytes),
+        'raft-length': String(sizeBytes),
         'raft-position': raftPosition,
         ...(version !== undefined && { 'raft-version': String(version) }),
         // The state is streamed, so the signature covers its position instead.
         ...this.#options.signer?.sign(`restore-${raftPosition}`, raftPosition),
       }
       const answer = await transfer.answer(await transfer.request(headers, chunks))
-      return judgeRestoreAnswer(answer, sent.isWhole, this.#options.clock.unixMs())
+      return judgeRestoreAnswer(answer, sent.bytes === sizeBytes, this.#options.clock.unixMs())
     } catch (error) {
       if (sent.failure !== null) throw sent.failure.error
-      return unanswered(error)
+      const failure = unanswered(error)
+      const isUnread = sent.bytes < sizeBytes && closedCodes.some((code) => hasCode((error as Error).cause, code))
+      return isUnread ? { ...failure, reason: `${failure.reason}. ${unreadBody}` } : failure
     } finally {
       // Wait for a chunk that is being read, because the caller closes the source next.
       await chunks.return()
@@ -115,13 +127,11 @@ class Transfer {
     })
   }
 
-  async request(
-    headers: Record<string, string>,
-    body: AsyncIterable<Uint8Array> | null,
-  ): Promise<Dispatcher.ResponseData> {
+  async request(own: Record<string, string>, body: AsyncIterable<Uint8Array> | null): Promise<Dispatcher.ResponseData> {
     this.wait()
     try {
       const { path } = this.#options
+      const headers = { ...baseHeaders(this.#options.headers), ...own }
       const signal = this.#abort.signal
       // undici takes any AsyncIterable, with back-pressure. Its types allow only streams.
       const chunks = body as unknown as Readable | null
@@ -150,12 +160,11 @@ class Transfer {
     } finally {
       this.rest()
     }
-    const retryAfter = headers['retry-after']
-    return {
-      status: statusCode,
-      retryAfter: typeof retryAfter === 'string' ? retryAfter : null,
-      body: bytes > maxAnswerBytes ? null : Buffer.concat(chunks).toString('utf8'),
-    }
+    const { origin, path } = this.#options
+    return answerOf(
+      { status: statusCode, headers, bytes: bytes > maxAnswerBytes ? null : Buffer.concat(chunks) },
+      { url: `${origin}${path}`, maxBytes: maxAnswerBytes, censor: censorFor(this.#options.headers) },
+    )
   }
 
   /** Reads the next chunk of the state, within the time-out. */
@@ -233,7 +242,8 @@ function download(transfer: Transfer, body: AsyncIterable<Uint8Array>): AsyncIte
 }
 
 interface Sent {
-  isWhole: boolean
+  /** Bytes that were handed to the connection. The application may answer as soon as it has the last one. */
+  bytes: number
   /** Error of the source, if reading it failed. */
   failure: { readonly error: unknown } | null
 }
@@ -248,6 +258,7 @@ async function* upload(
   try {
     for await (const chunk of source) {
       transfer.wait()
+      sent.bytes += chunk.length
       // A copy: the source may reuse its chunk while the socket still holds it.
       yield Buffer.from(chunk)
       transfer.rest()
@@ -256,6 +267,5 @@ async function* upload(
     sent.failure = { error }
     throw error
   }
-  sent.isWhole = true
   transfer.wait()
 }

@@ -3,7 +3,14 @@
 
 import type { Clock } from '../../node/ports.ts'
 import type { Entry } from '../../raft/entry.ts'
-import type { ApplicationHooks, ApplicationState, ApplyAnswer, RestoreOutcome } from '../hooks.ts'
+import type {
+  AppHeaders,
+  ApplicationHooks,
+  ApplicationState,
+  ApplyAnswer,
+  RestoreOutcome,
+  StateToRestore,
+} from '../hooks.ts'
 import { undescribed } from '../release/machine.ts'
 import { descriptionIn, judgeApplyAnswer, judgeDigestAnswer, judgePositionAnswer } from './answers.ts'
 import { ApplyBodyEncoder } from './apply-request.ts'
@@ -23,6 +30,7 @@ export interface WebhookOptions {
   readonly maxResponseBytes?: number
   /** Null when requests are not signed. */
   readonly signer?: WebhookSigner | null
+  readonly headers?: AppHeaders | undefined
 }
 
 export class Webhook implements ApplicationHooks {
@@ -43,13 +51,21 @@ export class Webhook implements ApplicationHooks {
     timeoutMs = 30_000,
     maxResponseBytes = 16 * 1024 * 1024,
     signer = null,
+    headers,
   }: WebhookOptions) {
     const { origin, pathname } = new URL(url)
     this.#basePath = pathname.replace(/\/+$/, '')
     this.#clock = clock
-    this.#transfers = new StateTransfers({ origin, path: `${this.#basePath}/snapshot`, clock, timeoutMs, signer })
+    this.#transfers = new StateTransfers({
+      origin,
+      path: `${this.#basePath}/snapshot`,
+      clock,
+      timeoutMs,
+      signer,
+      headers,
+    })
     this.#encoder = new ApplyBodyEncoder(cluster, node)
-    this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer })
+    this.#client = new HookClient({ origin, clock, timeoutMs, maxResponseBytes, signer, headers })
     const path = `${this.#basePath}/apply`
     this.#poster = new BatchPoster({ client: this.#client, path, clock, timeoutMs, maxResponseBytes })
   }
@@ -87,7 +103,7 @@ export class Webhook implements ApplicationHooks {
     return this.#transfers.take()
   }
 
-  restore(state: ApplicationState): Promise<RestoreOutcome> {
+  restore(state: StateToRestore): Promise<RestoreOutcome> {
     return this.#transfers.restore(state)
   }
 

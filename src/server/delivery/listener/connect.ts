@@ -1,6 +1,7 @@
 // A listener over HTTP: one route, on one connection that is kept alive.
 
 import type { Listener } from '../../node/ports.ts'
+import type { AppHeaders } from '../hooks.ts'
 import { judgeListenerAnswer } from '../http/answers.ts'
 import { ApplyBodyEncoder } from '../http/apply-request.ts'
 import { BatchPoster } from '../http/batch-poster.ts'
@@ -8,7 +9,6 @@ import { HealthCheck } from '../http/health.ts'
 import { HookClient } from '../http/hook-client.ts'
 import { WebhookSigner } from '../http/webhook-signature.ts'
 import { ListenerDelivery, type ListenerHook, type ListenerOptions } from './listener.ts'
-import { censorOf } from './url-secrets.ts'
 
 interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   /** APP_WEBHOOK_URL */
@@ -19,36 +19,46 @@ interface ConnectOptions extends Omit<ListenerOptions, 'hook' | 'gate'> {
   readonly node: string
   readonly timeoutMs: number
   readonly secrets: readonly string[]
+  readonly headers?: AppHeaders
 }
 
 /** The rest of a longer answer is not read. Its status still counts. */
 const maxResponseBytes = 1024 * 1024
 
 export function connectListener(options: ConnectOptions): Listener {
-  const { url, healthPath, cluster, node, timeoutMs, secrets, clock } = options
+  const { url, healthPath, cluster, node, timeoutMs, secrets, headers, clock } = options
   const { origin, href } = new URL(url)
   const signer = secrets.length === 0 ? null : new WebhookSigner({ secrets, cluster, node, clock })
   const gate =
     healthPath === null
       ? null
-      : new HealthCheck({ origin, path: healthPath, clock, timeoutMs, signer, shownAs: `${origin} (APP_HEALTH)` })
+      : new HealthCheck({
+          origin,
+          path: healthPath,
+          clock,
+          timeoutMs,
+          signer,
+          headers,
+          shownAs: `${origin} (APP_HEALTH)`,
+          secretUrl: new URL(healthPath, origin),
+        })
   const client = new HookClient({
     origin,
     clock,
     timeoutMs,
     maxResponseBytes,
     signer,
+    headers,
+    secretUrl: new URL(url),
     needsNoBody: true,
     shownAs: href === `${origin}/` ? href : `${origin}/***`,
   })
-  const censor = censorOf(new URL(url))
   const poster = new BatchPoster({
     client,
     path: href.slice(origin.length),
     clock,
     timeoutMs,
     maxResponseBytes: null,
-    censor,
   })
   const encoders = { usual: new ApplyBodyEncoder(cluster, node), missed: new ApplyBodyEncoder(cluster, node, true) }
   const hook: ListenerHook = {

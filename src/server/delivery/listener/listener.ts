@@ -358,7 +358,9 @@ export class ListenerDelivery implements Listener {
   #fail(batch: Batch, failure: HookFailure & Exchange): void {
     const isAnswerLost = failure.cause === 'timeout' || (failure.http === null && failure.cause !== 'refused')
     if (isAnswerLost) this.#place.doubt(rangeOf(batch).last)
-    this.#batches.fail(batch, failure)
+    // A listener that has refused every request so far is more likely set up wrongly than stopped by one command.
+    const isGeneral = failure.http?.status === 400 && this.#place.takenIndex === 0
+    this.#batches.fail(batch, isGeneral ? { ...failure, cause: 'general' } : failure)
     this.#pause(failure)
   }
 

@@ -1,6 +1,7 @@
 // Asks the application for its position, and continues from there. Invariant: delivery accepts only a position that
 // this cluster has committed.
 
+import { RefusedError } from '../http/answers.ts'
 import { unanswered } from '../http/no-answer.ts'
 import { failed, pollMs } from '../shared/obstacle.ts'
 import type { DeliveryParts } from './parts.ts'
@@ -75,6 +76,7 @@ export class Locator {
     } catch (error) {
       this.#hasFailed = true
       batches.retryRejected()
+      if (error instanceof RefusedError) batches.suspects.acquit()
       state.pause(unanswered(error, 'Cannot learn the position of the application: '))
       return null
     }

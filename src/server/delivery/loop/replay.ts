@@ -119,6 +119,7 @@ export class Replay {
     if (outcome.cause === 'refused' || outcome.kind === 'misconfigured') return outcome
     const [first, last] = [commands[0], commands.at(-1)] as [Entry, Entry]
     if (this.#isSuspect(first)) {
+      if (outcome.cause === 'general') return outcome
       this.#parts.batches.suspects.failed({ first: first.index, last: first.index })
       return { ...outcome, reason: failsOn(first.index, outcome.reason) }
     }

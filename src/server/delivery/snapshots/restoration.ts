@@ -136,6 +136,7 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
   const outcome = await hooks.restore({
     position: state.position,
     ...(machine !== null && { version: later?.version ?? version }),
+    sizeBytes: part.stateBytes(stored.applicationBytes),
     body: untilClosing(part.state.body, isClosing),
   })
   switch (outcome.type) {
@@ -150,7 +151,11 @@ async function restoreFrom(stored: StoredSnapshot, options: RestorationOptions):
       // Each attempt opens a connection and begins to send the state, so it is not repeated every second.
       return withoutSnapshot(options, 'the application has no PUT /snapshot hook', slowRetryMs)
     case 'failed':
-      return outcome
+      if (state.encoding === undefined) return outcome
+      return {
+        ...outcome,
+        reason: `${outcome.reason}. This state is encoded with ${state.encoding}, as the application sent it: let the hook unpack it`,
+      }
     default:
       return outcome satisfies never
   }

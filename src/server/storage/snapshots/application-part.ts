@@ -10,6 +10,8 @@
 // `"later":{"through":57,"version":1,"stateBytes":900}`. Without one, it has version 1 and position 0, which release
 // 0.8 takes for an empty part.
 //
+// If the state came with a Content-Encoding, the head names it, as in `"encoding":"gzip"`.
+//
 // The snapshot's own checksum covers all of it.
 
 import { InvalidSnapshotError } from '../../base/errors.ts'
@@ -19,7 +21,14 @@ import type { Entry } from '../../raft/entry.ts'
 import { decodeRecordAt, maxRecordBytes, recordHeaderBytes } from '../log/record.ts'
 
 export interface ApplicationPart {
-  readonly state: { readonly position: number; readonly body: AsyncIterable<Uint8Array> }
+  readonly state: {
+    readonly position: number
+    readonly body: AsyncIterable<Uint8Array>
+    /** The Content-Encoding with which the application sent the state. Missing before release 0.10. */
+    readonly encoding?: string | undefined
+  }
+  /** Size of the state, given the size of the whole part. */
+  stateBytes(partBytes: number): number
   /**
    * Where the state comes from. `instance`: a running application. `empty`: the founding of the cluster, whose state no
    * application can load. `none`: the snapshot has commands from a restore or recovery, but no state.
@@ -57,6 +66,7 @@ export interface KeptHead extends KeptRange {
 
 interface Head extends Pick<ApplicationPart, 'takenBy'> {
   readonly position: number
+  readonly encoding?: string | undefined
   readonly later?: Later & { readonly stateBytes: number }
   readonly kept?: KeptHead
 }
@@ -77,7 +87,7 @@ export function encodePart({
   results,
   takenBy,
 }: Pick<ApplicationPart, 'state' | 'results' | 'takenBy'>): AsyncIterableIterator<Uint8Array> {
-  const head = encodeHead({ position: state.position, takenBy }, results)
+  const head = encodeHead({ position: state.position, takenBy, encoding: state.encoding }, results)
   const body = state.body[Symbol.asyncIterator]()
   // This is not a generator, because `return` must close the body even when nothing was read.
   return {
@@ -111,9 +121,9 @@ export async function* encodeFirstPart(given: {
   else {
     let stateBytes = 0
     for await (const piece of (await decodePart(state.bytes()))?.state.body ?? []) stateBytes += piece.length
-    const { position, body } = part.state
+    const { position, body, encoding } = part.state
     const later = { through: Math.max(position, kept.through), version: state.version, stateBytes }
-    yield* encodeHead({ position, takenBy: part.takenBy, later, kept }, results)
+    yield* encodeHead({ position, takenBy: part.takenBy, encoding, later, kept }, results)
     yield* body
   }
   for await (const { record } of commands) yield record
@@ -178,13 +188,15 @@ async function* following(first: Uint8Array, chunks: AsyncIterator<Uint8Array>):
 
 /** Builds the application's part of a snapshot from its decoded head, and the stream of bytes after the head. */
 function partOf(
-  { position, takenBy, later, kept, headBytes }: Head & { readonly headBytes: number },
+  { position, takenBy, encoding, later, kept, headBytes }: Head & { readonly headBytes: number },
   results: readonly KeptResult[],
   bytes: AsyncGenerator<Uint8Array>,
 ): ApplicationPart {
   const isEmpty = position === 0 && takenBy === undefined
   const origin = kept !== undefined && later === undefined ? 'none' : isEmpty ? 'empty' : 'instance'
-  if (kept === undefined) return { state: { position, body: bytes }, origin, results, takenBy }
+  const common = { origin, results, takenBy } as const
+  if (kept === undefined)
+    return { ...common, state: { position, encoding, body: bytes }, stateBytes: (partBytes) => partBytes - headBytes }
   const stateBytes = later?.stateBytes ?? 0
   let unreadBytes = stateBytes
   let rest: Uint8Array = new Uint8Array()
@@ -203,8 +215,9 @@ function partOf(
     yield* decodeCommands(following(rest, bytes), through)
   }
   return {
-    ...{ state: { position, body: state() }, results, takenBy },
-    origin,
+    ...common,
+    state: { position, encoding, body: state() },
+    stateBytes: () => stateBytes,
     ...(later && later.through > position && { later: { through: later.through, version: later.version } }),
     kept: { ...kept, offset: headBytes + stateBytes, commands: commands(kept.through) },
   }
@@ -240,15 +253,16 @@ function decodeHead(line: string): Head {
   const { position } = head
   if (head.format !== format || !isIndex(position)) throw invalid(`it does not begin with ${format}`)
   const takenBy = typeof head.takenBy === 'string' ? head.takenBy : undefined
+  const encoding = typeof head.encoding === 'string' ? head.encoding : undefined
   const given = head.kept === undefined ? null : decodeKept(head.kept)
-  if (head.version === versions.plain) return { position, takenBy, ...(given && { kept: given }) }
+  if (head.version === versions.plain) return { position, takenBy, encoding, ...(given && { kept: given }) }
   if (head.version !== versions.continued)
     throw invalid(`it has version ${JSON.stringify(head.version)}, and this release reads 1 and 2`)
   const { through, version, stateBytes } = fieldsOf<Record<'through' | 'version' | 'stateBytes', unknown>>(head.later)
   if (!isIndex(through) || !isIndex(version) || !isIndex(stateBytes)) throw invalid('it does not describe its commands')
   // A head from release 0.8 has no `kept`. That release stored only committed commands, all after the state.
   const kept = given ?? { from: position, after: position, through, sure: [[0, through] as const], skipped: [] }
-  return { position, takenBy, later: { through, version, stateBytes }, kept }
+  return { position, takenBy, encoding, later: { through, version, stateBytes }, kept }
 }
 
 /** Validates the head's `kept` field, which describes the old cluster's commands in the first restored snapshot. */
@@ -269,6 +283,20 @@ function decodeResult(line: string): KeptResult {
     throw invalid('one of its results is not [index, "JSON text"]')
   }
   return { index, resultJson }
+}
+
+/** The node neither unpacks an encoded state nor names its encoding at a restore, because some hooks unpack it. */
+export function encodingWarning(encoding: string): string {
+  return (
+    `The application sent its state with Content-Encoding ${encoding}, and gets those bytes back unchanged. ` +
+    'Unless its hook unpacks them, it cannot restore that state. Turn off compression for the hooks, or leave out that header if the hook unpacks the state'
+  )
+}
+
+/** The warning for a snapshot with this application's part, if its state is encoded. Otherwise null. */
+export async function doubtAboutState(bytes: AsyncIterable<Uint8Array>): Promise<string | null> {
+  const encoding = (await tryDecodePart(bytes))?.state.encoding
+  return encoding === undefined ? null : encodingWarning(encoding)
 }
 
 /** Creates the error for a snapshot whose application part cannot be read. */

@@ -206,8 +206,14 @@ export interface VerifiedSnapshot {
  * Whether the snapshot has the application's part. Delivery begins that part with a position, so it is never empty,
  * even without any state.
  */
-export function hasApplicationState({ file, applicationOffset }: VerifiedSnapshot): boolean {
-  return file.sizeBytes - applicationOffset > chunkHeadBytes + totalBytes + checksumBytes
+export function hasApplicationState(verified: VerifiedSnapshot): boolean {
+  return applicationBytesOf(verified) > 0
+}
+
+/** Size of the application's part, without the heads of its chunks. Every chunk but the last is full. */
+export function applicationBytesOf({ file, applicationOffset }: VerifiedSnapshot): number {
+  const bytes = file.sizeBytes - applicationOffset - (chunkHeadBytes + totalBytes + checksumBytes)
+  return bytes - Math.ceil(bytes / (chunkHeadBytes + maxChunkBytes)) * chunkHeadBytes
 }
 
 /** Verifies every byte of a snapshot, which arrives in pieces of any size. `push` and `end` throw SnapshotFileError. */

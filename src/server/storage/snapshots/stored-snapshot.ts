@@ -6,6 +6,7 @@ import { damaged, diskFailure } from '../damage.ts'
 import { type ReadOnlyDisk, type ReadOnlyFile, withFile } from '../disk/disk.ts'
 import type { VerifiedSnapshot } from './snapshot-file.ts'
 import {
+  applicationBytesOf,
   chunkAt,
   chunkContent,
   chunkHeadBytes,
@@ -62,6 +63,7 @@ async function verifyFile(file: Pick<ReadOnlyFile, 'read'>, cluster: string | nu
 export class OpenSnapshot implements StoredSnapshot {
   readonly file: SnapshotFile
   readonly metadata: SnapshotMetadata
+  readonly applicationBytes: number
   readonly #disk: ReadOnlyFile
   readonly #path: string
   readonly #verified: VerifiedSnapshot
@@ -72,6 +74,7 @@ export class OpenSnapshot implements StoredSnapshot {
     this.#path = path
     this.file = verified.file
     this.metadata = verified.metadata
+    this.applicationBytes = applicationBytesOf(verified)
     this.#verified = verified
   }
 

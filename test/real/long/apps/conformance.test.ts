@@ -132,7 +132,7 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
   ],
   'refuses a command that has a key': [
     'attributes',
-    /^The application answered 400, which the contract does not define/,
+    /^The application answered 400, so it refuses the request/,
     () => [
       new (class extends ExampleApp {
         override apply(batch: DeliveredBatch | null): Answer {
@@ -299,7 +299,7 @@ const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, 
   ],
   'restores a snapshot before the request is complete': [
     'restore-broken-off',
-    /^The connection ended after a snapshot of \d+ bytes without the end of the request, and the position went from \d+ to \d+/,
+    /^The connection ended after a snapshot of \d+ bytes, one less than its Content-Length, and the position went from \d+ to \d+/,
     () => [
       new (class extends ExampleApp {
         override async receive(request: IncomingMessage): Promise<Buffer> {
@@ -870,8 +870,42 @@ describe('conformance', () => {
     assert.equal((await examine(t, [app])).exitCode, 0)
   })
 
+  /** Hooks that were correct for release 0.9 must not fail, so these checks only warn. */
+  const warned = {
+    'restore-length': [
+      /ignores the header raft-length/,
+      () => Object.assign(new ExampleApp(), { isShort: () => false }),
+    ],
+    'snapshot-encoding': [
+      /Content-Encoding gzip/,
+      () =>
+        new (class extends ExampleApp {
+          override async sendSnapshot(response: ServerResponse): Promise<void> {
+            const body = gzipSync(JSON.stringify(this.state))
+            const headers = {
+              'raft-position': this.position,
+              'content-encoding': 'gzip',
+              'content-length': body.length,
+            }
+            response.writeHead(200, headers).end(body)
+          }
+          override restore(body: Buffer, raftPosition: number): void {
+            super.restore(gunzipSync(body), raftPosition)
+          }
+        })(),
+    ],
+  } as const
+
+  for (const [check, [sentence, app]] of Object.entries(warned)) {
+    it(`warns in ${check} without failing`, async (t) => {
+      const { exitCode, findings } = await examine(t, [app()])
+      assert.match(sentences(findings, 'skipped')[check] ?? '', sentence)
+      assert.equal(exitCode, 0)
+    })
+  }
+
   it('has a faulty application for each check', () => {
-    const failed = new Set(Object.values(wrong).map(([check]) => check))
+    const failed = new Set([...Object.values(wrong).map(([check]) => check), ...Object.keys(warned)])
     assert.deepEqual(
       allChecks.filter(({ name }) => !failed.has(name)),
       [],

@@ -1,5 +1,24 @@
-// The path and the query of a listener's URL often hold a key, and web servers repeat them in their error pages.
-// Quotes of those pages reach the log and the other members, so they must leave the key out.
+// The path and the query of a listener's URL often hold a key, and so does APP_HEADERS. Web servers repeat them in
+// their error pages. Quotes of those pages reach the log and the other members, so they must leave the keys out.
+
+import type { AppHeaders } from '../hooks.ts'
+
+export type Censor = (text: string, status: number) => string
+
+/** Hides the values of the headers, and the parts of a secret URL. Undefined when there is nothing to hide. */
+export function censorFor(headers: AppHeaders = {}, secretUrl?: URL): Censor | undefined {
+  const ofUrl = secretUrl && censorOf(secretUrl)
+  // A page may show a part of a value alone, such as the token after `Bearer`. The scheme of a redirect must stay.
+  const values = Object.values(headers)
+    .flatMap((value) => [value, ...value.split(/[\s,;=:]+/).filter(({ length }) => length >= 8)])
+    .filter((value) => !/^https?$/i.test(value))
+  if (values.length === 0) return ofUrl
+  const pattern = new RegExp(`(?<![a-z\\d])${anyOf(values.flatMap(formsOf))}(?![a-z\\d])`, 'gi')
+  return (text, status) => {
+    const hidden = text.replaceAll(pattern, '***')
+    return ofUrl?.(hidden, status) ?? hidden
+  }
+}
 
 /**
  * Returns a function that replaces the parts of this URL in the text of an answer.
@@ -7,7 +26,7 @@
  * An ordinary word of the path is replaced only after a slash. So with `/raft/commands`, the error "commands is
  * not iterable" stays readable. An answer such as 404 is about the URL itself, so there every part is replaced.
  */
-export function censorOf({ pathname, search }: URL): (text: string, status: number) => string {
+export function censorOf({ pathname, search }: URL): Censor {
   const segments = pathname.split('/').flatMap(formsOf)
   const parameters = search.slice(1).split('&')
   const values = parameters.flatMap((parameter) => formsOf(parameter.replace(/^[^=]*=(?=[^=])/, '')))
