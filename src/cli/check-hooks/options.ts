@@ -93,7 +93,7 @@ function hooksUrl(text: string): string {
 
 /** APP_SECRET holds two secrets while one replaces the other. */
 function firstSecret(text: string): string {
-  const [secret = ''] = text.trim().split(/[ ,]+/)
+  const [secret = ''] = text.trim().split(/[\s,]+/)
   if (!/^whsec_[A-Za-z0-9+/]+={0,2}$/.test(secret)) throw usageError('The secret is invalid: give whsec_ and base64')
   return secret
 }

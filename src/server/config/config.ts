@@ -194,7 +194,7 @@ function parse(
     /** URL of the listener, with its query and its final slash preserved. */
     appWebhookUrl: url('APP_WEBHOOK_URL', parseHttpUrl),
     /** Secrets that sign requests to the application. Without any, requests are not signed. */
-    appSecrets: given.APP_SECRET?.split(/[ ,]+/) ?? [],
+    appSecrets: given.APP_SECRET?.split(/[\s,]+/) ?? [],
     appHeaders: readAppHeaders(given.APP_HEADERS, problems),
     /** Path of the health check on the application's origin, with or without a query. */
     appHealth: given.APP_HEALTH ?? null,

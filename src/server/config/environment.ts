@@ -11,6 +11,7 @@ import type { SettingProblems } from './problems.ts'
 import { roles } from './roles.ts'
 import { knownNames, type SettingName, secretNames, wanted } from './settings.ts'
 import { readSettingsFile, type SettingsFile } from './settings-file.ts'
+import { checkMeaning, plainForm } from './written-forms.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -38,7 +39,11 @@ export function readEnvironment(env: Environment, workingDirectory: string, prob
     for (const line of ignoredLines) problems.warn(`Line ${line} of ${path} is ignored, because it is not NAME=VALUE`)
   }
   warnOfFramework(dotenv, env, problems)
-  const given = Object.fromEntries(Object.entries(merged).filter(([, value]) => value !== undefined && value !== ''))
+  const given: Record<string, string> = {}
+  for (const [name, written = ''] of Object.entries(merged)) {
+    const value = isOurs(name) ? plainForm(name, written, workingDirectory) : written
+    if (value !== '') given[name] = value
+  }
   // Ignoring API_TOKENS would leave the API open, although the operator meant to require tokens.
   if (given.API_TOKENS !== undefined && given.API_TOKENS_FILE === undefined && isTokenLine(given.API_TOKENS))
     problems.add('API_TOKENS', undefined, 'is not a setting: write the tokens into a file, and set API_TOKENS_FILE')
@@ -83,6 +88,11 @@ export function readSettings<const T extends TObject>(
   problems: SettingProblems,
 ): Static<T> {
   const data: Record<string, string | undefined> = { ...given }
+  for (const [name, value = ''] of Object.entries(given)) {
+    const isRead =
+      knownNames.includes(name) && (name in schema.properties || name.replace(/_FILE$/, '') in schema.properties)
+    if (isRead) checkMeaning(name, value, workingDirectory, problems)
+  }
   for (const name of secretNames) {
     if (name in schema.properties) data[name] = readSecret(name, given, workingDirectory, problems)
   }
@@ -205,8 +215,10 @@ function readSecretFile(path: string): string | { readonly problem: string; read
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'an unknown error'
     return { problem: `cannot be read (${code})`, absent: hasCode(error, 'ENOENT') }
   }
-  // Editors add a line break at the end of a file. It is not part of the secret.
-  const secret = content.replace(/\r?\n$/, '')
+  // The `>` of Windows PowerShell writes UTF-16.
+  if (content.includes('\0')) return { problem: 'is not saved as UTF-8 text', absent: false }
+  // Editors and shells add spaces, line breaks and a byte order mark. No secret begins or ends with one.
+  const secret = content.trim()
   if (secret === '') return { problem: 'is empty', absent: false }
   return content.length > maxFileBytes ? { problem: 'is larger than 64 KiB', absent: false } : secret
 }

@@ -98,7 +98,7 @@ export const settings = Type.Object({
   APP_SECRET: Type.Optional(
     Type.String({
       maxLength: 4096,
-      pattern: `^${secret}(?:[ ,]+${secret})?$`,
+      pattern: `^${secret}(?:[\\s,]+${secret})?$`,
       description:
         'whsec_ and the base64 of 24 to 64 bytes, or two of them, separated by a space, while one replaces the other',
     }),

@@ -180,6 +180,7 @@ function check<T>(name: string, path: string, parse: () => T): T {
  * written.
  */
 function wholePem(text: string): string {
+  if (text.includes('\0')) throw new Error('it is not a PEM file in UTF-8')
   const begins = text.match(/-----BEGIN /g)?.length ?? 0
   const ends = text.match(/-----END [A-Z0-9 ]+-----/g)?.length ?? 0
   if (begins === 0 || begins !== ends) throw new Error('it is not a complete PEM file')

@@ -202,7 +202,7 @@ describe('an invalid variable gives one line with its name, its value and the fi
       { HEARTBEAT_INTERVAL_MS: '501' },
       'HEARTBEAT_INTERVAL_MS="501" is over half of ELECTION_TIMEOUT_MIN_MS=1000, so that one late heartbeat would start an election: give at most 500',
     ],
-    [{ LEASE_READS: 'yes' }, 'LEASE_READS="yes" is invalid: give one of true, false'],
+    [{ LEASE_READS: 'maybe' }, 'LEASE_READS="maybe" is invalid: give one of true, false'],
     [{ MAX_CLOCK_DRIFT_PPM: '0' }, 'MAX_CLOCK_DRIFT_PPM="0" is invalid: give a whole number from 1 to 200000'],
     [{ RPC_TIMEOUT_MS: '0' }, 'RPC_TIMEOUT_MS="0" is invalid: give a whole number of ms from 10 to 600000'],
     [{ SEGMENT_BYTES: '16MB' }, 'SEGMENT_BYTES="16MB" is invalid: give a size such as 65536, 64KiB, 16MiB or 1GiB'],

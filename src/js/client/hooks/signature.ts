@@ -14,11 +14,11 @@ export class SignatureCheck {
   readonly #keys: readonly KeyObject[]
 
   /**
-   * Accepts one or several secrets, each `whsec_` and base64. One string may hold several, separated by spaces or
-   * commas. Throws TypeError.
+   * Accepts one or several secrets, each `whsec_` and base64. One string may hold several, separated by spaces,
+   * line breaks or commas. Throws TypeError.
    */
   constructor(secrets: string | readonly string[]) {
-    const each = (typeof secrets === 'string' ? [secrets] : secrets).flatMap((text) => text.split(/[ ,]+/))
+    const each = (typeof secrets === 'string' ? [secrets] : secrets).flatMap((text) => text.split(/[\s,]+/))
     this.#keys = each.filter((text) => text !== '').map(keyOf)
     if (this.#keys.length === 0) throw new TypeError('`secret` is empty: give whsec_ and base64, or leave it out')
   }

@@ -1,0 +1,88 @@
+// Settings and secret files as people, Windows and shells write them.
+
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { loadClientConfig, loadConfig } from '../../../src/server/config/config.ts'
+import { settings } from '../../../src/server/config/settings.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'raft-sidecar-forms-'))
+after(() => rmSync(directory, { recursive: true }))
+
+const least = { NODE_ID: 'n1', MEMBERS: 'n1=127.0.0.1:4000' }
+const load = (variables: Record<string, string>) => loadConfig({ ...least, ...variables }, directory)
+const appSecret = (letter: string) => `whsec_${letter.repeat(32)}`
+const secrets = { API_TOKEN: '0123456789abcdef', APP_SECRET: appSecret('a'), PEER_SECRET: `peer_${'p'.repeat(43)}` }
+
+function withFile(name: string, content: string | Buffer) {
+  writeFileSync(join(directory, 'secret'), content)
+  return load({ [`${name}_FILE`]: 'secret' })
+}
+
+test('a secret file may have spaces, empty lines, CRLF and a byte order mark', () => {
+  for (const [name, secret] of Object.entries(secrets)) {
+    const clean = withFile(name, secret)
+    for (const content of [`${secret} \r\n`, `${secret}\n\n`, `\n\t${secret}`, `\ufeff${secret}\r\n`])
+      assert.deepEqual(withFile(name, content), clean, `${name} ${JSON.stringify(content)}`)
+    assert.throws(
+      () => withFile(name, Buffer.from(`\ufeff${secret}\r\n`, 'utf16le')),
+      /_FILE="secret" is not saved as UTF-8/,
+    )
+    assert.throws(() => withFile(name, ' \r\n'), /is empty/)
+  }
+})
+
+test('two secrets of the application may be on two lines', () => {
+  const both = [appSecret('a'), appSecret('b')]
+  assert.deepEqual(withFile('APP_SECRET', `${both.join('\r\n')}\r\n`).appSecrets, both)
+})
+
+test('every value may have spaces and a line end around it', () => {
+  const defaults = Object.entries(settings.properties).flatMap(([name, property]) =>
+    'default' in property ? [[name, String(property.default)]] : [],
+  )
+  const paths = { DATA_DIR: 'here', TLS_CERT: 'c', TLS_KEY: 'k', TLS_CA: 'a', API_TOKENS_FILE: 't' }
+  const others = { ZONE: 'a', STATUS_LISTEN: '127.0.0.1:4002', APP_URL: 'http://127.0.0.1:1', APP_HEALTH: '/up' }
+  const clean: Record<string, string> = { ...Object.fromEntries(defaults), ...least, ...secrets, ...paths, ...others }
+  for (const [name, value] of Object.entries(clean))
+    for (const written of [`${value} `, `${value}\r`, `${value}\n`, ` ${value}`])
+      assert.deepEqual(load({ ...clean, [name]: written }), load(clean), `${name}=${JSON.stringify(written)}`)
+  assert.deepEqual(load({ ZONE: '\r', DATA_DIR: ' ' }), load({}))
+})
+
+test('words and units may have any letter case, and their usual synonyms', () => {
+  for (const name of ['LEAVE_ON_STOP', 'PEER_INSECURE', 'LEASE_READS', 'COMPARE_APPLICATIONS']) {
+    for (const word of ['True', 'TRUE', '1', 'yes', 'On'])
+      assert.deepEqual(load({ [name]: word }), load({ [name]: 'true' }))
+    for (const word of ['False', '0', 'NO', 'off']) assert.deepEqual(load({ [name]: word }), load({ [name]: 'false' }))
+  }
+  for (const LOG_LEVEL of ['WARN', 'Warning']) assert.equal(load({ LOG_LEVEL }).logLevel, 'warn')
+  assert.throws(() => load({ LOG_LEVEL: 'Off' }), /LOG_LEVEL="Off" is invalid/)
+  for (const size of ['32 MiB', '32mib', '32Mi']) {
+    const { maxStoreBytes, snapshotSendBytesPerSecond } = load({ MAX_STORE_BYTES: size, SNAPSHOT_SEND_RATE: size })
+    assert.deepEqual([maxStoreBytes, snapshotSendBytesPerSecond], [2 ** 25, 2 ** 25])
+  }
+  for (const size of ['32M', '32 MB']) assert.throws(() => load({ MAX_STORE_BYTES: size }), /is invalid: give a size/)
+  assert.equal(load({ CLUSTER: 'On', ZONE: '1gi' }).cluster, 'On')
+})
+
+test('a path that no shell has expanded is refused, but not by a command that does not need it', () => {
+  for (const name of ['DATA_DIR', 'TLS_CA', 'API_TOKENS_FILE', 'PEER_SECRET_FILE'])
+    for (const path of ['~/raft', '$HOME/raft', `/srv/$\{USER}`, '%APPDATA%\\raft'])
+      assert.throws(() => load({ [name]: path }), new RegExp(`${name} has a ~ or a variable`))
+  assert.equal(loadClientConfig({ DATA_DIR: '~/raft' }, directory).apiToken, null)
+})
+
+test('a node keeps the data that it has under an odd name', () => {
+  for (const DATA_DIR of ['old\r', 'old ', '~old', '$OLD']) {
+    mkdirSync(join(directory, DATA_DIR))
+    assert.equal(load({ DATA_DIR }).dataDir, join(directory, DATA_DIR))
+  }
+})
+
+test('a number with a point before its thousands gets a warning', () => {
+  assert.match(load({ MAX_LOG_ENTRIES: '10.000' }).warnings.join(), /MAX_LOG_ENTRIES=10\.000 counts as 10:/)
+  assert.deepEqual(load({ MAX_LOG_ENTRIES: '10000', CLUSTER: '1.000' }).warnings, [])
+})
