@@ -15,6 +15,7 @@ import { addDifferences } from './application/differences.ts'
 import { addRepair } from './application/repair.ts'
 import { keepBodiesUnread } from './bodies/body.ts'
 import { BodyBudget } from './bodies/body-budget.ts'
+import { outlastBody } from './bodies/unread-body.ts'
 import { addChannel, UpgradableRequest } from './channel/upgrade.ts'
 import { addAudit } from './cluster/audit.ts'
 import { addBackups } from './cluster/backups.ts'
@@ -273,6 +274,7 @@ function createListener(
   const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const problem = problemOf(error, request) ?? internalProblem(request.method)
     errors.answered(request, problem, error)
+    outlastBody(request.raw)
     // Once the headers are sent, no error response is possible. So close the connection, which leaves the client with
     // an unknown outcome.
     if (reply.raw.headersSent) reply.hijack().raw.destroy()

@@ -1,7 +1,8 @@
 // The API of a node that has no cluster yet. It says that the process runs, and what the node waits for.
 
 import { createServer, type Server } from 'node:http'
-import { boundConnections, statusConnections } from './http/connections.ts'
+import { outlastBody } from './bodies/unread-body.ts'
+import { boundConnections, requestTimeoutMs, statusConnections } from './http/connections.ts'
 import { opening, wantsEvents } from './http/event-stream.ts'
 import { listenOnAll } from './http/listen.ts'
 import { outcomeFieldOf, problemText, rowOf } from './http/problem.ts'
@@ -14,11 +15,12 @@ export function createWaitingApi(
   why: () => string,
 ): Pick<Api, 'listen' | 'close'> {
   const open = (): Server => {
-    const server = createServer((request, response) => {
+    const server = createServer({ requestTimeout: requestTimeoutMs }, (request, response) => {
+      outlastBody(request)
       // Nothing is read from the body, so the connection cannot be used again.
       response.setHeader('connection', 'close')
       response.setHeader('cache-control', 'no-store')
-      if (request.url === '/livez') {
+      if (request.url?.split('?')[0] === '/livez') {
         response.writeHead(200, { 'content-type': 'text/plain; charset=utf-8' })
         response.end('ok\n')
         return

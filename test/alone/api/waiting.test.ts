@@ -16,6 +16,7 @@ test('a node without a cluster says why it waits, and does not make an EventSour
   const response = await fetch(`http://127.0.0.1:${port}/v1/kv`)
   assert.equal(response.status, 503)
   assert.match(await response.text(), /"detail":"This node waits for n2\."/)
+  assert.equal((await fetch(`http://127.0.0.1:${port}/livez?verbose`, { method: 'OPTIONS' })).status, 200)
   const stream = await openEvents(t, port, '/v1/kv')
   assert.equal(stream.response.statusCode, 200)
   await until('the stream ends', stream.ended)

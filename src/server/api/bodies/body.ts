@@ -10,6 +10,7 @@ import { guarded } from '../http/guarded.ts'
 import { Refusal } from '../http/problem.ts'
 import type { ApiContext } from '../options.ts'
 import type { BodyBudget, BodyLease } from './body-budget.ts'
+import { hasBody } from './unread-body.ts'
 
 /** Makes Fastify pass requests on without reading their bodies. */
 export function keepBodiesUnread(app: FastifyInstance): void {
@@ -80,8 +81,7 @@ export async function readParameters<Schema extends TObject>(
 
 /** Throws Refusal when the request has a body, because its client expects an effect of that body. */
 export function refuseBody(headers: IncomingHttpHeaders): void {
-  const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
-  if (hasBody) throw new Refusal('invalid-parameter', 'This request takes no body: send it without one.')
+  if (hasBody(headers)) throw new Refusal('invalid-parameter', 'This request takes no body: send it without one.')
 }
 
 /**
