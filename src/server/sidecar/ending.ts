@@ -8,7 +8,8 @@ import { goesToJournal, serviceName } from '../config/service-manager.ts'
 import { createLogger, type Logger } from '../telemetry/logger.ts'
 import { type LastLine, lastLineOf } from './last-line.ts'
 
-const stopSignals = ['SIGTERM', 'SIGINT'] as const
+/** SIGHUP comes when a terminal closes. It reloads nothing, because the node notices changed files without a signal. */
+const stopSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
 /** Ends the process after a fatal error or a signal, with a last log line and the right exit code. */
 export class ProcessEnding {

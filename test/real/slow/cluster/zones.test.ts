@@ -185,3 +185,13 @@ test('a wrong setting and a signal during the start also end with a line of JSON
   assert.equal(exitCode, 78)
   assert.match(msg, /HEARTBEAT_INTERVAL_MS/)
 })
+
+test('SIGHUP stops a node in order, with a last line of JSON', async (t) => {
+  const { cluster, lastLine } = await prepare(t, 1)
+  const stopped = await lastLine(async () => {
+    await until(() => cluster.get('n1').log.join('').includes('"event":"started"'))
+    await cluster.serve()
+    assert.equal(await cluster.kill('n1', 'SIGHUP'), 0)
+  })
+  assert.deepEqual([stopped.event, stopped.exitCode], ['stopped', 0])
+})
