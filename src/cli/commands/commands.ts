@@ -79,6 +79,17 @@ function hasAnswered({ listener }: Status, withinMs: number): boolean {
   return listener === undefined || (listener.lastAnswer?.agoMs ?? Number.POSITIVE_INFINITY) <= withinMs
 }
 
+/** How long `--wait` holds back the status for the next reports of members that have just started. */
+const settleMs = 3000
+
+/**
+ * Whether another member's application had not caught up when that member sent its last report. After a restart, such
+ * a report is soon outdated, and its warning would contradict a successful `--wait`.
+ */
+function hasStartingMember({ members }: Status): boolean {
+  return members.some(({ self, report }) => !self && (report?.application ?? report?.listener)?.lagMs === null)
+}
+
 /** Yields the status screen once, or repeatedly with `watch`. */
 export async function* showStatus(
   client: Client,
@@ -93,8 +104,14 @@ export async function* showStatus(
     (await whyApplicationIsNotReady(client, unreachable)) ??
     (delivered ? await whyNotDelivered(client, leftMs, startMs) : null)
   const reason = timeoutMs === undefined ? null : await waitUntilReady(check, timeoutMs, waiting)
+  const settleUntilMs =
+    timeoutMs === undefined || reason !== null ? 0 : Math.min(performance.now() + settleMs, startMs + timeoutMs)
   for (;;) {
     const status = await client.status()
+    if (performance.now() < settleUntilMs && hasStartingMember(status)) {
+      await delay(settleMs / 10)
+      continue
+    }
     // `--wait` ignores critical problems, because rolling restarts use it. A full store is critical, and raising its
     // limit needs such a restart.
     const isWell = wait === undefined ? !isCritical(status) : status.acceptsWrites && reason === null

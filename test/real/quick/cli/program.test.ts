@@ -11,7 +11,7 @@ import type { CliEnvironment } from '../../../../src/cli/environment.ts'
 import { exitCodes, FatalError } from '../../../../src/server/base/errors.ts'
 import { type Outcome, runAt } from '../../../tools/cli/command-line.ts'
 import { type Answers, type Request, startFakeSidecar } from '../../../tools/cli/fake-sidecar.ts'
-import { application, member, statusOf } from '../../../tools/statuses.ts'
+import { application, listener, member, report, statusOf } from '../../../tools/statuses.ts'
 
 const place = { index: 42, term: 3, timestamp: '2026-11-23T05:00:00.123Z' }
 const item = { key: 'k', value: { a: [1] }, createdIndex: 40, modifiedIndex: 41 }
@@ -337,6 +337,25 @@ Failures that the cluster survives: 1 before the change, 0 during it, 0 after it
       })
       assert.deepEqual([exitCode, hasReplayed], [differs ? 1 : 0, true])
     }
+  })
+
+  it('`status --wait` shows no outdated report of a member that has just started, but one that lasts', async () => {
+    const starting = [
+      { application: { ...application, lagMs: null, blocked: 'No majority has answered' } },
+      { listener: { ...listener, lagMs: null, deliveredIndex: 1 } },
+    ]
+    const shown = async (change: object, reports: number) => {
+      const { exitCode, stdout } = await run(['status', '--wait', '30s'], ({ path }) => {
+        if (path !== '/v1/status') return (response) => void response.end('ok\n')
+        const members = [member('n1'), member('n2'), member('n3', { report: report(reports-- > 0 ? change : {}) })]
+        return { status: 200, body: statusOf({ members }) }
+      })
+      assert.equal(exitCode, 0)
+      return stdout
+    }
+    const lasting = starting.map((change) => shown(change, Number.POSITIVE_INFINITY))
+    for (const change of starting) assert.doesNotMatch(await shown(change, 2), /WARNING/)
+    for (const text of await Promise.all(lasting)) assert.match(text, /WARNING +The (application|listener) of n3/)
   })
 
   it('`status --wait` exits with 1 when the node is not ready in time, even if writes succeed', async () => {
