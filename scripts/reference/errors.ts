@@ -82,7 +82,10 @@ const advice: Advice = {
   ],
   'read-timeout': ['not_applied', `Retry. ${status}`],
   'request-timeout': ['not_applied', 'Send the request again, without pauses.'],
-  'result-unknown': ['committed', 'Do not repeat the command. Read its effect from your state.'],
+  'result-unknown': [
+    'committed',
+    'Stop retrying, and do not use a new key. [Read the outcome from your state](../webhooks/hooks.md#keep-an-outcome).',
+  ],
   'session-ended': ['no change', 'Stop the work of that session, and open a new session.'],
   'set-aside': ['not_applied', '[Repair the instance](../machines/differences.md#repair-an-instance).'],
   'shutting-down': ['not_applied', 'Retry after the restart, or use another node.'],

@@ -16,6 +16,8 @@ function call_node(string $method, string $path, array $headers = [], string $bo
     ]]));
     $answer = json_decode((string) $text, true) ?? respond(503, ['error' => 'unreachable']);
     $status = (int) explode(' ', $http_response_header[0])[1];
+    // The command took effect, but its result is lost. A 5xx would make the caller repeat it indefinitely.
+    if (($answer['code'] ?? '') === 'result-unknown') respond(409, ['error' => 'result-unknown']);
     return $status === 200 ? $answer : respond($status, ['error' => $answer['code']]);
 }
 

@@ -74,7 +74,7 @@ export class Outcomes {
 
   /** The command was applied, but its result is lost. */
   resultUnknown(pending: Pending, why: string, place: EntryId | null = placeOf(pending)): void {
-    this.fail(pending, 'result-unknown', 'committed', unknownResultText(place?.index, why), place)
+    this.fail(pending, 'result-unknown', 'committed', unknownResultText(place?.index, why, pending.kind), place)
   }
 
   skipped(pending: Pending, index: number, reason: string): void {
@@ -148,8 +148,12 @@ export function passGate(
   })
 }
 
-function unknownResultText(index: number | undefined, why: string): string {
-  return `The command was applied at index ${index}, but its result is unknown: ${why}`
+function unknownResultText(index: number | undefined, why: string, kind?: Pending['kind']): string {
+  const read =
+    kind === 'store'
+      ? 'Read its effect from the store'
+      : 'Read its outcome from your state, where `apply` can save it under an id from the command'
+  return `The command was applied at index ${index}, but its result is unknown: ${why}. Stop retrying, and do not use a new key, which would apply it again. ${read}`
 }
 
 function placeOf({ stage }: Pending): EntryId | null {

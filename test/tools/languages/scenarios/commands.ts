@@ -51,6 +51,31 @@ export const commands: Scenarios = {
     await assert.rejects(s.call('skipStrict', { index }), { code: 'already-applied' })
   },
 
+  async 'a retry whose result a crash has lost is sent once, and is told how to keep an outcome'(s) {
+    // The application keeps its position, as one with a database does. So it never applies a command again.
+    const applied: number[] = []
+    const server = await startServer(({ url }, body, response) => {
+      if (url?.endsWith('/position')) return response.end(JSON.stringify({ position: applied.at(-1) ?? 0 }))
+      if (!url?.endsWith('/apply')) return response.writeHead(404).end()
+      const { after, commands } = JSON.parse(String(body))
+      if (after !== (applied.at(-1) ?? 0)) return response.writeHead(409).end(`{"position":${applied.at(-1)}}`)
+      return response.end(JSON.stringify({ results: commands.map(({ index }: Fields) => applied.push(Number(index))) }))
+    })
+    const cluster = await s.startCluster({ size: 1, env: () => ({ APP_URL: server.url }) })
+    s.t.after(() => server.stop())
+    await cluster.serve()
+    const proxy = await NodeProxy.withDriver(s)
+    await s.call('propose', { command: 'a', key: 'order-1' })
+    await cluster.kill('n1')
+    cluster.start('n1')
+    await cluster.serve()
+    await s.start({ url: proxy.url })
+    const lost = { code: 'result-unknown', message: /Stop retrying, and do not use a new key.*`apply` can save it/ }
+    await assert.rejects(s.call('propose', { command: 'a', key: 'order-1' }), lost)
+    assert.equal(proxy.sent.match(/idempotency-key: order-1/gi)?.length, 2)
+    assert.equal(applied.length, 1)
+  },
+
   async 'a client whose numbered key is refused reports that, and continues under a new name'(s) {
     const proxy = await NodeProxy.withDriver(s)
     const refusal = { code: 'idempotency-key-reused', status: 422, detail: 'Use a new key', outcome: 'not_applied' }
