@@ -32,37 +32,40 @@ const healthy: Readonly<Record<string, (node: Node) => boolean>> = {
   learner: (node) => node.status().role === 'learner' && node.leader() !== null,
 }
 
-export function addHealth(route: AddRoute, { node, problems }: ApiContext, shown = (why: string) => why): void {
+export function addHealth(add: AddRoute, { node, problems }: ApiContext, shown = (why: string) => why): void {
   const currentChecks = () =>
     checksOf(problems(withoutErrorTexts(node.status()))).map((check) => ({
       ...check,
       why: check.why && shown(check.why),
     }))
+  // HAProxy asks with OPTIONS by default.
+  const route: AddRoute = (name, operation, handler) => {
+    add(name, operation, handler)
+    const id = operation.id.replace(/^[a-z]+/, '$&Options')
+    add(`OPTIONS /${name.slice('GET /'.length)}`, { ...operation, id }, handler)
+  }
   for (const [role, isHealthy] of Object.entries(healthy)) {
-    // HAProxy asks with OPTIONS by default.
-    for (const method of ['GET', 'OPTIONS'] as const) {
-      route(
-        `${method} /health/${role}`,
-        {
-          id: `${method === 'GET' ? 'health' : 'healthOptions'}${role[0]?.toUpperCase()}${role.slice(1)}`,
-          role: 'none',
-          tag: 'health',
-          summary: `Check whether this node is a healthy ${role}`,
-          description:
-            'A leader is healthy while a quorum confirms it, and other nodes while they know a leader. Every member without a vote counts as a learner.',
-          query: NoQuery,
-          answers: {
-            200: json('The node has this role and is healthy', HealthResponse),
-            503: json('The node has another role or is not healthy.', HealthResponse),
-          },
+    route(
+      `GET /health/${role}`,
+      {
+        id: `health${role[0]?.toUpperCase()}${role.slice(1)}`,
+        role: 'none',
+        tag: 'health',
+        summary: `Check whether this node is a healthy ${role}`,
+        description:
+          'A leader is healthy while a quorum confirms it, and other nodes while they know a leader. Every member without a vote counts as a learner.',
+        query: NoQuery,
+        answers: {
+          200: json('The node has this role and is healthy', HealthResponse),
+          503: json('The node has another role or is not healthy.', HealthResponse),
         },
-        async (_request, reply) => {
-          const ok = isHealthy(node)
-          reply.code(ok ? 200 : 503)
-          return { ok, role: node.status().role, term: node.currentTerm } satisfies HealthResponse
-        },
-      )
-    }
+      },
+      async (_request, reply) => {
+        const ok = isHealthy(node)
+        reply.code(ok ? 200 : 503)
+        return { ok, role: node.status().role, term: node.currentTerm } satisfies HealthResponse
+      },
+    )
   }
 
   route(

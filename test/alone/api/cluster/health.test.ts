@@ -53,6 +53,15 @@ test('/readyz is ok when every check passes, and ?verbose lists the checks', asy
   assert.equal((await send('HEAD', '/readyz')).status, 200)
 })
 
+test('OPTIONS, the default of HAProxy, gets the answer of GET from every probe', async (t) => {
+  const { send } = await startApi(t, { problems: () => [fullDisk] })
+  const statuses = { '/livez': 200, '/readyz': 503, '/readyz/leader': 200, '/readyz/storage': 503 }
+  for (const [path, status] of Object.entries(statuses)) {
+    const reply = await send('OPTIONS', path)
+    assert.deepEqual([reply.status, reply.text], [status, (await send('GET', path)).text], path)
+  }
+})
+
 test('/readyz names the failed checks', async (t) => {
   const { send } = await startApi(t, { problems: () => [fullDisk] })
   const reply = await send('GET', '/readyz')
