@@ -305,6 +305,8 @@ export const problemNames = [
    * - **The node is stopped.** Start it. If that fails, see [A node does not
    *   start](../operate/troubleshooting.md#a-node-does-not-start).
    * - **The node runs.** Check that the firewall allows connections in both directions.
+   * - **A host name does not resolve.** Fix the name server, or add the name to `/etc/hosts`. While the name server is
+   *   down, a node dials the last address that it knows.
    * - **Machines have new addresses.** Correct `MEMBERS` on every node, and restart one node after the other. Host
    *   names in `MEMBERS` save you this work.
    * - **The machine is gone.** [Replace it](../operate/members.md#replace-a-machine).

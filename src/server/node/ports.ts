@@ -241,6 +241,8 @@ export interface Peer {
   readonly refusal: string | null
   /** Address of a second process that uses the peer's name, while this node refuses that process. */
   readonly namesakeAt?: string
+  /** Says that the peer's host name does not resolve, while the peer is not connected. */
+  readonly unresolved?: string
 }
 
 /** Identifies one start of a process on its data directory. It is durable before the process sends anything. */

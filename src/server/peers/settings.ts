@@ -3,11 +3,13 @@
 import { lookup } from 'node:dns'
 import type { LookupFunction, Socket } from 'node:net'
 import { formatAddress } from '../config/address.ts'
+import type { Caches } from '../node/ports.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { PeerIdentity } from './handshake/handshake.ts'
 import { Security, type SecurityOptions } from './handshake/security.ts'
 import type { Introduction, NodeAnswer } from './introductions/introduction.ts'
 import type { ChannelLimits, LinkChannel } from './links/channel.ts'
+import { HostNames } from './links/host-names.ts'
 import { Journal, type PeerLogger } from './links/journal.ts'
 import { lookupOneByOne, sharedLookup } from './links/resolver.ts'
 import { Ticker } from './links/ticker.ts'
@@ -42,6 +44,8 @@ export interface TransportOptions extends PeerIdentity {
   readonly maxBulkQueueBytes?: number
   /** Resolves a host name at every attempt. Default: the system's resolver. */
   readonly lookup?: LookupFunction
+  /** Keeps the addresses of host names for the next process. */
+  readonly caches?: Caches
 }
 
 /** Where other nodes can dial this one. `port` is where it listens. */
@@ -63,15 +67,18 @@ export function peerSettings(options: TransportOptions) {
   const maxFrameBytes = options.maxFrameBytes ?? maxPayloadBytes + mebibyte
   const consensus = { maxFrameBytes, maxQueueBytes: options.maxQueueBytes ?? 64 * mebibyte, dropsPastQueue: 'oldest' }
   const bulk = { maxFrameBytes, maxQueueBytes: options.maxBulkQueueBytes ?? 4 * mebibyte, dropsPastQueue: 'newest' }
+  const journal = new Journal(options.logger)
+  const hostNames = new HostNames(sharedLookup(options.lookup ?? lookup), journal, options.caches)
   return {
     identity: { id, cluster, appUrl, hasApplication, foundingDigest },
     ...{ peerAddress, answer, listen, decodeRecords, random, rpcTimeoutMs },
     /** The second process waits only for `rpcTimeoutMs`, and other checks follow. */
     namesakeWaitMs: Math.min(options.heartbeatIntervalMs ?? 300, rpcTimeoutMs / 2),
-    journal: new Journal(options.logger),
+    journal,
     ticker: new Ticker(Math.min(slowestTickMs, rpcTimeoutMs / 3)),
     limits: { consensus, bulk } as Readonly<Record<LinkChannel, ChannelLimits>>,
-    lookup: sharedLookup(options.lookup ?? lookup),
+    hostNames,
+    lookup: hostNames.lookup,
     /** For regular visits, whose names may be outdated. */
     routineLookup: sharedLookup(lookupOneByOne(options.lookup ?? lookup)),
     security: new Security(cluster, options.security),

@@ -255,6 +255,7 @@ export class TcpTransport implements Transport {
       const { hello, address, version, refusal, diallers } = links
       const connected = Object.values(diallers).every((dialler) => dialler.isWorking)
       const namesakeAt = this.#namesakes.placeOf(id)
+      const unresolved = connected ? null : this.#settings.hostNames.failureOf(this.#members.get(id) ?? '')
       // Both ends have accepted each other, so any later refusal came from another process.
       return {
         id,
@@ -265,6 +266,7 @@ export class TcpTransport implements Transport {
         version,
         refusal: connected || refusal === null ? null : withoutIds(refusal),
         ...(namesakeAt !== null && { namesakeAt }),
+        ...(unresolved !== null && { unresolved }),
       }
     })
   }
@@ -281,8 +283,9 @@ export class TcpTransport implements Transport {
     // An outdated address may accept the connection and never answer. The node would stop only after the service
     // manager has lost patience.
     for (const socket of this.#visiting) socket.destroy()
-    const { sockets } = this.#settings
+    const { sockets, hostNames } = this.#settings
     await Promise.all([...sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve))))
+    await hostNames.close()
   }
 
   /**

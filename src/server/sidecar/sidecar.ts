@@ -185,6 +185,7 @@ async function assemble(
       id: identity.nodeId,
       foundingDigest: identity.foundingDigest,
       answer,
+      caches,
     })
     credentials?.follow((renewed) => transport.renewCredentials(renewed))
     const activity = new Activity()

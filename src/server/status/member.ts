@@ -188,6 +188,7 @@ export const MemberSchema = Type.Object({
   ),
   clockAheadMs: nullable(Type.Number(), "How far its wall clock is ahead of the quorum's; null while it is unknown"),
   refusal: nullable(Type.String(), "Why this node and the member refuse each other's connections"),
+  unresolved: Type.Optional(Type.String({ description: 'Why this node finds no address for its host name' })),
   ...MemberProgress.properties,
   report: nullable(
     MemberReport,

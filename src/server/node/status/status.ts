@@ -404,6 +404,7 @@ export class Status implements Duty {
       appUrl: self ? options.appUrl : (peer?.appUrl ?? reports.appUrlOf(id)),
       clockAheadMs: clocks.aheadMs(id, voters),
       refusal: peer?.refusal ?? null,
+      ...(peer?.unresolved !== undefined && { unresolved: peer.unresolved }),
       report: reachable ? report : null,
     }
   }

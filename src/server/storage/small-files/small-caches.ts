@@ -9,7 +9,7 @@ import type { Caches } from '../../node/ports.ts'
 import { type Disk, readWhole, temporaryEnding, withFile } from '../disk/disk.ts'
 
 /** A start reads these files, and an erasure removes them. */
-export const smallCacheNames: readonly string[] = ['failing-calls']
+export const smallCacheNames: readonly string[] = ['failing-calls', 'host-names']
 
 /** Never rejects. */
 export async function openSmallCaches(disk: Disk, directory: string): Promise<Caches> {

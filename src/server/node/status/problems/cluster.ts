@@ -89,7 +89,7 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
   const next =
     refusing !== undefined
       ? sentence(refusing.refusal ?? '')
-      : `On ${missing.length === 1 ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
+      : `${nameAdvice(id, missing)}On ${missing.length === 1 ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
   if (leader === null) {
     const elsewhere = leaderElsewhere(status)
     if (elsewhere !== null) return [elsewhere]
@@ -105,9 +105,7 @@ function leaderProblems(status: NodeStatus): readonly FoundProblem[] {
   const cutOff = members.find((member) => member.leader && !member.reachable && own?.role !== 'voter')
   if (cutOff !== undefined) {
     const what = `${id} does not reach ${cutOff.id}, which leads. Writes through ${id} fail. Reads with \`consistency=local\` still work.`
-    const advice =
-      cutOff.refusal === null ? `Check the network between ${id} and ${cutOff.id}.` : sentence(cutOff.refusal)
-    return [critical('no-leader', what, advice, withoutLeader)]
+    return [critical('no-leader', what, linkAdvice(id, cutOff), withoutLeader)]
   }
   if (!leader.self || holdsQuorum) return []
   const what = `No majority confirms that ${id} still leads. ${count} ${effect}`
@@ -134,8 +132,22 @@ function leaderElsewhere({ id, members }: NodeStatus): FoundProblem | null {
   if (witness === undefined || leader === undefined) return null
   const says = witness === leader ? 'as it says' : `as ${witness.id} says`
   const what = `${id} hears nothing from ${leader.id}, which leads, ${says}. Writes through ${id} fail. Reads with \`consistency=local\` still work.`
-  const next = leader.refusal === null ? `Check the network between ${id} and ${leader.id}.` : sentence(leader.refusal)
-  return critical('no-leader', what, next, withoutLeader)
+  return critical('no-leader', what, linkAdvice(id, leader), withoutLeader)
+}
+
+function linkAdvice(own: string, member: MemberStatus): string {
+  if (member.refusal !== null) return sentence(member.refusal)
+  return `${nameAdvice(own, [member])}Check the network between ${own} and ${member.id}.`
+}
+
+/**
+ * Begins the advice about members whose host names do not resolve. Empty without such members. The usual advice must
+ * follow, because the name of a container does not resolve while the container is stopped.
+ */
+export function nameAdvice(own: string, members: readonly MemberStatus[]): string {
+  const failures = members.flatMap(({ unresolved }) => unresolved ?? [])
+  if (failures.length === 0) return ''
+  return `On ${own}, ${some(failures)}. Unless that is a stopped container, check the spelling and the name server (DNS), or use /etc/hosts. `
 }
 
 /** Whether `leader` is known, and is another node than `id`. */

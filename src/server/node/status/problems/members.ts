@@ -6,7 +6,7 @@ import { maxLogLagMs } from '../../../status/member-state.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../contract.ts'
 import { alsoFor, type FoundProblem, list, plural, sentence, some, warning } from '../../shared/problem.ts'
 import { applicationProblems } from './application.ts'
-import { countVoters } from './cluster.ts'
+import { countVoters, nameAdvice } from './cluster.ts'
 import { listenerProblems } from './listener.ts'
 import { diskProblems } from './own-node.ts'
 
@@ -32,7 +32,10 @@ export function memberProblems(status: NodeStatus): readonly FoundProblem[] {
   return [
     ...found.filter((problem) => !isShared(problem)),
     ...oneOfEachKind(found.filter(isShared)),
-    ...silent(absent.filter(({ lostAtMs }) => lostAtMs === null)),
+    ...silent(
+      status.id,
+      absent.filter(({ lostAtMs }) => lostAtMs === null),
+    ),
     ...lost(
       status,
       absent.filter(({ lostAtMs }) => lostAtMs !== null),
@@ -79,12 +82,12 @@ export function oneOfEachKind(problems: readonly FoundProblem[]): readonly Found
 }
 
 /** Returns one warning for the non-voters that do not answer, but are not marked as lost yet. */
-function silent(absent: readonly MemberStatus[]): readonly FoundProblem[] {
+function silent(own: string, absent: readonly MemberStatus[]): readonly FoundProblem[] {
   const ids = absent.map(({ id }) => id)
   const isOne = ids.length === 1
   const what = `${some(ids)} ${isOne ? 'does not answer. It has' : 'do not answer. They have'} no vote.`
   const next = `On ${isOne ? 'its machine' : 'their machines'}, run \`systemctl status 'raft-sidecar@*'\`.`
-  return ofAll(ids, warning('member-unreachable', what, next))
+  return ofAll(ids, warning('member-unreachable', what, nameAdvice(own, absent) + next))
 }
 
 /**
@@ -197,13 +200,21 @@ function unreachable({ id: own, role, members, maxVoters }: NodeStatus, member: 
   // When the leader chooses the voters, a non-voter connects to few of them. So a non-voter only repeats the leader's
   // report, and gives no advice about its own network.
   if (role === 'learner' && maxVoters !== null)
-    return warning('member-unreachable', `The voter ${id} does not answer. ${toleranceOf(members)}`, check)
+    return warning(
+      'member-unreachable',
+      `The voter ${id} does not answer. ${toleranceOf(members)}`,
+      nameAdvice(own, [member]) + check,
+    )
   const witness = members.find(
     (other) => !other.self && other.id !== id && isLinked(other, member) && reaches(other, id),
   )
   const next =
     witness === undefined ? check : `${witness.id} reaches it, so check the network between ${own} and ${id}.`
-  return warning('member-unreachable', `${own} does not reach ${id}. ${toleranceOf(members)}`, next)
+  return warning(
+    'member-unreachable',
+    `${own} does not reach ${id}. ${toleranceOf(members)}`,
+    nameAdvice(own, [member]) + next,
+  )
 }
 
 /**

@@ -585,3 +585,18 @@ describe('the diagnosis', () => {
     )
   })
 })
+
+it('the advice about a member that is not reached begins with its name that does not resolve', () => {
+  const n3 = member('n3', { ...down, unresolved: 'n3.test does not resolve (EAI_AGAIN)' })
+  const witness = member('n2', { leader: false, report: report({ leader: 'n3' }) })
+  const changes: Partial<NodeStatus>[] = [
+    { members: [member('n1'), member('n2'), n3] },
+    { members: [member('n1'), member('n2', down), n3], leader: null },
+    { members: [member('n1'), witness, n3], leader: null },
+    { members: [member('n1'), member('n2'), { ...n3, role: 'standby' }], maxVoters: 2 },
+  ]
+  for (const change of changes) {
+    const [worst] = findProblems(nodeStatus(change), settings)
+    assert.match(worst?.next ?? '', /^On n1, n3\.test does not resolve \(EAI_AGAIN\)\. .*name server.*\. \w/)
+  }
+})
