@@ -4,7 +4,9 @@
 import type { Proposal } from '../../../raft/entry.ts'
 import { changedSchedule } from '../../../store/command.ts'
 import { limits } from '../../../store/commands/limits.ts'
+import { jobOverheadBytes } from '../../../store/jobs/job.ts'
 import { type Due, dueKey, type Schedule, type Schedules } from '../../../store/schedules.ts'
+import { memoryOf } from '../../../store/size.ts'
 import type { Core } from '../../shared/core.ts'
 import { type Duty, never } from '../../shared/duty.ts'
 import { ownChange, type Routing } from '../../writes/routing.ts'
@@ -98,19 +100,27 @@ export class Scheduler implements Duty {
     const proposals: Proposal[] = []
     const looks = { left: maxLooks }
     const newQueues = new Set<string>()
+    // The jobs that this tick has proposed so far, by queue. The store does not count them yet.
+    const added = new Map<string, { readonly jobs: number; readonly bytes: number }>()
+    const addedTo = (queue: string) => added.get(queue) ?? { jobs: 0, bytes: 0 }
     let bytes = 0
     const takesRoom = (queue: string) => {
       if (sizeBytes + bytes >= maxStoreBytes) return false
-      if (queues.get(queue)?.hasRoomFor(1, 1) === false) return false
+      if (queues.get(queue)?.hasRoomFor(addedTo(queue).jobs + 1, addedTo(queue).bytes + 1) === false) return false
       if (queues.get(queue) === undefined && queues.all().length + newQueues.size < limits.queues) newQueues.add(queue)
       return queues.get(queue) !== undefined || newQueues.has(queue)
     }
     for (const { schedule, dueMs } of due) {
-      if (schedule.job !== null && !takesRoom(schedule.job.queue)) continue
+      const queue = schedule.job?.queue
+      if (queue !== undefined && !takesRoom(queue)) continue
+      const jobBytes = jobOverheadBytes + memoryOf(schedule.json)
       for (const time of this.#timesFrom(schedule, dueMs, unixMs, looks)) {
         proposals.push(proposalOf(schedule, time))
         bytes += entryBytes + schedule.json.length
         if (bytes >= maxBytes) return proposals
+        if (queue === undefined || time.dueMs === null) continue
+        added.set(queue, { jobs: addedTo(queue).jobs + 1, bytes: addedTo(queue).bytes + jobBytes })
+        if (!takesRoom(queue)) break
       }
     }
     return proposals

@@ -153,3 +153,44 @@ test('a resumed schedule that has no room is late from its resume, also if it is
   await at(12 * minuteMs)
   assert.match(problems(), /^schedule-overdue/)
 })
+
+const everySecond = { timing: { kind: 'every', everyMs: 1000 }, missed: 'run-once', job } as const
+
+for (const settings of [{ maxWaiting: 3 }, { maxBytes: 700 }]) {
+  test(`late runs of two schedules enter their queue only as far as ${Object.keys(settings)} allows`, async () => {
+    const { kit, at, run } = await leaderWith([everySecond, everySecond])
+    const waiting = () => kit.node.store.queues.get('q')?.jobs.byState.waiting.all() ?? []
+    await run({ op: 'configure', queue: 'q', settings })
+    const ids: string[] = []
+    for (let round = 0; round < 4; round++) {
+      await at(6500)
+      assert.ok(waiting().length <= 3, `${waiting().length} jobs wait`)
+      ids.push(...waiting().map(({ id }) => id))
+      await run({ op: 'remove-jobs', queue: 'q', state: 'waiting', count: 3 })
+    }
+    const dueTimes = [1, 2, 3, 4, 5, 6].map((second) => startMs + second * 1000)
+    assert.deepEqual(
+      ids.sort(),
+      ['s0', 's1'].flatMap((name) => dueTimes.map((dueMs) => `${name}@${dueMs}`)),
+    )
+  })
+}
+
+for (const [missed, second] of [
+  ['run-once', 2],
+  ['skip', 41],
+] as const) {
+  test(`runs that have waited over a minute for room in their queue follow ${missed}`, async () => {
+    const { kit, at, run } = await leaderWith([{ ...everySecond, missed }])
+    await run({ op: 'configure', queue: 'q', settings: { maxWaiting: 1 } })
+    await at(30_500)
+    await at(100_500)
+    await run({ op: 'remove-jobs', queue: 'q', state: 'waiting', count: 1 })
+    await at(100_500)
+    const waiting = kit.node.store.queues.get('q')?.jobs.byState.waiting.all() ?? []
+    assert.deepEqual(
+      waiting.map(({ id }) => id),
+      [`s0@${startMs + second * 1000}`],
+    )
+  })
+}
