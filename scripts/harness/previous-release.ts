@@ -13,7 +13,7 @@ export const oldestRelease = '0.4.0'
 const subject = `release: version ${oldestRelease}`
 
 /** The newest cluster version that each release supports. */
-export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11, '0.8.0': 12 } as const
+export const versionOfRelease = { '0.5.0': 9, '0.6.0': 10, '0.7.0': 11, '0.8.0': 12, '0.9.0': 13 } as const
 
 /** The released commit of each cluster version. */
 const releasedCommits: Readonly<Record<number, string>> = {
@@ -25,6 +25,7 @@ const releasedCommits: Readonly<Record<number, string>> = {
   10: '297d0811',
   11: '723bb1f6',
   12: '490a6c65',
+  13: 'c5447ec7',
 }
 
 const run = promisify(execFile)

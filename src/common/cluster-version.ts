@@ -277,6 +277,12 @@ export const since = {
   unseenMessages: 13,
   /** On a full store, a child job does not overtake a sibling that was added before cluster version 10. */
   olderSiblings: 13,
+
+  // Version 14, release 0.10.0.
+  /** A large job counts as several items of an entry's work budget. */
+  budgetedBytes: 14,
+  /** An `onFailure` job gets the failed job's data however deep it nests, so the store need not read that data. */
+  deepFailureData: 14,
 } as const
 
 /** The versions that this release supports, oldest first. */

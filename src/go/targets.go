@@ -19,7 +19,7 @@ type JobFailure[Data any] struct {
 	Error string `json:"error"`
 	// Step is the step that has failed, if there is one.
 	Step string `json:"step,omitempty"`
-	// Data is nil if the store was full, or if the data is null or nests 500 levels deep.
+	// Data is nil if the store was full, or if the data is null.
 	Data *Data `json:"data,omitempty"`
 }
 

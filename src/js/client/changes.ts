@@ -89,7 +89,7 @@ export interface JobFailure<Data = unknown> {
   readonly error: string
   /** The step that has failed, if there is one. */
   readonly step?: string
-  /** Missing if the store was full, or the data nests 500 levels deep. Read it with `queue.get(id)` then. */
+  /** Missing if the store was full. Read it with `queue.get(id)` then. */
   readonly data?: Data
 }
 

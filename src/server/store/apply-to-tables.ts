@@ -23,8 +23,8 @@ export type TableResult =
   | { readonly ok: true }
   /** Whether the command found the session, claim, holder, job or schedule that it names. */
   | { readonly ok: true; readonly existed: boolean }
-  /** The number of jobs that were removed or retried. */
-  | { readonly ok: true; readonly count: number }
+  /** The number of jobs that were removed or retried, and of those that did not fit into the entry's work budget. */
+  | { readonly ok: true; readonly count: number; readonly unvisited?: number }
   | { readonly ok: true; readonly transactions: readonly TransactionResult[] }
   | { readonly ok: false; readonly code: RefusalCode }
 
@@ -34,8 +34,10 @@ const done = { ok: true } as const
 
 /** Applies one command to the store's tables, and then continues pending work within the entry's work budget. */
 export function applyToTables(tables: Tables, command: TableCommand): TableResult {
-  const budget = { left: limits.itemsPerEntry }
+  const budget = tables.queues.begin()
   const result = execute(tables, command, budget)
+  // Large transactions must leave some of the budget, or their takes would never get a job.
+  if (command.op === 'transactions') budget.left = Math.max(budget.left, limits.itemsPerEntry / 2)
   advanceFamilies(tables.queues, budget)
   tables.queues.advance(budget)
   // Expire keys last, with what is left of this entry's work budget, because readers already treat them as absent.
@@ -143,10 +145,10 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       return { ok: true, count: 1 }
     }
     case 'remove-jobs':
-      return changeOldest(tables, command, (jobs) => jobs.byState[command.state], remove)
+      return changeOldest({ queues, budget }, command, (jobs) => jobs.byState[command.state], remove)
     case 'retry-jobs':
       return changeOldest(
-        tables,
+        { queues, budget },
         command,
         (jobs) => jobs.byState.failed,
         (queue, job) => {
@@ -157,7 +159,7 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       )
     case 'end-pauses':
       return changeOldest(
-        tables,
+        { queues, budget },
         command,
         (jobs) => jobs.pausing,
         (queue, job) => queue.life.reschedule(job, now.timestampMs),
@@ -190,7 +192,9 @@ function execute(tables: Tables, command: TableCommand, budget: Budget): TableRe
       if (schedule?.job && command.dueMs !== null) {
         const id = `${schedule.name}@${command.dueMs}`
         const atMs = Math.min(command.dueMs, now.timestampMs)
-        addJob(queues, { ...copyTarget(schedule.job), json: schedule.json, id, atMs }, tables.version, now, false)
+        addJob(queues, { ...copyTarget(schedule.job), json: schedule.json, id, atMs }, tables.version, now, {
+          isNamed: false,
+        })
       }
       return done
     }
@@ -231,11 +235,11 @@ function remove(queue: Queue, job: Job): void {
 }
 
 /**
- * Applies `change` to up to `count` of the queue's oldest jobs. The result counts those for which `change` did not
- * return false.
+ * Applies `change` to up to `count` of the queue's oldest jobs, as far as the budget allows. The result counts those
+ * for which `change` did not return false.
  */
 function changeOldest(
-  { queues }: Tables,
+  { queues, budget }: { readonly queues: Tables['queues']; readonly budget: Budget },
   { queue: name, count: most }: { readonly queue: string; readonly count: number },
   orderOf: (jobs: JobTable) => Ordered<Job, JobPlace>,
   change: (queue: Queue, job: Job) => unknown,
@@ -246,6 +250,10 @@ function changeOldest(
     if (jobs.length === most) break
     if (!isAwaitedResult(job)) jobs.push(job)
   }
-  const changed = jobs.filter((job) => !table?.isDeleted(job) && change(queues.change(name), job) !== false)
-  return { ok: true, count: changed.length }
+  let count = 0
+  for (const [at, job] of jobs.entries()) {
+    if (budget.left <= 0) return { ok: true, count, unvisited: jobs.length - at }
+    if (!table?.isDeleted(job) && change(queues.change(name), job) !== false) count++
+  }
+  return { ok: true, count }
 }

@@ -22,6 +22,7 @@ import {
   type Job,
   jobOverheadBytes,
   jobWith,
+  jsonMemoryOf,
   noDetails,
   noRuns,
 } from './jobs/job.ts'
@@ -231,7 +232,7 @@ export class TransactionDraft {
   #change(drafted: Drafted, changes: Partial<Job>, otherBytes = 0): number {
     const job = drafted.job as Job
     const next = jobWith(job, changes)
-    const ofData = next.json === job.json ? 0 : memoryOf(next.json) - memoryOf(job.json)
+    const ofData = next.json === job.json ? 0 : jsonMemoryOf(next) - jsonMemoryOf(job)
     const ofDetails = otherBytes + bytesOfMeta(next.details) - bytesOfMeta(job.details)
     if (ofDetails > 0) drafted.at = this.at
     drafted.job = next

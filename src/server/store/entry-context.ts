@@ -7,7 +7,16 @@ export interface Now {
   readonly timestampMs: number
 }
 
-/** How many more items the current entry may expire, free or assign. */
+/**
+ * How many more items the current entry may expire, free or assign. The last item may take it below 0, because a job
+ * larger than the whole budget must get its turn too.
+ */
 export interface Budget {
   left: number
 }
+
+/**
+ * From `since.budgetedBytes` on, a change of a job takes one more item of the budget for each this many bytes of work.
+ * For example, an entry starts 1,000 small jobs, or four of a megabyte. Another value needs a new cluster version.
+ */
+export const bytesPerItem = 4096

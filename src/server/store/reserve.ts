@@ -3,7 +3,7 @@
 
 import type { FinishJob } from './commands/job-changes.ts'
 import { hasToken, type Transaction, type TransactionChange } from './commands/transaction.ts'
-import { detailsBytes, type Job, jobOverheadBytes } from './jobs/job.ts'
+import { detailsBytes, type Job, jobOverheadBytes, jsonMemoryOf } from './jobs/job.ts'
 import type { Queue } from './jobs/queue.ts'
 import type { Queues } from './jobs/queues.ts'
 import type { QueuedJob, ReserveWrite } from './jobs/room.ts'
@@ -22,7 +22,7 @@ interface Growths {
  */
 export function growthOfSuccess(job: Job, { json = '', deletes }: FinishJob, growthOfMeta: number): number {
   const addedBytes = deletes && !job.details.parent?.isPinned ? 0 : growthOfMeta + memoryOf(json)
-  return addedBytes - memoryOf(job.json) - jobOverheadBytes
+  return addedBytes - jsonMemoryOf(job) - jobOverheadBytes
 }
 
 /**
@@ -63,8 +63,8 @@ export function writeOf(
 }
 
 /** Returns the approximate memory of a job with its data and details. */
-function bytesOf({ json, details }: Job): number {
-  return jobOverheadBytes + memoryOf(json) + detailsBytes(details)
+function bytesOf(job: Job): number {
+  return jobOverheadBytes + jsonMemoryOf(job) + detailsBytes(job.details)
 }
 
 /** Whether the change only updates a job's `progress`. */

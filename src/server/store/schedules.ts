@@ -131,8 +131,12 @@ export class Schedules {
 
   /** Stores the schedule as given, replacing any schedule with its name. Unlike `define`, it computes no times. */
   put(schedule: Schedule): void {
-    this.#count(this.get(schedule.name), -1)
-    this.#count(schedule, 1)
+    const old = this.get(schedule.name)
+    // One entry may pause or resume all schedules, which must not measure their data again.
+    if (old?.json !== schedule.json || old.job !== schedule.job) {
+      this.#count(old, -1)
+      this.#count(schedule, 1)
+    }
     this.#byName.set(schedule.name, schedule)
     if (isPausedByRestore(schedule)) this.#pausedByRestore.add(schedule.name)
     else this.#pausedByRestore.delete(schedule.name)

@@ -21,8 +21,7 @@ export class Size {
   remainsBytes = 0
 
   /** Adds the memory of a JSON text to the total, or subtracts it if `sign` is -1. Returns the bytes of the text. */
-  countJson(json: string, sign: number): number {
-    const utf8Bytes = Buffer.byteLength(json)
+  countJson(json: string, sign: number, utf8Bytes = Buffer.byteLength(json)): number {
     return this.#count(memoryOf(json, utf8Bytes), utf8Bytes, sign)
   }
 
@@ -69,6 +68,31 @@ export class Size {
 /** Returns the bytes that a text counts for: at least its size in memory, and at least its size as UTF-8. */
 export function memoryOf(text: string, utf8Bytes = Buffer.byteLength(text)): number {
   return utf8Bytes === text.length ? utf8Bytes : Math.max(utf8Bytes, 2 * text.length)
+}
+
+/**
+ * The UTF-8 lengths of long texts, by the immutable job or item that holds the text. Measuring a megabyte takes
+ * milliseconds, and one entry may change thousands of jobs or keys. A field would cost memory for short texts too.
+ */
+const longTextBytes = new WeakMap<object, number>()
+const longTextLength = 2048
+
+/** Returns the UTF-8 length of the holder's text. It reads a long text only once. */
+export function utf8BytesOf(holder: object, text: string): number {
+  if (text.length <= longTextLength) return Buffer.byteLength(text)
+  const bytes = longTextBytes.get(holder) ?? Buffer.byteLength(text)
+  longTextBytes.set(holder, bytes)
+  return bytes
+}
+
+/** Records the UTF-8 length of the holder's text, for a caller that knows it without reading the text. */
+export function noteUtf8Bytes(holder: object, text: string, bytes: number): void {
+  if (text.length > longTextLength) longTextBytes.set(holder, bytes)
+}
+
+/** Passes the UTF-8 length of a text on to its next holder. */
+export function passUtf8Bytes(old: object, next: object, text: string): void {
+  if (text.length > longTextLength) longTextBytes.set(next, utf8BytesOf(old, text))
 }
 
 /** Returns the bytes that JSON escapes add to a text in a snapshot. A control character takes six bytes there. */

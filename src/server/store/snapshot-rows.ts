@@ -445,7 +445,7 @@ export class RowReader {
     } else {
       const job = kind === 'a ' && rowShapes.name(head) ? queue.jobs.getStored(head) : undefined
       if (job?.state !== 'done' || !isOneLine(json) || queue.jobs.keptData.of(job) !== undefined) return false
-      queue.jobs.keptData.add(job, json)
+      queue.jobs.keptData.add(job, { json })
     }
     return true
   }

@@ -132,8 +132,8 @@ export class Tables {
   }
 
   /** Adds a job that the store itself creates, such as an `onFailure` job. No limit can refuse it. */
-  addJob(added: Added): void {
-    addJob(this.queues, added, this.version, this.now)
+  addJob(added: Added, jsonBytes?: number): void {
+    addJob(this.queues, added, this.version, this.now, { jsonBytes })
   }
 
   // Keys. An expired key reads as absent at once, although only a later log entry removes it.
@@ -213,7 +213,7 @@ export class Tables {
       else if (item !== undefined) this.#expire(item.key)
       else {
         this.queues.dismiss(session, budget)
-        if (budget.left === 0) return
+        if (budget.left <= 0) return
         this.sessions.forget(session)
       }
     }

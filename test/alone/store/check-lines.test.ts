@@ -39,7 +39,7 @@ test('the stores of all releases pass the check, and so do random ones', async (
 
 test('each kind of line is refused with a head of another shape, or without the value that it needs', async () => {
   const lines = new Map(released.flatMap((text) => text.match(/^\w .*/gm) ?? []).map((line) => [line[0], line]))
-  assert.equal([...lines.keys()].sort().join(''), 'bcdefgijklmnpqrux')
+  assert.equal([...lines.keys()].sort().join(''), 'abcdefgijklmnpqrux')
   for (const [kind = '', line] of lines) {
     const wrong = [line.replace(/ [^\t]*/, ' true'), ...('acijm'.includes(kind) ? [line.replace(/\t.*/, '')] : [])]
     for (const each of wrong) await assert.rejects(check(storeOf(each)), InvalidSnapshotError, each)

@@ -9,8 +9,9 @@ import { clusterVersions, newestVersion, since } from '../../../src/common/clust
 import { commandDigest } from '../../../src/server/storage/command-digest.ts'
 import { decodeStore } from '../../../src/server/store/snapshot.ts'
 import { Store } from '../../../src/server/store/store.ts'
+import { digestOfStore } from '../../../src/server/store/store-digest.ts'
 import { entry } from '../../tools/entries.ts'
-import { linesOf, textOf } from '../../tools/store/store-kit.ts'
+import { linesOf, storeFrom, textOf } from '../../tools/store/store-kit.ts'
 
 for (const version of clusterVersions.filter((each) => each >= since.tables && each < newestVersion)) {
   const read = (name: string) =>
@@ -41,3 +42,11 @@ for (const version of clusterVersions.filter((each) => each >= since.tables && e
     await assertContinues(new Store(commandDigest, tables))
   })
 }
+
+test('a store has the digest that release 0.9.0 computes, so that members agree during an upgrade', async () => {
+  const store = await storeFrom(
+    readFileSync(new URL('fixtures/cluster-version-13/store-800.txt', import.meta.url)),
+    800,
+  )
+  assert.equal(await digestOfStore(store.copy(), async () => {}), 2_515_478_529)
+})

@@ -11,8 +11,9 @@ import type { JobCondition, JobState } from '../../store/commands/job-changes.ts
 import { limits } from '../../store/commands/limits.ts'
 import { versionOf } from '../../store/commands/table-command.ts'
 import type { TransactionChange } from '../../store/commands/transaction.ts'
+import { bytesPerItem } from '../../store/entry-context.ts'
 import { hasFailureJob } from '../../store/jobs/failure-mark.ts'
-import { hasEnded, isAwaitedResult, isShelved, type Job, jobVersion } from '../../store/jobs/job.ts'
+import { hasEnded, isAwaitedResult, isShelved, type Job, jobVersion, workBytesOf } from '../../store/jobs/job.ts'
 import type { Queue } from '../../store/jobs/queue.ts'
 import { waitsForMessage } from '../../store/jobs/waits.ts'
 import { refuseBody } from '../bodies/body.ts'
@@ -65,6 +66,8 @@ const remove: ChangeOf = (queue, job) => {
 const openStates: readonly JobState[] = ['waiting', 'delayed', 'blocked', 'running']
 /** Jobs changed per log entry. Proposing and applying this many takes a few milliseconds. */
 const jobsPerEntry = 100
+/** The store cannot postpone a transaction, so the request itself keeps large jobs within an entry's work budget. */
+const bytesPerEntry = limits.itemsPerEntry * bytesPerItem
 /** A job that changes again before each of this many proposals is reported as skipped. */
 const maxRounds = 20
 const retryStates: readonly JobState[] = ['delayed', 'failed']
@@ -290,12 +293,17 @@ class ManyJobs {
     const part: Proposal[] = []
     const movedIds: string[] = []
     let proposed = 0
+    let bytes = 0
     for await (const job of jobs) {
       const plan = changeOf(this.#queue, job)
       if (plan === null) continue
       proposed++
-      if (plan.conditions !== null) part.push({ job, ...plan })
-      if (part.length === jobsPerEntry) pushAll(movedIds, await this.#propose(part.splice(0)))
+      if (plan.conditions === null) continue
+      part.push({ job, ...plan })
+      bytes += workBytesOf(job)
+      if (part.length < jobsPerEntry && bytes < bytesPerEntry) continue
+      pushAll(movedIds, await this.#propose(part.splice(0)))
+      bytes = 0
     }
     if (part.length > 0) pushAll(movedIds, await this.#propose(part))
     return { proposed, movedIds }
@@ -322,9 +330,11 @@ class ManyJobs {
   /** Applies the command to the `all` oldest jobs, in as many log entries as that takes. */
   async #oldest(command: OldestCommand, all: number): Promise<void> {
     if (this.#context.node.store.version < versionOf(command)) return
-    for (let left = all; left > 0; left -= limits.itemsPerEntry) {
+    for (let left = all; left > 0; ) {
       const part = { ...command, queue: this.#queue, count: Math.min(left, limits.itemsPerEntry) }
-      this.#count += (await changeStore(this.#context, this.#request, part)).count ?? 0
+      const { count = 0, unvisited = 0 } = await changeStore(this.#context, this.#request, part)
+      this.#count += count
+      left -= part.count - unvisited
     }
   }
 }

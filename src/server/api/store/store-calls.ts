@@ -158,12 +158,12 @@ export async function writeStore(
   return await recording.propose(payload, (signed) => node.propose({ ...command, payload: signed }, leftMs))
 }
 
-/** Applies one store command, and resolves with its `existed` and `count`. Rejects with Refusal if it is refused. */
+/** Applies one store command, and resolves with its `existed` and counts. Rejects with Refusal if it is refused. */
 export async function changeStore(
   context: ApiContext,
   request: FastifyRequest,
   command: TableCommand,
-): Promise<{ readonly existed?: boolean; readonly count?: number }> {
+): Promise<{ readonly existed?: boolean; readonly count?: number; readonly unvisited?: number }> {
   refuseConditions(request.headers)
   await requireClusterVersion(
     context,
@@ -173,7 +173,11 @@ export async function changeStore(
   const applied = await writeStore(context, request, withinLimit(encodeStoreCommand(command)))
   const result = applied.result as StoreResult
   if (!result.ok) throw refusalOf(result.code as RefusalCode, applied)
-  return { ...('existed' in result && { existed: result.existed }), ...('count' in result && { count: result.count }) }
+  return {
+    ...('existed' in result && { existed: result.existed }),
+    ...('count' in result && { count: result.count }),
+    ...('unvisited' in result && { unvisited: result.unvisited }),
+  }
 }
 
 export interface Transacted {

@@ -4,7 +4,7 @@
 import { since } from '../../../common/cluster-version.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
 import type { Now } from '../entry-context.ts'
-import { memoryOf } from '../size.ts'
+import { memoryOf, noteUtf8Bytes } from '../size.ts'
 import { type Added, asKnown, copySettings, detailsOf, isPlain } from './added.ts'
 import { withRoot } from './begun.ts'
 import { dueMsOf } from './editing.ts'
@@ -17,6 +17,7 @@ import {
   type Job,
   jobOverheadBytes,
   jobWith,
+  jsonMemoryOf,
   noDetails,
   noRuns,
 } from './job.ts'
@@ -76,14 +77,15 @@ export function namesBytes({ id, group, numbered, delayMs, atMs }: Added): numbe
 
 /**
  * Adds a job, or returns the id of the existing job that it duplicates. `isNamed` says that a client chose the id,
- * which may then stay reserved after the job is gone. It is false for a schedule's job.
+ * which may then stay reserved after the job is gone. It is false for a schedule's job. `jsonBytes` saves measuring
+ * the data, if the caller knows its size.
  */
 export function addJob(
   queues: Queues,
   given: Added,
   version: number,
   now: Now,
-  isNamed = given.id !== undefined,
+  { isNamed = given.id !== undefined, jsonBytes }: { isNamed?: boolean; jsonBytes?: number | undefined } = {},
 ): AddResult {
   let added = asKnown(given, version)
   const queue = queues.change(added.queue)
@@ -121,6 +123,7 @@ export function addJob(
   }
   queue.totals.added++
   const job = { id, isNamed, sequence, group, priority, state, atMs, runs: noRuns, json, details } as const
+  if (jsonBytes !== undefined) noteUtf8Bytes(job, json, jsonBytes)
   queue.life.add(
     hasSignals(details.meta)
       ? jobWith(job, { state: 'blocked', atMs: now.timestampMs, details: blockedWith(details, awaitingWith(added)) })
@@ -148,7 +151,7 @@ function matchOf(queues: Queues, { queue: name, id, parent, unique, replace }: A
 function growthOfReplace(job: Job, added: Added, version: number): Growth | RefusalCode {
   const details = replacedDetails(job, added, version)
   if (isTooLarge(details.meta)) return 'meta-too-large'
-  const bytes = memoryOf(added.json) - memoryOf(job.json) + detailsBytes(details) - detailsBytes(job.details)
+  const bytes = memoryOf(added.json) - jsonMemoryOf(job) + detailsBytes(details) - detailsBytes(job.details)
   return { jobs: 0, bytes }
 }
 

@@ -107,7 +107,8 @@ export class Attempts {
     workers.dismiss(session)
     for (const attempt of jobs.stopping.all())
       if (attempt.session === session && !(mayRun && attempt.isLocked)) jobs.setStopping(attempt, false)
-    for (const id of workers.jobIdsOf(session).slice(0, budget.left)) {
+    for (const id of workers.jobIdsOf(session)) {
+      if (budget.left <= 0) return
       budget.left--
       const job = jobs.getStored(id) as Job
       if (isOrderly) this.#tryAgain(job, this.#stopUnspent(job, 'released'), 0, job.details)
@@ -202,7 +203,7 @@ export class Attempts {
       details,
     })
     if (!keepsData) return
-    jobs.keptData.add(done, job.json)
+    jobs.keptData.add(done, job)
     if (jobs.keptData.size > settings.keepData) jobs.keptData.deleteOldest()
   }
 

@@ -98,6 +98,7 @@ function endRetry(queues: Queues, family: Family): void {
  */
 function release(queues: Queues, link: FamilyLink, cancels: boolean): void {
   const child = queues.childOf(link, true)
+  queues.spend(link.result?.length ?? 0)
   queues.families.unlink(link)
   if (child === undefined) return
   const { life } = queues.change(link.queue)

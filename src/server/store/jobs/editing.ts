@@ -8,7 +8,7 @@ import type { Now } from '../entry-context.ts'
 import { memoryOf } from '../size.ts'
 import { isHeld, withoutHold } from './holds.ts'
 import { withReadMarks } from './inbox.ts'
-import { hasEnded, isPausing, isShelved, type Job, jobVersion, lastEndOf, type Wait } from './job.ts'
+import { hasEnded, isPausing, isShelved, type Job, jobVersion, jsonMemoryOf, lastEndOf, type Wait } from './job.ts'
 import { type Edit, phaseOf } from './life.ts'
 import { hasSignals, isTooLarge, type Meta, patched, withoutSteps } from './meta.ts'
 import { withRequestedPlace } from './places.ts'
@@ -67,7 +67,7 @@ export function refusalOfUpdate(queue: Queue, job: Job, update: UpdateJob, isOwn
 export function growthOfUpdate(job: Job, update: UpdateJob, version: number): number | RefusalCode {
   const { json } = update
   const growth = growthOfMeta(job, metaAfter(job, update, version))
-  return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - memoryOf(job.json)
+  return typeof growth === 'string' || json === undefined ? growth : growth + memoryOf(json) - jsonMemoryOf(job)
 }
 
 /** Returns the bytes that the job gains with this new meta, or `meta-too-large`. */

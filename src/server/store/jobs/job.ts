@@ -6,7 +6,7 @@ import { errorText, holdReason, isPlainName, name, stackText, stepName, unixMs }
 import { JobSettings, type JobState, jobStates } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import { either, flag, integer, listOf, object, oneOf, optional, orNull, text, type ValueOf } from '../shape.ts'
-import { memoryOf, type Size } from '../size.ts'
+import { memoryOf, passUtf8Bytes, type Size, utf8BytesOf } from '../size.ts'
 import type { Meta } from './meta.ts'
 
 export const maxHistory = 10
@@ -221,7 +221,7 @@ export interface Job {
 
 /** Returns a copy of the job with the changes. Every job is created here, so all have one compact memory layout. */
 export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
-  return {
+  const next = {
     id: job.id,
     isNamed: job.isNamed,
     sequence: changes.sequence ?? job.sequence,
@@ -233,9 +233,23 @@ export function jobWith(job: Job, changes: Partial<Job> = noChanges): Job {
     json: changes.json ?? job.json,
     details: changes.details ?? job.details,
   }
+  if (next.json === job.json) passUtf8Bytes(job, next, job.json)
+  return next
 }
 
 const noChanges: Partial<Job> = {}
+
+/** Returns the bytes that the job's data or result counts for. */
+export function jsonMemoryOf(job: Pick<Job, 'json'>): number {
+  return memoryOf(job.json, utf8BytesOf(job, job.json))
+}
+
+/** Returns the bytes that any change of the job may have to read: its meta, and the errors of its attempts. */
+export function workBytesOf({ details, runs }: Job): number {
+  let bytes = details.meta?.bytes ?? 0
+  for (const { error, stack } of runs.history) bytes += (error?.length ?? 0) + (stack?.length ?? 0)
+  return bytes
+}
 
 /**
  * The job's data. Undefined when the job is done, or cancelled and not shelved. The queue may keep the data of a done
@@ -334,10 +348,11 @@ export const detailsOverheadBytes = 128
 const partOverheadBytes = { settings: 96, onFailure: 96, unique: 64, parent: 256, waits: 256, wait: 224, anyOf: 40 }
 
 /** Counts the job in `size`, and returns its bytes. `sign` is 1 to add it, and -1 to take it away. */
-export function countJob(size: Size, { id, isNamed, group, state, runs, json, details }: Job, sign: number): number {
+export function countJob(size: Size, job: Job, sign: number): number {
+  const { id, isNamed, group, state, runs, json, details } = job
   // An id that the store has made is ASCII.
   const fixedBytes = jobOverheadBytes + (isNamed ? 0 : id.length) + (details === noDetails ? 0 : detailsBytes(details))
-  let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign)
+  let bytes = size.countFixed(fixedBytes, sign) + size.countJson(json, sign, utf8BytesOf(job, json))
   if (isNamed) bytes += size.countName(id, sign)
   // A job with a client's id needs a `details` object to store when it was added. Count that object once the job has
   // run or has a group. Until then, `jobOverheadBytes` covers it.

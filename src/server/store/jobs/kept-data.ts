@@ -1,8 +1,8 @@
 // The data of the newest done jobs of one queue. It is kept beside the jobs, so that forgetting it changes no job.
 
 import { Ordered } from '../../../common/ordered.ts'
-import { memoryOf, type Size } from '../size.ts'
-import type { Job } from './job.ts'
+import type { Size } from '../size.ts'
+import { type Job, jsonMemoryOf } from './job.ts'
 
 interface Place {
   readonly clusterTimeMs: number
@@ -39,9 +39,9 @@ export class KeptData {
     return this.#find(job)?.json
   }
 
-  add({ id, sequence, runs }: Job, json: string): void {
-    const bytes = overheadBytes + memoryOf(json)
-    this.#all.add({ clusterTimeMs: runs.clusterTimeMs, sequence, id, json, bytes })
+  add({ id, sequence, runs }: Job, data: Pick<Job, 'json'>): void {
+    const bytes = overheadBytes + jsonMemoryOf(data)
+    this.#all.add({ clusterTimeMs: runs.clusterTimeMs, sequence, id, json: data.json, bytes })
     this.#sizeBytes += this.#total.countFixed(bytes, 1)
   }
 

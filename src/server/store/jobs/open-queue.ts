@@ -25,7 +25,7 @@ export interface StoreState {
   readonly isBeyondReserve: boolean
   readonly runsCountFromMs: number
   hasRoom(growthBytes: number): boolean
-  addJob(added: Added): void
+  addJob(added: Added, jsonBytes?: number): void
 }
 
 /** The state that all queues share. The class `Queues` in queues.ts implements and describes it. */

@@ -288,13 +288,17 @@ export class Queue implements OpenQueue {
     const doomed: Job[] = []
     for (const state of ['running', ...jobStates.filter((each) => each !== 'running')] as const) {
       for (const job of this.jobs.byState[state].from({ atMs: 0, sequence: 0 })) {
-        if (doomed.length === budget.left) break
+        if (doomed.length >= budget.left) break
         if (this.jobs.isDeleted(job)) doomed.push(job)
       }
     }
-    for (const job of doomed) this.life.delete(job)
-    if (doomed.length < budget.left) this.jobs.deletedThrough = 0
-    budget.left -= doomed.length
+    const areAll = doomed.length < budget.left
+    for (const job of doomed) {
+      if (budget.left <= 0) return
+      budget.left--
+      this.life.delete(job)
+    }
+    if (areAll) this.jobs.deletedThrough = 0
   }
 
   /** Does one piece of the queue's housekeeping. Returns false when none is left. */

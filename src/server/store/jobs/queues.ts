@@ -6,13 +6,13 @@ import type { MessageStatus } from '../../../common/workflow.ts'
 import type { FinishJob } from '../commands/job-changes.ts'
 import { limits } from '../commands/limits.ts'
 import type { RefusalCode } from '../commands/refusals.ts'
-import type { Budget } from '../entry-context.ts'
+import { type Budget, bytesPerItem } from '../entry-context.ts'
 import type { Session } from '../sessions.ts'
-import { Size } from '../size.ts'
+import { Size, utf8BytesOf } from '../size.ts'
 import { Families, type FamilyLink } from './families.ts'
 import { keepOutcome } from './fixed-outcomes.ts'
 import type { KeptMessage } from './inbox.ts'
-import { type Details, hasEnded, type Job, outcomeOf } from './job.ts'
+import { type Details, hasEnded, type Job, outcomeOf, workBytesOf } from './job.ts'
 import type { Transition } from './life.ts'
 import { addFailureJob } from './on-failure.ts'
 import type { Shared, StoreState } from './open-queue.ts'
@@ -59,6 +59,9 @@ export class Queues implements Shared {
   jobChanges: (JobChange | Publication)[] | null = null
   /** An observer of the start and end of each attempt, and of each message. It is not part of the replicated state. */
   observer: JobObserver | null = null
+  /** The sum of the bytes of work that changes of jobs have caused on this node. It is not replicated. */
+  workBytes = 0
+  #budget: Budget = { left: 0 }
   readonly #store: StoreState
   readonly #byName = new Map<string, Queue>()
   #sorted: readonly Queue[] = []
@@ -110,6 +113,18 @@ export class Queues implements Shared {
     return queue
   }
 
+  /** Begins an entry, and returns its work budget. */
+  begin(): Budget {
+    this.#budget = { left: limits.itemsPerEntry }
+    return this.#budget
+  }
+
+  /** Counts bytes that the node must read or send against the current entry's work budget. */
+  spend(bytes: number): void {
+    this.workBytes += bytes
+    if (this.#store.version >= since.budgetedBytes) this.#budget.left -= Math.floor(bytes / bytesPerItem)
+  }
+
   /** Ends the current entry: starts the jobs that can start now. */
   advance(budget: Budget): void {
     this.room.settle()
@@ -130,6 +145,10 @@ export class Queues implements Shared {
 
   /** Passes a job's change on to the state that all queues share and to the observers. Adds any `onFailure` job. */
   noteChange(queue: string, transition: Transition, old: Job | null, next: Job | null): void {
+    const job = (old ?? next) as Job
+    // The data is read only for a new job and for a worker, and a result only for the parent that keeps it.
+    const readsJson = old === null || transition === 'start' || (old.state === 'done' && old.details.parent?.isPinned)
+    this.spend(workBytesOf(job) + (readsJson ? utf8BytesOf(job, job.json) : 0))
     this.families.follow(old, next)
     if (old !== null && next?.details.family !== undefined)
       followParent(this.families, old, next, {

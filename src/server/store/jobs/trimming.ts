@@ -22,14 +22,18 @@ export function deleteAfter(queue: Queue, { id, deletes, trim }: FinishJob, now:
   const surplus = ended.size - (trim.count ?? ended.size)
   const latestMs = trim.ageMs === undefined ? -1 : now.timestampMs - trim.ageMs
   // One job costs nothing, so that trimming keeps up with any number of finishes. Half of the budget stays for starts.
-  const most = 1 + Math.max(budget.left - limits.itemsPerEntry / 2, 0)
+  const kept = limits.itemsPerEntry / 2
+  const most = 1 + Math.max(budget.left - kept, 0)
   const oldest: Job[] = []
   for (let old = ended.first; old !== undefined && oldest.length < most; old = ended.firstFrom(after(old))) {
     if (oldest.length >= surplus && old.atMs > latestMs) break
     oldest.push(old)
   }
-  budget.left -= Math.max(oldest.length - 1, 0)
-  for (const old of oldest) eraseUnlessPinned(queue, old)
+  for (const [at, old] of oldest.entries()) {
+    if (at > 0 && budget.left <= kept) return
+    if (at > 0) budget.left--
+    eraseUnlessPinned(queue, old)
+  }
 }
 
 function after({ atMs, sequence }: Job) {

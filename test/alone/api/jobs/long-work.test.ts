@@ -89,3 +89,16 @@ test('slow entries of one batch are applied in several turns, and in their order
   assert.ok(most <= 4, `${most} entries were applied in one turn`)
   assert.deepEqual([results.length, (await ok('GET /v1/kv/a')).value], [12, 11])
 })
+
+for (const filter of ['state=waiting', 'state=waiting&name=large']) {
+  test(`a deletion by ${filter} changes a few large jobs in each entry, and reaches all of them`, async (t) => {
+    const { kit, ok } = await startStoreApi(t, {}, { maxCommandBytes: 1024 * 1024 })
+    const meta = { notes: 'x'.repeat(900_000) }
+    for (let count = 0; count < 12; count++)
+      await ok('POST /v1/transactions', { then: [{ addJob: 'q', name: 'large', data: 1, meta }] })
+    const indexes: number[] = []
+    kit.node.watchJobs('q', (_, { index }) => indexes.push(index))
+    assert.equal((await ok(`DELETE /v1/jobs/q?${filter}`)).count, 12)
+    assert.deepEqual([indexes.length, new Set(indexes).size], [12, 3])
+  })
+}

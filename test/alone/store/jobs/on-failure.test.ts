@@ -2,17 +2,19 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newestVersion, since } from '../../../../src/common/cluster-version.ts'
 import { maxJsonDepth } from '../../../../src/server/json/json.ts'
 import { limits } from '../../../../src/server/store/commands/limits.ts'
 import type { Job } from '../../../../src/server/store/jobs/job.ts'
-import { type DrivenStore, hourMs, newest } from '../../../tools/store/driven-store.ts'
+import { DrivenStore, hourMs } from '../../../tools/store/driven-store.ts'
 import { storeFrom, textOf } from '../../../tools/store/store-kit.ts'
 
 const forGood = { error: 'no', retryInMs: null }
 
 /** The queue `q` has a worker, gives each job one attempt, and reports to the queue `dead`. */
-function reporting(): DrivenStore {
-  const kit = newest('s')
+function reporting(version: number = newestVersion): DrivenStore {
+  const kit = new DrivenStore('s')
+  kit.run({ op: 'version', version })
   kit.configure({ attempts: 1, onFailure: { queue: 'dead', name: 'report' } })
   kit.work('s', 5)
   return kit
@@ -95,21 +97,23 @@ test('no limit refuses the added job, and a full store leaves out the data and m
   assert.equal(await textOf(await storeFrom(await textOf(kit.store), kit.index)), await textOf(kit.store))
 })
 
-test('a snapshot stays readable, whatever the failed job holds', async () => {
-  const kit = reporting()
-  for (const depth of [maxJsonDepth - 1, maxJsonDepth]) {
-    const id = kit.add(`\ud800\n${depth}`, { json: '['.repeat(depth) + ']'.repeat(depth) })
-    kit.finish(id, 'failed', { error: '"\r\n\udc00' })
-  }
-  assert.deepEqual(
-    reportsOf(kit).map((report) => [report.error, 'data' in report]),
-    [
-      ['"\r\n\udc00', true],
-      ['"\r\n\udc00', false],
-    ],
-  )
-  assert.equal(await textOf(await storeFrom(await textOf(kit.store), kit.index)), await textOf(kit.store))
-})
+for (const version of [since.deepFailureData - 1, newestVersion]) {
+  test(`a snapshot of version ${version} stays readable, whatever the failed job holds`, async () => {
+    const kit = reporting(version)
+    for (const depth of [maxJsonDepth - 1, maxJsonDepth]) {
+      const id = kit.add(`\ud800\n${depth}`, { json: '['.repeat(depth) + ']'.repeat(depth) })
+      kit.finish(id, 'failed', { error: '"\r\n\udc00' })
+    }
+    assert.deepEqual(
+      reportsOf(kit).map((report) => [report.error, 'data' in report]),
+      [
+        ['"\r\n\udc00', true],
+        ['"\r\n\udc00', version >= since.deepFailureData],
+      ],
+    )
+    assert.equal(await textOf(await storeFrom(await textOf(kit.store), kit.index)), await textOf(kit.store))
+  })
+}
 
 test('a job that is gone with its queue adds nothing when its worker is lost', () => {
   const kit = reporting()
