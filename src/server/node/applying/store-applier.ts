@@ -25,6 +25,8 @@ const maxEntriesInTurn = 1000
  * job with 100,000 steps.
  */
 const maxTurnMs = 50
+/** Limit for the bytes of work in one turn. The time limit misses what follows the entries, such as sending jobs. */
+const maxTurnBytes = 4 * 1024 * 1024
 const maxReadBytes = 256 * 1024
 
 interface Neighbours {
@@ -68,6 +70,8 @@ export class StoreApplier {
   #commitIndex = 0
   /** Committed entries that wait for `applyPostponed`. They can arrive in every state. */
   #postponed: { readonly commitIndex: number; readonly entries: readonly Entry[] } | null = null
+  /** Set while the limits of this turn of the event loop are used up. It resolves in the next turn. */
+  #pause: Promise<void> | undefined
   /** Call it when the node has stopped. It releases the callers of `loaded`. */
   stop: () => void = () => {}
   readonly #stopped = new Promise<void>((resolve) => {
@@ -134,11 +138,10 @@ export class StoreApplier {
     this.#commitIndex = commitIndex
     if (this.#state.name !== 'idle') return
     if (entries[0]?.index !== this.#core.store.appliedIndex + 1) this.#readIfBehind()
-    else if (entries.length > maxEntriesInTurn) this.#readIfBehind(entries)
+    else if (entries.length > maxEntriesInTurn || this.#pause !== undefined) this.#readIfBehind(entries)
     else {
       const left = this.#apply(entries)
-      // This turn's time limit is used up, so the remaining entries wait for the next turn of the event loop.
-      if (left.length > 0) this.#readIfBehind(left, this.#core.nextTurn())
+      if (left.length > 0) this.#readIfBehind(left)
     }
   }
 
@@ -178,13 +181,13 @@ export class StoreApplier {
     return this.#core.state === 'stopped'
   }
 
-  /** Starts applying entries if the store is behind, once `after` resolves. `backlog`: the next entries, if known. */
-  #readIfBehind(backlog: readonly Entry[] = [], after?: Promise<void>): void {
+  /** Starts applying entries if the store is behind. `backlog`: the next entries, if known. */
+  #readIfBehind(backlog: readonly Entry[] = []): void {
     if (this.#isStopped || this.#state.name !== 'idle') return
     if (this.#core.store.appliedIndex >= this.#commitIndex) return
     const reading: Reading = { name: 'reading', backlog }
     this.#become(reading)
-    this.#read(reading, after).then(
+    this.#read(reading).then(
       () => this.#core.guard(() => this.#readEnded()),
       (error: unknown) => this.#core.fail(error),
     )
@@ -197,9 +200,9 @@ export class StoreApplier {
   }
 
   /** Applies entries until the store has reached the commit index, a snapshot arrives, or the node stops. */
-  async #read(reading: Reading, after?: Promise<void>): Promise<void> {
+  async #read(reading: Reading): Promise<void> {
     const isCurrent = () => this.#state === reading && !this.#isStopped
-    if (after !== undefined) await after
+    if (this.#pause !== undefined) await this.#pause
     while (isCurrent() && this.#core.store.appliedIndex < this.#commitIndex) {
       const from = this.#core.store.appliedIndex + 1
       const through = Math.min(this.#commitIndex, from + maxEntriesInTurn - 1)
@@ -212,7 +215,7 @@ export class StoreApplier {
       // Wake the node's loop now: the applied entries may have added an earlier deadline, and the next log read may be
       // slow.
       this.#core.schedule()
-      await this.#core.nextTurn()
+      await (this.#pause ?? this.#core.nextTurn())
     }
   }
 
@@ -230,7 +233,7 @@ export class StoreApplier {
     if (lines.length > 0) this.#core.options.observer.event({ type: 'audit', lines })
   }
 
-  /** Applies entries until the time of one turn is over. Returns the entries that are left. */
+  /** Applies entries until the time or the bytes of one turn are used up. Returns the entries that are left. */
   #apply(given: readonly Entry[]): readonly Entry[] {
     const { store, options } = this.#core
     const { readers, services, digests, ownResults } = this.#neighbours
@@ -243,10 +246,16 @@ export class StoreApplier {
       return result
     }
     const untilMs = options.clock.monotonicMs() + maxTurnMs
+    const untilBytes = store.queues.workBytes + maxTurnBytes
     const results: ReturnType<typeof applyOne>[] = []
     for (const entry of given) {
       results.push(applyOne(entry))
-      if (entry.kind === 'store' && options.clock.monotonicMs() > untilMs) break
+      if (entry.kind !== 'store') continue
+      if (store.queues.workBytes < untilBytes && options.clock.monotonicMs() <= untilMs) continue
+      this.#pause = this.#core.nextTurn().then(() => {
+        this.#pause = undefined
+      })
+      break
     }
     const entries = results.length === given.length ? given : given.slice(0, results.length)
     this.#checkVersion()

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { since } from '../../../../../src/common/cluster-version.ts'
 import { StoreApplier } from '../../../../../src/server/node/applying/store-applier.ts'
 import type { StoredSnapshot } from '../../../../../src/server/node/ports.ts'
 import type { Core } from '../../../../../src/server/node/shared/core.ts'
@@ -119,6 +120,31 @@ test('slow entries are applied in several turns, each once and in order', async 
   bench.commit(7, bench.log.slice(5))
   await bench.settle()
   assert.deepEqual([bench.applied, bench.failures], [[1, 2, 3, 4, 5, 6, 7], []])
+})
+
+test('a slow entry ends the turn even if no other entry waits yet', async () => {
+  const bench = new Bench()
+  const payload = commandOf({ op: 'delete', key: 'k', ifModifiedIndex: null })
+  bench.entryMs = 60
+  for (const index of [1, 2]) bench.commit(index, [entry({ term: 1, index, kind: 'store', payload })])
+  assert.deepEqual(bench.applied, [1])
+  await bench.settle()
+  assert.deepEqual([bench.applied, bench.failures], [[1, 2], []])
+})
+
+test('quick entries with large jobs are applied in several turns', async () => {
+  const bench = new Bench()
+  const json = `"${'x'.repeat(3_000_000)}"`
+  const payload = commandOf({ op: 'transactions', list: [{ changes: [{ op: 'add', queue: 'q', json }] }] })
+  const version = commandOf({ op: 'version', version: since.tables })
+  Object.assign(bench.core.options, { version: since.tables })
+  bench.log = [1, 2, 3, 4].map((index) =>
+    entry({ term: 1, index, kind: 'store', payload: index > 1 ? payload : version }),
+  )
+  bench.commit(4, bench.log)
+  assert.deepEqual(bench.applied, [1, 2, 3])
+  await bench.settle()
+  assert.deepEqual([bench.applied, bench.failures], [[1, 2, 3, 4], []])
 })
 
 test('entries of several commits wait together, and are applied without reading the log', () => {
