@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../common/checksums.ts'
 import { exitCodes, FatalError } from '../../server/base/errors.ts'
 import { type DirectoryConfig, formatAddress } from '../../server/config/config.ts'
 import { refuseUsed } from '../../server/recovery/new-directory.ts'

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { types } from 'node:util'
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../common/checksums.ts'
 import { machineLimits } from '../../common/machine-limits.ts'
 import { type Duration, millisecondsOf } from '../client/changes.ts'
 import type { Contents } from './contents.ts'

@@ -1,7 +1,7 @@
 // The entry at which all instances are asked for the digest of their state. A batch ends there, as for a snapshot. A
 // digest that fails is reported, and delivery continues. A replay is also asked at the entry of its last digest.
 
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../../common/checksums.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { InstanceRules, TakenDigest } from '../../node/ports.ts'
 import type { Capabilities, InstanceDigest } from '../../node/shared/application-views.ts'

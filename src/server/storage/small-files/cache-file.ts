@@ -2,7 +2,7 @@
 //
 //   {"version":1,"incarnation":"…", further fields}<newline>   the body   CRC-32 of all preceding bytes
 
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../../common/checksums.ts'
 import { messageOf } from '../../base/errors.ts'
 import { fieldsOf, parseJson } from '../../json/json.ts'
 import { createDurably, type Disk, readWhole } from '../disk/disk.ts'
