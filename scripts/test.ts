@@ -1,6 +1,6 @@
 // `npm test [-- [--verbose] PART ...]`: runs the test files whose path contains one of the given parts, or else all but
 // those of `npm run test:slow` and `npm run test:long`. Compiles once, then runs each file as its place says. Fails
-// when no test ran. `--verbose` lists every test with its time and output.
+// when no test ran, and in CI also for an unexpected skip. `--verbose` lists every test with its time and output.
 
 import { readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -11,6 +11,7 @@ import { buildAll } from './build/all.ts'
 import { compileTexts } from './build/compile.ts'
 import { testSeed } from './harness/test-seed.ts'
 import { buildCachedSidecar } from './test/cached-sidecar.ts'
+import { isExpectedSkip } from './test/expected-skips.ts'
 import { placeOf } from './test/places.ts'
 import { Report } from './test/report.ts'
 
@@ -59,6 +60,7 @@ delete process.env.NODE_EXTRA_CA_CERTS
 const report = new Report(
   new Map(compiled.map((program, at) => [program, groups.get(names[at] ?? '') ?? []])),
   testSeed,
+  (reason) => isExpectedSkip(reason, process.env),
 )
 const isQuiet = (_file: string, at: number) => placeOf(names[at] ?? '').isQuiet
 await runFiles(compiled.filter((file, at) => !isQuiet(file, at)))
@@ -69,6 +71,7 @@ if (report.isEmpty) {
   )
   process.exitCode = 1
 }
+if (report.hasFailures) process.exitCode = 1
 process.stdout.write(report.summary())
 
 async function runFiles(files: readonly string[]): Promise<void> {

@@ -17,14 +17,19 @@ interface Failure extends Error {
 
 const progressLines = 10
 const filesPerReason = 3
+const slowestFiles = 12
+/** A file that takes longer belongs into a folder named `slow`. */
+const slowMs = 13_000
 
 /** Relies on the order of the runner, which reports all tests of one process before those of the next. */
 export class Report {
   readonly #programs: Programs
   readonly #seed: number
+  readonly #isExpectedSkip: (reason: string) => boolean
   readonly #counts = { passed: 0, failed: 0, skipped: 0 }
   /** The file of each skipped test, by reason. */
   readonly #skips = new Map<string, string[]>()
+  readonly #fileTimes: { readonly file: string; readonly durationMs: number }[] = []
   readonly #replays = new Set<string>()
   readonly #endedPrograms = new Set<string>()
   readonly #failedPrograms = new Set<string>()
@@ -37,9 +42,14 @@ export class Report {
   /** The notes of a test (`t.diagnostic`) follow its result. */
   #showsNotes = false
 
-  constructor(programs: Programs, seed: number) {
+  constructor(programs: Programs, seed: number, isExpectedSkip: (reason: string) => boolean) {
     this.#programs = programs
     this.#seed = seed
+    this.#isExpectedSkip = isExpectedSkip
+  }
+
+  get hasFailures(): boolean {
+    return this.#counts.failed > 0
   }
 
   get isEmpty(): boolean {
@@ -53,9 +63,10 @@ export class Report {
         this.#start(data)
         return ''
       case 'test:pass':
-        this.#pass(data)
-        return ''
+        this.#time(data)
+        return this.#pass(data)
       case 'test:fail':
+        this.#time(data)
         return this.#fail(data)
       case 'test:stdout':
       case 'test:stderr':
@@ -76,7 +87,12 @@ export class Report {
     const { passed, failed, skipped } = this.#counts
     const skips = [...this.#skips].map(([reason, files]) => `  ${files.length} × ${reason} (${someOf(files)})`)
     const replays = [...this.#replays].map((command) => `  ${command}`)
+    const slowest = this.#fileTimes
+      .toSorted((a, b) => b.durationMs - a.durationMs)
+      .slice(0, slowestFiles)
+      .map(({ file, durationMs }) => `${String(Math.round(durationMs / 1000)).padStart(6)} s  ${file}`)
     return [
+      ...(slowest.length > 0 ? ['', 'Slowest files:', ...slowest] : []),
       ...(skips.length > 0 ? ['', 'Skipped:', ...skips] : []),
       ...(replays.length > 0 ? ['', 'To replay the failures:', ...replays] : []),
       '',
@@ -90,15 +106,27 @@ export class Report {
     this.#program = [...this.#programs].find(([, files]) => files.includes(name))?.[0] ?? name
   }
 
-  #pass({ skip, details }: EventData.TestPass): void {
+  #time({ name, nesting, details }: EventData.TestPass | EventData.TestFail): void {
+    if (nesting === 0 && !this.#programs.has(name) && details.duration_ms > slowMs)
+      this.#fileTimes.push({ file: name, durationMs: details.duration_ms })
+  }
+
+  #pass({ name, nesting, skip, details }: EventData.TestPass): string {
     this.#showsNotes = false
     if (skip === undefined) {
       if (details.type !== 'suite') this.#counts.passed += 1
-      return
+      return ''
     }
-    this.#counts.skipped += 1
     const reason = typeof skip === 'string' && skip !== '' ? skip : 'no reason given'
     this.#skips.set(reason, [...(this.#skips.get(reason) ?? []), this.#titles[0] ?? ''])
+    if (this.#isExpectedSkip(reason)) {
+      this.#counts.skipped += 1
+      return ''
+    }
+    this.#counts.failed += 1
+    const advice = 'Install what it needs in .ci/run, or add the reason to scripts/test/expected-skips.ts.'
+    const heading = [...this.#titles.slice(0, nesting), name].join(' › ')
+    return `\n✖ ${heading}\n${indented(`CI does not allow this skip: ${reason}\n${advice}`)}`
   }
 
   #fail({ name, nesting, details }: EventData.TestFail): string {

@@ -8,6 +8,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { compileText } from '../../../scripts/build/compile.ts'
+import { isExpectedSkip } from '../../../scripts/test/expected-skips.ts'
+import { Report } from '../../../scripts/test/report.ts'
 
 /** The body of each test file. */
 const bodies = {
@@ -15,6 +17,8 @@ const bodies = {
     it('needs root', { skip: 'root is needed' }, () => {})`,
   fails: `describe('a sum', () => it('is right', (t) => {
     console.error('the cause'); t.diagnostic('a hint'); throw new Error('wrong sum') }))`,
+  skips: `describe('a suite', { skip: 'needs a tool' }, () => it('is left out', () => {}))
+    it('finds out late', (t) => t.skip('needs a disk'))`,
   exits: `it('exits', () => { console.error('last words'); process.exit(3) })`,
   throws: `throw new Error('cannot load')`,
   late: `it('throws later', () => { setTimeout(() => { throw new Error('too late') }, 1) })`,
@@ -34,7 +38,7 @@ test('the report shows each failure with its output and its replay, and hides th
     `import { run } from 'node:test'
     import { Report } from './scripts/test/report.ts'
     const programs = new Map(JSON.parse(process.argv[2]))
-    const report = new Report(programs, 7)
+    const report = new Report(programs, 7, (reason) => reason === 'root is needed')
     for await (const event of run({ files: [...programs.keys()] })) process.stdout.write(report.add(event, 0))
     process.stdout.write(report.summary())
     process.exitCode = 0`,
@@ -48,7 +52,24 @@ test('the report shows each failure with its output and its replay, and hides th
   for (const name of ['fails', 'exits', 'throws', 'late'])
     assert.ok(stdout.includes(`Replay: TEST_SEED=7 npm test -- ${name}.ts\n`), name)
   assert.doesNotMatch(stdout, /harmless/)
-  assert.match(stdout, /5 of 5 processes have ended/)
+  assert.match(stdout, /6 of 6 processes have ended/)
   assert.match(stdout, /1 × root is needed \(passes\.ts\)/)
-  assert.match(stdout, /\n2 passed, 4 failed, 1 skipped\n$/)
+  assert.match(stdout, /✖ skips\.ts › a suite\n {2}CI does not allow this skip: needs a tool/)
+  assert.match(stdout, /✖ skips\.ts › finds out late\n {2}CI does not allow this skip: needs a disk/)
+  assert.match(stdout, /\n2 passed, 6 failed, 1 skipped\n$/)
+})
+
+test('the summary lists the files that are slow, the slowest first', () => {
+  const report = new Report(new Map(), 1, () => true)
+  for (const [name, duration_ms] of Object.entries({ 'quick.ts': 900, 'slow.ts': 20_000, 'slowest.ts': 61_400 }))
+    report.add({ type: 'test:pass', data: { name, nesting: 0, testNumber: 1, details: { duration_ms } } }, 0)
+  assert.match(report.summary(), /Slowest files:\n +61 s {2}slowest\.ts\n +20 s {2}slow\.ts\n\n/)
+})
+
+test('CI expects only the skips of an old Python, and none beside the newest', () => {
+  const oldPython = 'needs python3 with annotationlib'
+  assert.equal(isExpectedSkip('needs root', {}), true)
+  assert.equal(isExpectedSkip('needs root', { CI: 'true' }), false)
+  assert.equal(isExpectedSkip(oldPython, { CI: 'true' }), true)
+  assert.equal(isExpectedSkip(oldPython, { CI: 'true', NEWEST_LANGUAGES: 'true' }), false)
 })

@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { compiledPath, compileText, sidecarProgram } from '../../../scripts/build/compile.ts'
+import { isExpectedSkip } from '../../../scripts/test/expected-skips.ts'
 import type { PlantedBug } from '../../sim/bugs/bug.ts'
 import type { Fault } from './faults/fault.ts'
 import { HistoryFile } from './history.ts'
@@ -28,11 +29,11 @@ export async function launch(options: LaunchOptions): Promise<readonly Finding[]
   process.env.PATH += ':/usr/sbin:/sbin'
   const whyNoRun = needs.namespaces()
   if (whyNoRun !== false) {
-    console.log(`Skipped all faults: a cluster in namespaces ${whyNoRun}`)
+    reportSkip(`Skipped all faults: a cluster in namespaces ${whyNoRun}`)
     return null
   }
   const { faults, skipped, hasDisks } = choose(options.faults)
-  for (const line of skipped) console.log(line)
+  for (const line of skipped) reportSkip(line)
   if (faults.length === 0 && options.faults.length > 0) return null
   console.log(command)
   const name = `faults-${bug?.name.replaceAll(/\W+/g, '-')}`
@@ -57,6 +58,11 @@ export async function launch(options: LaunchOptions): Promise<readonly Finding[]
   for (const line of skipped) console.log(line)
   console.log(`Report: ${files.report}`)
   return findings
+}
+
+function reportSkip(line: string): void {
+  console.log(line)
+  if (!isExpectedSkip(line, process.env)) process.exitCode = 1
 }
 
 function choose(wanted: readonly Fault[]) {

@@ -17,7 +17,13 @@ const script = fileURLToPath(new URL('../../../../scripts/install.sh', import.me
 const missing = spawnSync('shellcheck', ['--version']).error !== undefined && 'shellcheck is not installed'
 
 it('shellcheck finds nothing in the installer and the other scripts', { skip: missing }, () => {
-  const others = ['scripts/name-go-module.sh', 'scripts/package/launcher.sh', 'scripts/package/prerm.sh']
+  const others = [
+    'scripts/name-go-module.sh',
+    'scripts/package/launcher.sh',
+    'scripts/package/prerm.sh',
+    '.ci/run',
+    '.ci/stages.sh',
+  ]
   const { status, stdout } = spawnSync('shellcheck', [script, ...others], { encoding: 'utf8' })
   assert.equal(status, 0, stdout)
 })

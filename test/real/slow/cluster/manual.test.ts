@@ -53,7 +53,7 @@ describe('the examples of the manual', { concurrency: 2 }, () => {
       .filter(({ testedBy }) => testedBy === ci)
       .flatMap(({ code }) => code.match(/npm (ci|test|run test:slow)/g) ?? [])
     assert.ok(commands.length > 0)
-    for (const command of commands) assert.ok(readFileSync(ci, 'utf8').split('\n').includes(command), command)
+    for (const command of commands) assert.ok(readFileSync(ci, 'utf8').split(/\n */).includes(command), command)
   })
 })
 

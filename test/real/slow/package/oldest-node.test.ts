@@ -29,10 +29,11 @@ for (const name of ${JSON.stringify(libraries.map((path) => basename(path)))}) {
   await import(\`${project}/dist/\${name}.mjs\`)
   createRequire(import.meta.url)(\`${project}/dist/\${name}.cjs\`)
 }
+const token = process.env.API_TOKEN
 const commands = { add: (state, by, { addJob }) => (addJob('sums', 'é'), (state.sum += by)) }
-const counter = await defineMachine({ state: () => ({ sum: 0 }), commands }).start()
+const counter = await defineMachine({ state: () => ({ sum: 0 }), commands }).start({ token })
 const sum = await counter.add(21)
-const queue = createClient().queue('doubles')
+const queue = createClient({ token }).queue('doubles')
 queue.work(({ data }, { step }) => step('double', () => 2 * data))
 console.log(await queue.result((await queue.add(sum)).id))
 process.exit(0)`

@@ -155,7 +155,9 @@ describe('an owner whose process cannot be seen', { concurrency: true }, () => {
     const { child, said } = start(t, directory)
     assert.equal(await said, 'locked')
     const hiding = ['--mount', 'sh', '-c', 'mount -t proc -o hidepid=2 proc /proc && exec "$@"', 'sh', 'setpriv']
-    const asNobody = ['--reuid=65534', '--regid=65534', '--clear-groups']
+    // The clone may be in a folder that only root can read.
+    const mayRead = ['--inh-caps=+dac_read_search', '--ambient-caps=+dac_read_search']
+    const asNobody = ['--reuid=65534', '--regid=65534', '--clear-groups', ...mayRead]
     const run = () =>
       spawnSync('unshare', [...hiding, ...asNobody, process.execPath, program, directory], { timeout: 60_000 })
     await chmod(directory, 0o777)

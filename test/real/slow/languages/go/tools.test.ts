@@ -40,7 +40,11 @@ test('the tests in Go pass, and find the program in node_modules/.bin', { skip: 
     cwd: join(project, 'test/real/slow/languages/go'),
   })
   const env = { PATH: directory, TMPDIR: directory }
-  await run(tests as string, ['-test.timeout=5m'], { cwd, env }).catch(({ stdout, stderr }) =>
-    assert.fail(stdout + stderr),
-  )
+  const { stdout } = await run(tests as string, ['-test.timeout=5m', '-test.v'], {
+    cwd,
+    env,
+    maxBuffer: 2 ** 26,
+  }).catch(({ stdout, stderr }) => assert.fail(stdout + stderr))
+  // The runner of the other tests would not see such a skip.
+  assert.deepEqual(stdout.match(/--- SKIP: .*/g), null)
 })
