@@ -60,10 +60,8 @@ measure() {
   before=$(machine_ticks)
   # Left of `||`, a stage would ignore `set -e`, and go on after a failed command.
   set +e
-  { time (
-    set -e
-    "stage_$1"
-  ) >>"$records/$1.log" 2>&1; } 2>"$records/$1.time"
+  # Without the inner braces, the times would go into the log.
+  { time { (set -e; "stage_$1") >>"$records/$1.log" 2>&1; }; } 2>"$records/$1.time"
   status=$?
   [ "$status" = 0 ] || result=FAILED
   echo "$1 $result $(tail -n 1 "$records/$1.time") $before $(machine_ticks)" |

@@ -21,13 +21,19 @@ import { certificateOfA } from '../../../tools/peers/certificates.ts'
 const folder = join(project, 'node_modules/.cache/nodejs')
 const releases = existsSync(folder) ? readdirSync(folder) : []
 
+/** Loads all that users may load, and then writes. The commands of the program load their parts only when they run. */
 const application = `
+import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { createClient } from 'raft-sidecar/client'
 import { defineMachine } from 'raft-sidecar/machine'
 for (const name of ${JSON.stringify(libraries.map((path) => basename(path)))}) {
   await import(\`${project}/dist/\${name}.mjs\`)
   createRequire(import.meta.url)(\`${project}/dist/\${name}.cjs\`)
+}
+for (const part of readdirSync('${project}/dist').filter((name) => name.endsWith('.js'))) {
+  const imports = readFileSync(\`${project}/dist/\${part}\`, 'utf8').match(/^import [^;]* from "node:.*";$/gm) ?? []
+  await import(\`data:text/javascript,\${encodeURIComponent(imports.join(''))}\`)
 }
 const token = process.env.API_TOKEN
 const commands = { add: (state, by, { addJob }) => (addJob('sums', 'é'), (state.sum += by)) }
@@ -47,6 +53,7 @@ const files = {
 }
 
 describe('old releases of Node.js', {
+  concurrency: 2,
   skip: releases.length === 0 && 'needs the releases from ".ci/run conda"',
 }, () => {
   for (const release of releases) {
