@@ -30,6 +30,8 @@ const oddities = [
   '{"op":"\\ud800"}',
   '{"\\udc00":1}',
   '{"n":1e400,"N":123456789012345678901234567890}',
+  // Python's parser refuses an integer of more than 4,300 digits.
+  '9'.repeat(4301),
   '{"":1}',
   '{"\\u0000":"\\u0000"}',
   `${'['.repeat(maxJsonDepth)}${']'.repeat(maxJsonDepth)}`,

@@ -1054,6 +1054,7 @@ describe('odd JSON', () => {
   const unreadable = {
     'half an emoji': '\\ud800',
     'a huge number': '1e400',
+    'a long integer': '9'.repeat(4301),
     'an empty key': '{"":',
     'a NUL key': '{"\\u0000',
     '500 levels': '['.repeat(500),
