@@ -117,6 +117,7 @@ const folders: Readonly<Record<string, Folder>> = {
       'json',
       'raft/configuration.ts',
       'raft/entry.ts',
+      'raft/history.ts',
       'storage',
       'store',
     ],

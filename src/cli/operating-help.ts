@@ -53,6 +53,11 @@ do not work, or while its instance is set aside.
 While no commands arrive, backups reuse the application's state from the last
 snapshot. Without a file, this command asks the application again.
 
+--with-log and --log-only add files FIRST-LAST.log, which go with the last backup
+that needs them, and before any backup when room is short. After a restore, an
+undo or an erasure, --log-only takes a whole backup, at most once an hour, and
+deletes none. A cluster that began empty never deletes an earlier one's files.
+
 --erase needs release 0.8 on every member, and you can repeat it at any time.
 
 On the file system of the node's data, --keep first deletes the oldest backups
@@ -73,9 +78,11 @@ run immediately. A resumed schedule follows its rule for missed runs. To skip th
 all, first set the schedule with --missed skip.`,
 
   restore: `
-Stop all nodes first. If the log of this machine lacks the point that --until
-names, restore on another machine. After an interruption, the node does not start
-until you repeat the command, or run \`reset --undo\`.
+Stop all nodes first. You can copy the backup directories of all machines into
+one. The newest backup by name chooses the history. With --replace, --until uses
+the log of this node if that has the point, and otherwise the directory's. After
+an interruption, the node does not start until you repeat the command, or run
+\`reset --undo\`.
 
 Jobs that have finished since the backup run again, and a job that was running
 loses one attempt. Schedules treat their due times since the backup as missed.

@@ -76,6 +76,7 @@ interface ClusterOptions {
   readonly without?: readonly number[]
   readonly until?: string
   readonly log?: string
+  readonly listenerAt?: number
   readonly replace?: boolean
   readonly undo?: string | true
   readonly keepAs?: string
@@ -415,6 +416,11 @@ After --accept, the results so far are no longer compared, and stopped instances
       `make status warn when a backup fails or the newest is older than this; none turns it off (default with --keep: ${defaultMaxAge})`,
       parseMaxAge,
     )
+    .option(
+      '--with-log',
+      'with --keep: also save the log since the previous backup, so that a restore can reach any point',
+    )
+    .option('--log-only', 'FILE is a directory: add only the log since the last run')
     .option('--failed <reason>', 'only report a failure of your own step, such as the copy to another machine')
     .addOption(
       new Option('--copied', "only report that you have copied this machine's backups to another one").conflicts([
@@ -422,6 +428,8 @@ After --accept, the results so far are no longer compared, and stopped instances
         'keep',
         'maxAge',
         'failed',
+        'withLog',
+        'logOnly',
         'erase',
       ]),
     )
@@ -431,6 +439,8 @@ After --accept, the results so far are no longer compared, and stopped instances
         'keep',
         'maxAge',
         'failed',
+        'withLog',
+        'logOnly',
       ]),
     )
     .addHelpText('after', operatingHelp.snapshot)
@@ -477,8 +487,9 @@ After --accept, the results so far are no longer compared, and stopped instances
     .description(
       'create the data directory of the first node of a new cluster from a backup, with the settings that run uses. Run it on one machine only: the other nodes join after `reset`',
     )
-    .argument('<file>', 'a backup that `snapshot FILE` has downloaded. With --until, also a directory of backups')
+    .argument('<file>', 'one backup, or a directory of backups, which is restored to the end of its log')
     .option('--until <time|index>', "keep everything through this entry or time, such as '2030-01-01 13:59 +01:00'")
+    .option('--listener-at <position>', 'the position saved in the dump that your listeners will load', parseAfter)
     .option('--log <old-data-dir>', 'for --until: the data directory of a stopped member; it is not changed')
     .option('--replace', 'keep the current files in DATA_DIR/old-TIME. --until then finds the log without --log')
     .option('--keep-as <old-TIME>', keepAsHelp)
@@ -502,6 +513,7 @@ After --accept, the results so far are no longer compared, and stopped instances
             until,
             log,
             keepAs,
+            listenerAt,
           }: ClusterOptions,
         ) =>
           restore(environment.directoryConfig(instance), file, {
@@ -509,6 +521,7 @@ After --accept, the results so far are no longer compared, and stopped instances
             paused,
             until,
             log,
+            listenerAt,
             replace,
             keepAs,
             dryRun,

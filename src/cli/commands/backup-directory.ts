@@ -1,13 +1,15 @@
 // Manages the directory of `snapshot --keep`, and decides which backups to delete. On the node's own file system, old
 // backups may be deleted first to make room. Elsewhere, a backup is deleted only after a newer one is saved. Age comes
 // from file names, not log indexes: after `reset --undo`, the abandoned cluster's backups have the highest indexes.
+// Invariant: a cluster that began empty deletes nothing from before its founding, which may be all that is left.
 
 import type { Stats } from 'node:fs'
 import { lstat, readdir, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
+import type { Listing } from '../../server/recovery/backups/listing.ts'
 import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
 
@@ -29,26 +31,35 @@ const alwaysKept = 2
  */
 const pastWait = { everyMs: 200, times: 200 }
 
-interface DatedFile {
+interface FoundFile {
   readonly path: string
   readonly stats: Stats
+}
+
+interface DatedFile extends FoundFile {
   readonly kind: 'confirmed' | 'unconfirmed' | 'invalid' | 'part'
 }
 
+type DataDisk = Awaited<ReturnType<Client['dataDisk']>>
+
 export class BackupDirectory {
   readonly #client: Client
-  readonly #path: string
+  readonly path: string
   /** Path of the new backup file. */
   readonly file: string
   /** Number of backups that `makeRoom` has deleted. */
   deletedForRoom = 0
+  /** Number of log files that were deleted to make room. */
+  deletedLogs = 0
   #hasRotated = false
+  /** The node's answer about its disk. Null from a node before release 0.8. */
+  #data: DataDisk | null | undefined
   /** Bytes of old log segments on this disk that the node deletes when space runs short. `makeRoom` sets it. */
   #pastBytes = 0
 
   constructor(client: Client, path: string) {
     this.#client = client
-    this.#path = path
+    this.path = path
     this.file = join(path, `${nameOf(new Date())}.snapshot`)
   }
 
@@ -58,7 +69,7 @@ export class BackupDirectory {
    */
   targetOf({ unconfirmedAfter }: Backup): BackupTarget {
     if (unconfirmedAfter === null) return { path: this.file, force: false }
-    const path = join(this.#path, `${nameOf(new Date(unconfirmedAfter))}.unconfirmed.snapshot`)
+    const path = join(this.path, `${nameOf(new Date(unconfirmedAfter))}.unconfirmed.snapshot`)
     return { path, force: true, part: `${this.file}.part` }
   }
 
@@ -69,30 +80,103 @@ export class BackupDirectory {
   }
 
   /**
-   * Deletes the oldest backups until the new backup and the node's next snapshot fit. Acts only if the directory shares
-   * a file system with the node's data. Throws, and deletes nothing, if there cannot be enough room. `sizeBytes` is the
-   * new backup's size, by default that of the newest file.
+   * Deletes the oldest log files, and then the oldest backups, until the new backup and the node's next snapshot fit.
+   * Backups go only if the directory shares a file system with the node's data. Throws there, and deletes nothing, if
+   * there cannot be enough room. `sizeBytes` is the new backup's size, by default that of the newest file.
    */
-  async makeRoom(sizeBytes?: number, { mayDelete = true } = {}): Promise<void> {
-    const data = await this.#client.dataDisk({ timeoutMs: 30_000 }).catch((error: unknown) => {
-      // A node before release 0.8 does not say where its data is.
-      if (error instanceof SidecarError && error.status === 404) return null
-      throw error
-    })
-    // Import the storage code only here, so that other commands start faster.
-    const { fileSystemId } = await import('../../server/sidecar/data-disk.ts')
-    if (!data?.fileSystem || data.fileSystem !== (await fileSystemId(this.#path))) return
-    this.#pastBytes = data.pastBytes
-    const files = (await this.#others()).filter(({ kind }) => kind !== 'part')
+  async makeRoom(sizeBytes?: number, mayDelete: 'backups' | 'logs' | 'nothing' = 'backups'): Promise<void> {
+    this.#data = undefined
+    const isShared = await this.#sharesDisk()
+    const { listing, spared } = await this.#read()
+    const files = (await this.#others(spared)).filter(({ kind }) => kind !== 'part')
+    const backupBytes = sizeBytes ?? files.at(-1)?.stats.size ?? 0
+    const logs =
+      mayDelete === 'nothing' ? [] : await oldestFirst(listing.files.filter(({ path }) => !spared.has(basename(path))))
+    if (!isShared) return await this.#deleteLogsFor(backupBytes, logs)
     // Old log segments (`pastBytes`) count as free space, because the node deletes them when space runs short.
-    const neededBytes = 2 * (sizeBytes ?? files.at(-1)?.stats.size ?? 0) - data.pastBytes
-    const dispensable = mayDelete ? deletableFiles(files) : []
-    const plan = async (share: number) => filesFor(neededBytes - (await this.#spareBytes(share)), dispensable)
+    await this.#deleteFor(2 * backupBytes - this.#pastBytes, [
+      ...logs,
+      ...(mayDelete === 'backups' ? deletableFiles(files) : []),
+    ])
+  }
+
+  /** Deletes the oldest log files until a new one fits, but none that continues the backup with this index. */
+  async makeRoomForLog(sizeBytes: number, backupIndex: number): Promise<void> {
+    const isShared = await this.#sharesDisk()
+    if ((await this.#spareBytes(isShared ? freeShare.wanted : 0)) >= sizeBytes) return
+    const { listing, spared } = await this.#read()
+    const logs = await oldestFirst(
+      listing.files.filter(({ path, last }) => last <= backupIndex && !spared.has(basename(path))),
+    )
+    await (isShared ? this.#deleteFor(sizeBytes, logs) : this.#deleteLogsFor(sizeBytes, logs))
+  }
+
+  /** On the node's disk: deletes the first of these files until `bytes` fit beside the share that stays free. */
+  async #deleteFor(bytes: number, dispensable: readonly FoundFile[]): Promise<void> {
+    const plan = async (share: number) => filesFor(bytes - (await this.#spareBytes(share)), dispensable)
     const wanted = await plan(freeShare.wanted)
     const { paths, lackingBytes } = wanted.lackingBytes > 0 ? await plan(freeShare.least) : wanted
     if (lackingBytes > 0) throw this.#noRoom(lackingBytes)
-    for (const path of paths) await rm(path, { force: true })
-    this.deletedForRoom += paths.length
+    await this.#delete(paths)
+  }
+
+  /** On another disk: deletes the first of these log files until `bytes` fit, or none if that would not be enough. */
+  async #deleteLogsFor(bytes: number, logs: readonly FoundFile[]): Promise<void> {
+    if (logs.length === 0) return
+    // A file also needs blocks for its metadata.
+    const { paths, lackingBytes } = filesFor(1.01 * bytes + 65_536 - (await this.#spareBytes(0)), logs)
+    if (lackingBytes <= 0) await this.#delete(paths)
+  }
+
+  async #delete(paths: readonly string[]): Promise<void> {
+    for (const path of paths) {
+      await rm(path, { force: true })
+      if (path.endsWith('.log')) this.deletedLogs++
+      else this.deletedForRoom++
+    }
+  }
+
+  /** Whether the directory is on the file system of the node's data. */
+  async #sharesDisk(): Promise<boolean> {
+    if (this.#data === undefined)
+      this.#data = await this.#client.dataDisk({ timeoutMs: 30_000 }).catch((error: unknown) => {
+        if (error instanceof SidecarError && error.status === 404) return null
+        throw error
+      })
+    // Import the storage code only here, so that other commands start faster.
+    const { fileSystemId } = await import('../../server/sidecar/data-disk.ts')
+    const isShared = !!this.#data?.fileSystem && this.#data.fileSystem === (await fileSystemId(this.path))
+    this.#pastBytes = isShared ? (this.#data?.pastBytes ?? 0) : 0
+    return isShared
+  }
+
+  /** Reads the heads of the backups. `spared` has the names of all files from before this cluster began empty. */
+  async #read(): Promise<{ readonly listing: Listing; readonly spared: ReadonlySet<string> }> {
+    const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
+    const { emptyFoundingOf, listBackups } = await import('../../server/recovery/backups/listing.ts')
+    const listing = await listBackups(nodeDisk, this.path).catch((error: unknown) => {
+      if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return { backups: [], damaged: [], files: [] }
+      throw error
+    })
+    const { backups, files } = listing
+    // A restored node does not know how its source began, and neither does a node before release 0.10.
+    const own = backups.find(({ path }) => basename(path) === basename(this.file)) ?? backups.at(-1)
+    const founding = this.#data?.foundedAfter ?? (own && emptyFoundingOf(own, backups)) ?? 0
+    const earlier = [...backups.filter(({ index }) => index < founding), ...files.filter(({ last }) => last < founding)]
+    return { listing, spared: new Set(earlier.map(({ path }) => basename(path))) }
+  }
+
+  /** Sentences about what this run has deleted for room, and about what it will never delete. */
+  async notes(): Promise<readonly string[]> {
+    const spared = [...(await this.#read()).spared].filter((path) => path.endsWith('.snapshot'))
+    const notes = [
+      this.deletedLogs > 0 && `Deleted ${this.deletedLogs} of the oldest log files, to make room`,
+      this.deletedForRoom > 0 &&
+        `Deleted ${this.deletedForRoom} of the oldest backups, to leave room for the node's data`,
+      spared.length > 0 &&
+        `Warning: this cluster began empty, but the directory has backups of an earlier one, up to ${spared.at(-1)}. They are never deleted. Restore them if their data was lost by mistake, or else move them away`,
+    ]
+    return notes.filter((note) => note !== false)
   }
 
   /**
@@ -114,10 +198,11 @@ export class BackupDirectory {
   /**
    * Deletes all but the newest `count` confirmed backups. Call it after a confirmed backup is saved. That backup stays,
    * even if the clock went back. Unconfirmed and invalid files are deleted once they are older than all backups that
-   * stay.
+   * stay. Log files go with the last backup that needs them.
    */
   async keepNewest(count: number): Promise<void> {
-    const others = await this.#others()
+    const { listing, spared } = await this.#read()
+    const others = await this.#others(spared)
     const confirmed = others.filter(({ kind }) => kind === 'confirmed')
     const kept = confirmed.slice(Math.max(0, confirmed.length - count + 1))
     this.#hasRotated = kept.length < confirmed.length
@@ -126,6 +211,10 @@ export class BackupDirectory {
       const goes = other.kind === 'confirmed' ? !kept.includes(other) : other.kind === 'part' || isOlder
       if (goes) await rm(other.path, { force: true })
     }
+    if (listing.files.length === 0) return
+    const { unneededFiles } = await import('../../server/recovery/backups/listing.ts')
+    for (const { path } of unneededFiles((await this.#read()).listing))
+      if (!spared.has(basename(path))) await rm(path, { force: true })
   }
 
   /**
@@ -151,17 +240,17 @@ export class BackupDirectory {
    * Lists the backup files of other runs, oldest first. A missing directory gives an empty list, because the download
    * reports that error.
    */
-  async #others(): Promise<readonly DatedFile[]> {
-    const names = await readdir(this.#path).catch((error: unknown) => {
+  async #others(except: ReadonlySet<string> = new Set()): Promise<readonly DatedFile[]> {
+    const names = await readdir(this.path).catch((error: unknown) => {
       if (hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')) return []
       throw error
     })
     const files: DatedFile[] = []
     for (const name of names.filter((name) => dated.test(name)).sort()) {
-      const path = join(this.#path, name)
+      const path = join(this.path, name)
       // Another run may have renamed or deleted the file.
       const stats = await lstat(path).catch(() => null)
-      if (stats !== null && path !== this.file) files.push({ path, stats, kind: kindOf(name) })
+      if (stats !== null && path !== this.file && !except.has(name)) files.push({ path, stats, kind: kindOf(name) })
     }
     return files
   }
@@ -169,7 +258,7 @@ export class BackupDirectory {
   /** Free space beyond the share that must stay free. */
   async #spareBytes(share: number): Promise<number> {
     const { nodeDisk } = await import('../../server/storage/disk/node-disk.ts')
-    const { freeBytes, totalBytes } = await nodeDisk.room(this.#path)
+    const { freeBytes, totalBytes } = await nodeDisk.room(this.path)
     return freeBytes - totalBytes * share
   }
 
@@ -177,7 +266,7 @@ export class BackupDirectory {
   #noRoom(lackingBytes: number): FatalError {
     const problem = "the node's data is on the same disk, and a tenth of it must stay free"
     const advice = `Free at least ${size(lackingBytes)}, or use another disk`
-    return new FatalError(exitCodes.ioError, `Cannot save a backup in ${this.#path}: ${problem}. ${advice}`)
+    return new FatalError(exitCodes.ioError, `Cannot save a backup in ${this.path}: ${problem}. ${advice}`)
   }
 }
 
@@ -205,8 +294,18 @@ function deletableFiles(files: readonly DatedFile[]): readonly DatedFile[] {
   return [...invalid, ...valid].filter((file) => !kept.includes(file) && file.stats.isFile() && file.stats.nlink === 1)
 }
 
+/** The log files whose deletion frees space, by the time at which they were written. */
+async function oldestFirst(files: readonly { readonly path: string }[]): Promise<readonly FoundFile[]> {
+  const found: FoundFile[] = []
+  for (const { path } of files) {
+    const stats = await lstat(path).catch(() => null)
+    if (stats?.isFile() && stats.nlink === 1) found.push({ path, stats })
+  }
+  return found.sort((a, b) => a.stats.mtimeMs - b.stats.mtimeMs)
+}
+
 /** Picks files from the start of the list until they free `bytes`. Also returns how many bytes are still lacking. */
-function filesFor(bytes: number, files: readonly DatedFile[]): { paths: string[]; lackingBytes: number } {
+function filesFor(bytes: number, files: readonly FoundFile[]): { paths: string[]; lackingBytes: number } {
   const paths: string[] = []
   let lackingBytes = bytes
   for (const { path, stats } of files) {

@@ -103,7 +103,7 @@ export async function refuseExisting(path: string, force: boolean): Promise<void
   throw new CliFailure(cliExitCodes.usage, 'file-exists', `${path} already exists: ${advice}`)
 }
 
-async function syncDirectory(path: string): Promise<void> {
+export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path)
   try {
     await directory.sync()

@@ -16,6 +16,8 @@ export interface SnapshotFlags {
   readonly maxAge?: string
   readonly failed?: string
   readonly copied?: boolean
+  readonly withLog?: boolean
+  readonly logOnly?: boolean
 }
 
 /** Default of --max-age for backups with --keep. 26 hours leave some slack for a daily timer. */
@@ -39,16 +41,41 @@ export async function snapshot(client: Client, file: string | undefined, options
   }
   if (file === undefined) {
     if (force || maxAge !== undefined) throw usageError('--force, --keep and --max-age need a file: give its name')
+    if (options.withLog || options.logOnly)
+      throw usageError('--with-log and --log-only need a directory: give its name')
     return await takeSnapshot(client)
   }
+  if (options.withLog && !options.logOnly && keep === undefined) throw usageError('--with-log needs --keep')
   const directory = new BackupDirectory(client, file)
+  const backUp = () => saveAndReport(client, directory, { force, regular, keep: options.logOnly ? 'all' : keep })
+  if (!options.withLog && !options.logOnly) return await backUp()
+  // Import the code of the log only here, so that other commands start faster.
+  const { backUpLogOnly, backUpWithLog } = await import('./backup-log.ts')
+  const reportFailure = (failure: string) => report(client, { failure, ...regular })
+  return await (options.logOnly ? backUpLogOnly : backUpWithLog)({ client, directory, backUp, reportFailure })
+}
+
+interface Saving {
+  readonly force: boolean
+  /** How many backups stay in the directory. Undefined: the path is that of a single file. */
+  readonly keep: number | 'all' | undefined
+  readonly regular: Pick<BackupReport, 'maxAge'>
+}
+
+async function saveAndReport(
+  client: Client,
+  directory: BackupDirectory,
+  { force, keep, regular }: Saving,
+): Promise<Saved> {
   const details = async () => ({ ...regular, ...(keep !== undefined && (await directory.describe())) })
   let saved: Saved
   try {
-    saved = await (keep === undefined ? downloadBackup(client, file, force) : addBackup(client, directory, keep))
+    saved = await (keep === undefined
+      ? downloadBackup(client, directory.path, force)
+      : addBackup(client, directory, keep))
   } catch (error) {
     // Report the failure to the cluster, unless it is a usage error of a one-off backup, which has no `maxAge`.
-    if (!(error instanceof CliFailure) || maxAge !== undefined)
+    if (!(error instanceof CliFailure) || regular.maxAge !== undefined)
       await report(client, { failure: messageOf(error), ...(await details()) })
     throw error
   }
@@ -111,24 +138,22 @@ async function save(backup: Backup, target: BackupTarget): Promise<Saved> {
 }
 
 /** Adds a backup to a directory. If a majority has confirmed the backup, deletes all but the newest `keep` backups. */
-async function addBackup(client: Client, directory: BackupDirectory, keep: number): Promise<Saved> {
+async function addBackup(client: Client, directory: BackupDirectory, keep: number | 'all'): Promise<Saved> {
   const download = new AbortController()
   const begin = () => client.openBackup({ signal: download.signal })
   try {
     await directory.deleteAbandoned()
     const backup = await begin().catch(async (error: unknown) => {
       // The backups may have left no room for the node's own snapshot.
-      if (error instanceof SidecarError && error.code === 'storage-full') await directory.makeRoom()
-      if (directory.deletedForRoom === 0) throw error
+      if (error instanceof SidecarError && error.code === 'storage-full' && keep !== 'all') await directory.makeRoom()
+      if (directory.deletedForRoom + directory.deletedLogs === 0) throw error
       return await begin()
     })
     const { unconfirmedAfter, sizeBytes } = backup
-    await directory.makeRoom(sizeBytes, { mayDelete: unconfirmedAfter === null })
+    await directory.makeRoom(sizeBytes, unconfirmedAfter !== null ? 'nothing' : keep === 'all' ? 'logs' : 'backups')
     const saved = await save({ ...backup, body: directory.paced(backup.body) }, directory.targetOf(backup))
-    if (unconfirmedAfter === null) await directory.keepNewest(keep)
-    if (directory.deletedForRoom === 0) return saved
-    const note = `Deleted ${directory.deletedForRoom} of the oldest backups, to leave room for the node's data`
-    return { ...saved, text: `${saved.text}\n${note}` }
+    if (unconfirmedAfter === null && keep !== 'all') await directory.keepNewest(keep)
+    return { ...saved, text: [saved.text, ...(await directory.notes())].join('\n') }
   } catch (error) {
     download.abort()
     throw error instanceof Error && 'syscall' in error ? cannotWrite(directory.file, error) : error

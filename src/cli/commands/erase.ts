@@ -11,7 +11,8 @@ const pollMs = 250
 const patienceMs = { stuck: 5000, working: 10 * 60_000 }
 
 const complete = `Erased: no member's data directory holds what was deleted before this command.
-Earlier backups still hold it. Take a new backup now, because a restore can no longer go on from an earlier one.`
+Earlier backups still hold it, and their log files hold every value that was ever written, however briefly.
+Delete those files and their copies when you may. Take a new backup now, because a restore can no longer go on from an earlier one.`
 
 export async function* eraseCluster(client: Client, file: string | undefined): AsyncGenerator<Printed> {
   if (file !== undefined) throw usageError('--erase takes no file: erase first, and then take a backup')

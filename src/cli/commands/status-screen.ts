@@ -345,11 +345,17 @@ function storeFacts({ store }: Status): Facts {
  * reported.
  */
 function backupFacts({ store }: Status): Facts {
-  const { newest = null, lastFailure = null } = store?.backups ?? {}
+  const { newest = null, lastFailure = null, failing = [] } = store?.backups ?? {}
   const ago = ({ ageMs, member }: { readonly ageMs: number; readonly member: string }) =>
     `${duration(Math.round(ageMs / 1000))} ago on ${member}`
   const good = newest && `${ago(newest)}, ${size(newest.sizeBytes)}${newest.isComplete ? '' : ', incomplete'}`
-  if (lastFailure === null) return good === null ? [] : [['Backup', good]]
+  // A later success ends a failure, unless the regular backups of that machine still fail.
+  const isOver =
+    newest !== null &&
+    lastFailure !== null &&
+    newest.ageMs <= lastFailure.ageMs &&
+    !failing.some(({ member }) => member === lastFailure.member)
+  if (lastFailure === null || isOver) return good === null ? [] : [['Backup', good]]
   return [
     ['Backup', `${good ?? 'none'}; one failed ${ago(lastFailure)}`],
     ['', printable(lastFailure.reason)],

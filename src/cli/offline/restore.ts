@@ -14,7 +14,7 @@ import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { answerIfRepeated, type Replacement, replacing, whatIsKept } from './holding.ts'
 import { carryOut, nextSteps, refusedFor } from './new-cluster.ts'
-import { describePlan, type ReadPlan, readPlan, type UntilSettings } from './until.ts'
+import { describePlan, oldestPositionOf, type ReadPlan, readPlan, type UntilSettings } from './until.ts'
 
 export interface RestoreSettings extends UntilSettings {
   /**
@@ -44,7 +44,8 @@ export async function restore(config: DirectoryConfig, path: string, settings: R
   // A dry run does not lock the directory, because its node may be running. But if an earlier command was interrupted
   // while it replaced the files, no node runs, and the lock is needed to roll that command back.
   const isHeld = settings.replace && (!settings.dryRun || existsSync(`${dataDir}/${replacingName}`))
-  const choice = settings.until === undefined ? basename(path) : `--until ${settings.until}`
+  const point = settings.until === undefined ? basename(path) : `--until ${settings.until}`
+  const choice = settings.listenerAt === undefined ? point : `${point} --listener-at ${settings.listenerAt}`
   const named = { ...settings, command: 'restore', choice } as const
   return isHeld ? await replacing(dataDir, named, run) : ((await answerIfRepeated(dataDir, named)) ?? (await run(null)))
 }
@@ -72,6 +73,9 @@ async function restoreWith(
       backup: backup.path,
       timestamp: new Date(timestampMs).toISOString(),
       commands: plan.commands,
+    }),
+    ...(plan.hasListeners && {
+      listenerPositions: { ...(plan.positions ?? { first: 0, last: 0 }), oldest: oldestPositionOf(plan) },
     }),
   }
   if (dryRun) {

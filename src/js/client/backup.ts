@@ -60,6 +60,42 @@ export async function openBackup(caller: Caller, options: SnapshotOptions = {}):
   return { ...about, body: whole(body, about.sizeBytes) }
 }
 
+/** Committed entries, as `raft-sidecar snapshot --with-log` saves them. */
+export interface LogDownload {
+  /** The records of consecutive entries. Empty when the node does not have the first one. */
+  readonly records: Uint8Array
+  readonly termId: number
+  /** The last entry that the node knows to be committed. */
+  readonly through: number
+  /** Whether a majority has confirmed that `through` covers every acknowledged write. */
+  readonly isConfirmed: boolean
+}
+
+export interface LogDownloadOptions extends SnapshotOptions {
+  /** Whether the node first waits up to 10 seconds for a majority. Default: true. */
+  readonly confirm?: boolean
+}
+
+export async function downloadLog(
+  caller: Caller,
+  from: number,
+  options: LogDownloadOptions = {},
+): Promise<LogDownload> {
+  const { timeoutMs = snapshotTimeoutMs, signal } = options
+  const request = requestOf('downloadLog', 'GET /v1/backups/log', options, { ...once, confirm: '?confirm' })
+  const sent = { ...request, query: { ...request.query, from: String(from) }, node: await caller.nodes.choose() }
+  let about!: Omit<LogDownload, 'records'>
+  const parts: Uint8Array[] = []
+  const body = caller.stream(sent, timeoutMs, signal, ({ status, headers }) => {
+    if (headers.get('raft-log-through') === null)
+      throw malformed('The log came without raft-log-through', status, false)
+    const [termId, through] = [Number(headers.get('raft-log-term-id')), Number(headers.get('raft-log-through'))]
+    about = { termId, through, isConfirmed: headers.get('raft-log-confirmed') === 'true' }
+  })
+  for await (const part of body) parts.push(part)
+  return { ...about, records: Buffer.concat(parts) }
+}
+
 /** Passes the backup's bytes on, and throws if the stream does not end after exactly `sizeBytes`. */
 async function* whole(body: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
   let received = 0

@@ -4,6 +4,7 @@ import type { ActionResponse } from '../../server/api/cluster/audit.ts'
 import type { BackupReportRequest, DataDiskResponse } from '../../server/api/cluster/backups.ts'
 import type { ErasureResponse } from '../../server/api/cluster/erasures.ts'
 import type { Accepted, CommandResults, Comparison, Deliveries, Redelivery, Repair } from './answers.ts'
+import { downloadLog, type LogDownload, type LogDownloadOptions } from './backup.ts'
 import { type Caller, type CallOptions, defaultTimeoutMs, type OnceOptions } from './calls/caller.ts'
 import { read } from './calls/pages.ts'
 import { type ApiRequest, once, type Places, requestOf, retried } from './calls/request.ts'
@@ -28,6 +29,8 @@ export interface Operations {
   audit(options?: ReadOptions): Promise<readonly Action[]>
   /** Tells the cluster that the file of `openBackup` is written and verified, has failed, or was copied elsewhere. */
   reportBackup(report: BackupReport, options?: OnceOptions): Promise<void>
+  /** Reads about 4 MiB of the committed log for a backup directory, from the entry `from` on. */
+  downloadLog(from: number, options?: LogDownloadOptions): Promise<LogDownload>
   /** Identifies the disk of the node's data, which backups must not fill. */
   dataDisk(options?: OnceOptions): Promise<DataDiskResponse>
   /** Makes every member remove deleted data from its files. Resolves when that has begun. */
@@ -94,6 +97,7 @@ export function createOperations(caller: Caller): Operations {
     async reportBackup(report, options) {
       await caller.callOnce('reportBackup', 'POST /v1/backups', options, undefined, JSON.stringify(report))
     },
+    downloadLog: (from, options) => downloadLog(caller, from, options),
     dataDisk: (options) => caller.callOnce('dataDisk', 'GET /v1/data-disk', options),
     erase: (options) =>
       caller.writeRequest(requestOf('erase', 'POST /v1/erasures', options, retried), {

@@ -30,7 +30,11 @@ export interface ApiOptions {
   readonly problems: (status?: NodeStatus) => readonly KnownProblem[]
   readonly activity: () => ActivityView
   readonly metrics: () => Promise<{ readonly contentType: string; readonly body: string }>
-  readonly dataDisk: () => Promise<{ readonly fileSystem: string | null; readonly pastBytes: number }>
+  readonly dataDisk: () => Promise<{
+    readonly fileSystem: string | null
+    readonly pastBytes: number
+    readonly foundedAfter?: number
+  }>
   readonly logger: Logger
   readonly listen: ListenTarget
   /** A second, read-only listener for other machines; null: none. */

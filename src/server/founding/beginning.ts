@@ -8,6 +8,8 @@ import type { EntryId } from '../raft/entry.ts'
 const releaseMs = Date.UTC(2026, 11, 23)
 /** Rate at which a new cluster's first index grows with the clock. No cluster appends faster on average. */
 const entriesPerMs = 150
+/** The random part of a new cluster's first index equals this much time. */
+const spreadMs = 100
 /**
  * Latest time that a correct clock can show, because a cluster's first index must stay below 2^47, the limit of 0.4.
  * That index is 10 × 1.798e12 + 150 × (t − 1.798e12) at Unix time t in ms. It reaches 2^47 at the end of 2052.
@@ -55,10 +57,20 @@ export function timeOfBeginning({ index }: EntryId): number {
 }
 
 /**
+ * Whether a log that begins after this entry began empty, judged by the entry and the term of the first leader. An
+ * empty log begins after an index and a term of the same moment. A restored one keeps the last term of its source.
+ */
+export function isEmptyBeginning(base: EntryId, firstTerm: number): boolean {
+  const ms = timeOfBeginning(base)
+  const isOfOneMoment = base.term >= Math.floor((ms - spreadMs) / 1000) && base.term <= Math.floor(ms / 1000)
+  return isOfOneMoment && firstTerm - base.term < step.term
+}
+
+/**
  * Adds a random offset to the index, so that clusters that begin in the same millisecond differ. `random` is in [0, 1).
  */
 export function spread({ index, term }: EntryId, random: number): EntryId {
-  return { index: index + Math.floor(random * 100 * entriesPerMs), term }
+  return { index: index + Math.floor(random * spreadMs * entriesPerMs), term }
 }
 
 /** Returns the higher index and the higher term of the two entries. */

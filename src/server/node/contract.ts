@@ -179,6 +179,17 @@ export interface TakenSnapshot extends SnapshotView {
 }
 
 /** An open snapshot file. The caller must close it. */
+export interface LogPage {
+  /** The records of consecutive committed entries. Empty when the node does not have the first one. */
+  readonly records: Uint8Array
+  /** The id of the first entry's term, or 0 if it is unknown. */
+  readonly termId: number
+  /** The last entry that the node knows to be committed. */
+  readonly through: number
+  /** Whether a majority has confirmed that `through` covers every write that was acknowledged before the request. */
+  readonly isConfirmed: boolean
+}
+
 export interface OpenBackup {
   readonly snapshot: TakenSnapshot
   /** The time after which the backup may lack writes. Set only if no majority has confirmed the backup. */
@@ -274,6 +285,8 @@ export interface NodeSessions {
 
 export interface Node {
   readonly id: string
+  /** The id within the cluster. Unlike the name in `id`, it is new with each data directory. */
+  readonly memberId: string
   /** The log of this cluster begins after this index. */
   readonly beginningIndex: number
   readonly sessions: NodeSessions
@@ -408,6 +421,8 @@ export interface Node {
   takeSnapshot(): Promise<TakenSnapshot>
   /** Tries to catch up with a majority, takes a snapshot, and opens it. Rejects with SnapshotError. */
   openBackup(): Promise<OpenBackup>
+  /** Reads committed entries from this one on. With `confirms`, first tries to catch up with a majority. */
+  readLogPage(from: number, confirms: boolean): Promise<LogPage>
   status(): NodeStatus
   counters(): ProposalCounters
 }

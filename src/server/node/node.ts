@@ -5,7 +5,8 @@ import { MembershipError, RedeliveryError, SnapshotError } from '../base/errors.
 import { nodeName, withNames } from '../raft/configuration.ts'
 import type { Store } from '../store/store.ts'
 import type { NewCommand, Node, ProposalWait, Reader, ReadMode, TakenSnapshot } from './contract.ts'
-import { takeBackup } from './disk/backups.ts'
+import { isConfirmedByMajority, takeBackup } from './disk/backups.ts'
+import { readLogPage } from './disk/log-pages.ts'
 import { viewOf } from './disk/snapshots.ts'
 import { transferLeadership } from './members/leadership-transfer.ts'
 import { leave } from './members/leaving.ts'
@@ -179,9 +180,14 @@ export function createNode(options: NodeOptions): RaftNode {
         take: () => takeSnapshot({ isBackup: true }),
         open: () => parts.snapshots.openBackup(),
       }),
+    async readLogPage(from, confirms) {
+      const isConfirmed = confirms && (await isConfirmedByMajority(readBarrier))
+      return { ...(await readLogPage(core, from)), isConfirmed }
+    },
 
     // Status
     id,
+    memberId: options.id,
     get currentTerm() {
       return core.raft.currentTerm
     },

@@ -116,9 +116,20 @@ export interface Storage {
   keepPast(rule: PastRule): void
   /** The index after which the disk still has every entry, including compacted ones, for `restore --until`. */
   readonly pastBaseIndex: number
+  /** Reads compacted entries, as far as the disk still has them. */
+  readPast(range: PastRange): Promise<readonly Entry[]>
   /** Whether the entries just before `pastBaseIndex` were removed because the disk was short of space. */
   readonly pastLackedRoom: boolean
   close(): Promise<void>
+}
+
+export interface PastRange {
+  readonly from: number
+  readonly through: number
+  /** The first entry is returned whatever its size. */
+  readonly maxBytes: number
+  /** The term of the committed entry with this index. Undefined when that is unknown. */
+  readonly termAt: (index: number) => number | undefined
 }
 
 export interface PastRule {

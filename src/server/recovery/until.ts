@@ -7,6 +7,7 @@ import { OpenSnapshot, readSnapshotHead } from '../storage/snapshots/stored-snap
 import { encodeStore } from '../store/snapshot.ts'
 import { checkBackup, checkContents } from './check-backup.ts'
 import { keepCommands } from './keeping.ts'
+import { refuseUnfitDump } from './listener-dump.ts'
 import { type OldLog, openOldLog } from './old-log.ts'
 import { describeMoment, type Moment } from './plan.ts'
 import { type ReplayOptions, readOldLog, replayLog } from './replay.ts'
@@ -22,6 +23,8 @@ export interface UntilOptions extends ReplayOptions {
   /** The data directory of the old cluster's member whose log continues the backup. */
   readonly directory: string
   readonly point: Point
+  /** The position of the listener's dump. The commands after it are kept. */
+  readonly listenerAt?: number | undefined
 }
 
 export interface UntilPlan extends RestorePlan {
@@ -44,8 +47,12 @@ interface Candidate extends Moment {
  * so the files must stay in place until the caller closes the plan.
  */
 export async function planUntil(options: UntilOptions): Promise<UntilPlan> {
-  const { disk, directory, nextTurn } = options
-  const log = await openOldLog(disk, directory)
+  return await planWithLog(options, await openOldLog(options.disk, options.directory))
+}
+
+/** Like `planUntil`, with a log that is open already. Closing the plan closes the log, and so does a failure. */
+export async function planWithLog(options: UntilOptions, log: OldLog): Promise<UntilPlan> {
+  const { disk, nextTurn } = options
   let opened: OpenSnapshot | null = null
   const close = async () => {
     await opened?.close()
@@ -60,13 +67,15 @@ export async function planUntil(options: UntilOptions): Promise<UntilPlan> {
     const start = { index: source.metadata.lastIncluded.index, application: () => source.application() }
     const { kept, skipped, ...part } = await keepCommands(options, { ...given, start, from: start.index }, replayed)
     const { index, term, timestampMs, clusterTimeMs } = last
-    return {
+    const plan: UntilPlan = {
       ...{ ...part, backup, unusable, end, close, known: log.known },
       last: { index, term, timestampMs, clusterTimeMs },
       hasListeners: replayed.store.listeners.members.length > 0,
       commands: { kept, skipped, lost: replayed.lost },
       store: () => encodeStore(replayed.copy, nextTurn),
     }
+    await refuseUnfitDump(options.listenerAt, plan, { log })
+    return plan
   } catch (error) {
     await close()
     throw error
@@ -87,24 +96,28 @@ async function choose(options: UntilOptions, log: OldLog) {
   }
   const end = (await momentAt(log, log.commitIndex)) ?? oldest
   const range = (first: Moment) => `These files reach from ${describeMoment(first)} through ${describeMoment(end)}`
-  if (compare(end, point) < 0) {
+  if (comparePoint(end, point) < 0) {
     const advice = `${range(oldest)}. Give a point in that range, or use the data directory of another member, which may know of later entries`
     throw refusal(point, `the log in ${directory} is not known to be committed that far`, advice)
   }
-  if (compare(oldest, point) > 0) {
+  if (comparePoint(oldest, point) > 0) {
     const advice = `${range(oldest)}. Give a point in that range, ${otherWays}. A point before an earlier restore needs the old directory as --log`
     const why = `the log in ${directory} continues no backup from before that point`
     throw refusal(point, lackedRoom ? `${why}. ${removed}` : why, advice)
   }
   const unusable: string[] = []
-  for (const candidate of candidates.filter((each) => compare(each, point) <= 0).reverse()) {
+  // A dump from before the oldest backup still fits if no command lies between the two.
+  const latest = Math.max(options.listenerAt ?? Number.POSITIVE_INFINITY, oldest.index)
+  for (const candidate of candidates
+    .filter((each) => comparePoint(each, point) <= 0 && each.index <= latest)
+    .reverse()) {
     try {
       const backup = await checkBackup(disk, candidate.path)
       const tables = await checkContents(disk, backup, nextTurn)
       let last: Moment = candidate
       const rest = { step: 'Finding the point', after: candidate.index, through: end.index }
       for await (const entry of readOldLog(options, log, rest)) {
-        if (compare(entry, point) > 0) break
+        if (comparePoint(entry, point) > 0) break
         last = entry
       }
       return { backup, tables, unusable, last, end }
@@ -142,7 +155,7 @@ async function momentAt(log: OldLog, index: number): Promise<Moment | null> {
 }
 
 /** Compares an entry with the index or time of `--until`. Positive when the entry is later, negative when earlier. */
-function compare({ index, timestampMs }: Moment, point: Point): number {
+export function comparePoint({ index, timestampMs }: Pick<Moment, 'index' | 'timestampMs'>, point: Point): number {
   return 'index' in point ? index - point.index : timestampMs - point.unixMs
 }
 

@@ -13,12 +13,17 @@ import { isPastName } from '../storage/log/past-segments.ts'
 export async function describeDataDisk(
   directory: string,
   neededBytes = 0,
-): Promise<{ fileSystem: string | null; pastBytes: number }> {
+  beginning = { index: 0, isEmpty: false },
+): Promise<{ fileSystem: string | null; pastBytes: number; foundedAfter?: number }> {
   let pastBytes = 0
   // Ignore a failed `stat`, because the node may have deleted that old log segment since the listing.
   for (const name of (await readdir(directory)).filter(isPastName))
     pastBytes += 512 * ((await stat(`${directory}/${name}`).catch(() => null))?.blocks ?? 0)
-  return { fileSystem: await fileSystemId(directory), pastBytes: Math.max(pastBytes - neededBytes, 0) }
+  return {
+    fileSystem: await fileSystemId(directory),
+    pastBytes: Math.max(pastBytes - neededBytes, 0),
+    ...(beginning.isEmpty && { foundedAfter: beginning.index }),
+  }
 }
 
 /**

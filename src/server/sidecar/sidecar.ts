@@ -275,7 +275,7 @@ async function assemble(
       token: config.apiToken,
       tokens,
       openFileLimit,
-      dataDisk: () => describeDataDisk(config.dataDir, storage.neededPastBytes),
+      dataDisk: () => describeDataDisk(config.dataDir, storage.neededPastBytes, beginningOf(storage.identity)),
     })
     await tokenFile?.follow()
     const summary = () => {

@@ -9,6 +9,7 @@ import type {
   DiskRoom,
   IncomingSnapshot,
   KeptCommands,
+  PastRange,
   PastRule,
   Run,
   SnapshotFile,
@@ -29,8 +30,10 @@ import { eraseFiles } from './erasure.ts'
 import { Group } from './group.ts'
 import { Log, maxBatchBytes } from './log/log.ts'
 import { PastKeeper } from './log/past-keeper.ts'
+import { readPastEntries } from './log/past-reader.ts'
 import { isPastName, noRoomName } from './log/past-segments.ts'
 import { type TornTail, tornTailOf } from './log/recover-log.ts'
+import { logIdentity } from './log/segment.ts'
 import { type Identity, type Metafile, metafileFormat } from './small-files/metafile.ts'
 import { readKeptCommands } from './snapshots/kept-commands.ts'
 import { SnapshotStore } from './snapshots/snapshot-store.ts'
@@ -246,6 +249,13 @@ export class DurableStorage implements Storage {
   /** The index after which the disk still has every entry, including compacted entries. */
   get pastBaseIndex(): number {
     return Math.min(this.#past.baseIndex ?? Number.POSITIVE_INFINITY, this.#log.baseIndex)
+  }
+
+  readPast(range: PastRange): Promise<readonly Entry[]> {
+    this.#checkOpen('read the past log')
+    const { cluster, incarnation } = this.identity
+    const identity = logIdentity(cluster, incarnation)
+    return readPastEntries({ disk: this.background, directory: this.#options.directory, identity }, range)
   }
 
   /** Whether the entries just before `pastBaseIndex` were deleted because the disk was short of space. */

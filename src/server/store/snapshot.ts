@@ -18,11 +18,12 @@
 
 import { newestVersion, since } from '../../common/cluster-version.ts'
 import { InvalidSnapshotError } from '../base/errors.ts'
-import { fieldsOf, isIndex, jsonProblem } from '../json/json.ts'
+import { fieldsOf, isIndex, jsonProblem, parseJson } from '../json/json.ts'
 import type { EntryId } from '../raft/entry.ts'
 import type { SnapshotMetadata } from '../raft/snapshot.ts'
 import type { KeyedCommand } from './idempotency-table.ts'
 import type { StoredValue } from './key-values.ts'
+import type { ListenerRecord } from './listeners.ts'
 import { rowShapes } from './row-shapes.ts'
 import { maxRowBytes, maxRowDepth, parseRow, textOfRow } from './row-text.ts'
 import type { ValueOf } from './shape.ts'
@@ -143,6 +144,21 @@ export async function checkStoreLines(
   nextTurn: NextTurn,
 ): Promise<void> {
   await readLines(chunks, new StoreReader(metadata, 'check'), nextTurn)
+}
+
+/** Finds the record of listeners in the store's part of a snapshot, without loading the store. Null if it has none. */
+export async function findListeners(chunks: AsyncIterable<Uint8Array>): Promise<ListenerRecord | null> {
+  const start = '\nt '
+  let rest: Buffer = Buffer.alloc(0)
+  for await (const chunk of chunks) {
+    rest = Buffer.concat([rest, chunk])
+    const from = rest.indexOf(start)
+    const end = from < 0 ? -1 : rest.indexOf(newline, from + 1)
+    const row = end < 0 ? null : parseJson(rest.toString('utf8', from + start.length, end))
+    if (end >= 0) return rowShapes.listeners(row) ? row : null
+    rest = rest.subarray(from < 0 ? -start.length : from)
+  }
+  return null
 }
 
 async function readLines(chunks: AsyncIterable<Uint8Array>, reader: StoreReader, nextTurn: NextTurn): Promise<Tables> {

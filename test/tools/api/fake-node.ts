@@ -64,6 +64,7 @@ interface Waiter {
 export class FakeNode implements Node {
   readonly beginningIndex = 0
   readonly id = 'n1'
+  readonly memberId = 'n1'
   readonly jobHistory = new JobHistory(Date.now)
   readonly proposals: { readonly command: NewCommand; readonly timeoutMs: number }[] = []
   readonly batches: { readonly commands: readonly NewCommand[]; readonly wait: string; readonly timeoutMs: number }[] =

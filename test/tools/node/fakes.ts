@@ -209,6 +209,10 @@ export class FakeStorage implements Storage {
 
   keepPast(): void {}
 
+  async readPast(): Promise<readonly Entry[]> {
+    return []
+  }
+
   async room(): Promise<DiskRoom> {
     return this.free
   }

@@ -1,5 +1,6 @@
-// POST /v1/backups records whether a backup has succeeded. GET /v1/data-disk identifies the node's data disk, so that
-// backups do not fill it. POST /v1/resume resumes the queues and schedules that `restore --paused` has paused.
+// POST /v1/backups records whether a backup has succeeded, and GET /v1/backups/log serves the log that goes with it.
+// GET /v1/data-disk identifies the node's data disk, so that backups do not fill it. POST /v1/resume resumes the queues
+// and schedules that `restore --paused` has paused.
 
 import { type Static, Type } from 'typebox'
 import type { BackupReport } from '../../store/commands/backup-commands.ts'
@@ -49,18 +50,30 @@ export const BackupReportRequest = Type.Object(
 )
 export type BackupReportRequest = Static<typeof BackupReportRequest>
 
+const LogQuery = Type.Object(
+  {
+    from: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, description: 'Index of the first entry' }),
+    confirm: Type.Optional(
+      Type.Boolean({ description: 'Whether to wait up to 10 seconds for a majority. Default: true' }),
+    ),
+  },
+  closed,
+)
+
 export const DataDiskResponse = Type.Object(
   {
     fileSystem: nullable(Type.String(), 'Identifies the file system until the machine restarts; null when unknown'),
     pastBytes: Type.Integer({
       description: 'Size of the past log before the newest backup, which the node deletes when space runs short',
     }),
+    foundedAfter: Type.Optional(
+      Type.Integer({ description: 'If this cluster began empty: backups below this index are from another cluster' }),
+    ),
   },
   { $id: 'DataDisk' },
 )
 export type DataDiskResponse = Static<typeof DataDiskResponse>
 
-/** Adds the routes POST /v1/backups, GET /v1/data-disk and POST /v1/resume. */
 export function addBackups(route: AddRoute, context: ApiContext): void {
   route(
     'POST /v1/backups',
@@ -83,10 +96,47 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
       const member = context.node.status().id
       if (report.copied) {
         if (Object.keys(report).length > 1) throw new Refusal('invalid-parameter', '`copied` takes no other field.')
-        return await changeStore(context, request, { op: 'backup-copied', member })
+        // The id names the data directory too, so a machine that takes over the name does not inherit this copy.
+        return await changeStore(context, request, { op: 'backup-copied', member: context.node.memberId })
       }
       const [outcome, maxAgeMs] = [outcomeOf(report), parseMaxAgeMs(report)]
       return await changeStore(context, request, { op: 'backup', member, maxAgeMs, outcome, kept: report.kept })
+    },
+  )
+
+  route(
+    'GET /v1/backups/log',
+    {
+      id: 'downloadLog',
+      role: 'operator',
+      tag: 'cluster',
+      summary: 'Download committed entries for a backup directory',
+      description:
+        '`raft-sidecar snapshot --with-log` uses this. For the next part, ask from the last entry of the answer on. The audit log does not record these downloads.',
+      query: LogQuery,
+      answers: {
+        200: {
+          description:
+            'About 4 MiB of log records. Empty if this node does not have the first entry, or an erasure follows it',
+          content: { 'application/octet-stream': Type.Unknown() },
+        },
+      },
+      answerHeaders: ['raft-log-through', 'raft-log-term-id', 'raft-log-confirmed'],
+      problems: [],
+      hasHead: false,
+    },
+    async (request, reply) => {
+      const { from, confirm = true } = request.query
+      const { records, termId, through, isConfirmed } = await context.node.readLogPage(from, confirm)
+      return reply
+        .headers({
+          'content-type': 'application/octet-stream',
+          'cache-control': 'no-store',
+          'raft-log-through': through,
+          'raft-log-term-id': termId,
+          'raft-log-confirmed': String(isConfirmed),
+        })
+        .send(records)
     },
   )
 

@@ -16,10 +16,7 @@ interface Steps extends Pick<Node, 'readBarrier'> {
 
 /** Tries to catch up with a majority, takes a snapshot, and opens it. Rejects with SnapshotError. */
 export async function takeBackup({ readBarrier, lastWriteMs, take, open }: Steps): Promise<OpenBackup> {
-  const unconfirmedAfter = await readBarrier('store', confirmMs).then(
-    () => null,
-    () => new Date(lastWriteMs()).toISOString(),
-  )
+  const unconfirmedAfter = (await isConfirmedByMajority(readBarrier)) ? null : new Date(lastWriteMs()).toISOString()
   const { warning: lack = null } = await take().catch((error: unknown) => {
     if (unconfirmedAfter === null || !(error instanceof SnapshotError) || error.code !== 'storage-full') throw error
     // Do not report `storage-full`, because callers would then delete older backups to free space. Those backups may
@@ -31,6 +28,14 @@ export async function takeBackup({ readBarrier, lastWriteMs, take, open }: Steps
   const old = `No majority has confirmed this backup, so it may lack every write after ${unconfirmedAfter}. ${advice}`
   const warning = unconfirmedAfter === null ? lack : lack === null ? old : `${old}. ${lack}`
   return { ...backup, snapshot: { ...backup.snapshot, warning }, unconfirmedAfter }
+}
+
+/** Tries to catch up with every write that is acknowledged by now. */
+export function isConfirmedByMajority(readBarrier: Node['readBarrier']): Promise<boolean> {
+  return readBarrier('store', confirmMs).then(
+    () => true,
+    () => false,
+  )
 }
 
 const advice = 'If the majority is lost, stop this node and copy its data directory, which may hold later writes'

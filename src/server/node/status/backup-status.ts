@@ -14,6 +14,10 @@ export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
     return { ageMs: Math.max(Math.round(unixMs - atMs), 0), ...rest }
   }
   const earliest = earliestRestore(core, options.storage.pastBaseIndex)
+  // A copy counts only for the data directory that has reported it. After a restore, every member has a new one.
+  const current = copies.flatMap(({ atMs, member }) =>
+    core.members.some(({ id }) => id === member) ? [{ atMs, member: nodeName(member) }] : [],
+  )
   const knowsCopies = maxAgeMs !== null && store.version >= since.backupCopies
   return {
     newest: newest && aged(newest),
@@ -28,7 +32,7 @@ export function describeBackups(core: Uses, unixMs: number): BackupsStatus {
     earliestRestore: earliest,
     logLackedRoom:
       earliest === null && options.storage.pastLackedRoom && earliestRestore(core, core.beginning.index) !== null,
-    copies: knowsCopies ? copies.map(aged).filter(({ ageMs }) => ageMs <= maxAgeMs) : null,
+    copies: knowsCopies ? current.map(aged).filter(({ ageMs }) => ageMs <= maxAgeMs) : null,
   }
 }
 

@@ -2,7 +2,7 @@
 // The oldest are deleted first, and each change is durable before the next one begins. So a crash leaves no gap.
 
 import type { PastRule } from '../../node/ports.ts'
-import { type Disk, isDiskFull, unlessMissing, withFile } from '../disk/disk.ts'
+import { type Disk, isDiskFull, type ReadOnlyDisk, unlessMissing, withFile } from '../disk/disk.ts'
 import type { DropReason } from '../disk/space.ts'
 import { findPast, isPastName, noRoomName, pastSegmentName } from './past-segments.ts'
 import { recordTimesAt } from './record.ts'
@@ -228,7 +228,7 @@ export class PastKeeper {
 
   /** Returns a segment's size, and the index and time at which it begins. */
   async #head(number: number, name: string): Promise<Head> {
-    const head = this.#heads.get(number) ?? (await readHead(this.#options, number, name))
+    const head = this.#heads.get(number) ?? (await readSegmentHead(this.#options, number, name))
     // Cache the result only for a compacted segment, because a segment of the current log may still grow.
     if (isPastName(name)) this.#heads.set(number, head)
     return head
@@ -243,7 +243,11 @@ export class PastKeeper {
 }
 
 /** Reads a segment's size, and the index and time at which it begins. A missing file has size 0. */
-function readHead({ disk, directory, identity }: PastOptions, segment: number, name: string): Promise<Head> {
+export function readSegmentHead(
+  { disk, directory, identity }: Pick<PastOptions, 'directory' | 'identity'> & { readonly disk: ReadOnlyDisk },
+  segment: number,
+  name: string,
+): Promise<Head> {
   return withFile(disk.open(`${directory}/${name}`, 'read'), async (file) => {
     // Read twice `headBytes`, because a batch may begin at the end of the first half and have its record in the second.
     const bytes = Buffer.alloc(2 * headBytes)

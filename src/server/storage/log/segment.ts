@@ -160,14 +160,22 @@ export function restartPointOf(header: BatchHeader, content: Uint8Array): EntryI
   return { index: header.firstIndex - 1, term: readU48(content, 0) }
 }
 
-/** Header of the batch at this position, or null when none can be trusted. The content is not checked. */
-export function batchHeaderAt(segment: Buffer, identity: LogIdentity, position: Position): BatchHeader | null {
-  const { offset } = position
+/**
+ * Header of the batch at this position, or null when none can be trusted. The content is not checked. If `segment` is
+ * only a part of the file, `offset` says where the batch begins in that part.
+ */
+export function batchHeaderAt(
+  segment: Buffer,
+  identity: LogIdentity,
+  position: Position,
+  offset = position.offset,
+): BatchHeader | null {
   if (offset + batchHeaderBytes > segment.length || readU32(segment, offset) !== batchMagic) return null
   const checksum = crc32(segment.subarray(offset + 8, offset + batchHeaderBytes))
   if (readU32(segment, offset + 4) !== checksum) return null
   if (readU32(segment, offset + 8) !== identity.incarnation) return null
-  if (readU32(segment, offset + 12) !== position.segment || readU32(segment, offset + 16) !== offset) return null
+  if (readU32(segment, offset + 12) !== position.segment || readU32(segment, offset + 16) !== position.offset)
+    return null
   return {
     mark: { segment: readU32(segment, offset + 20), offset: readU32(segment, offset + 24) },
     contentBytes: readU32(segment, offset + 28),

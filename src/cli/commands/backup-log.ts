@@ -1,0 +1,113 @@
+// `snapshot --with-log` and `--log-only`: adds the node's log to a backup directory. A failure to save the log never
+// costs a backup, and the status shows it.
+
+import { stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import lockfile from 'proper-lockfile'
+import { type Client, SidecarError } from '../../js/client/client.ts'
+import { exitCodes, FatalError, hasCode, messageOf } from '../../server/base/errors.ts'
+import { type SavedLog, saveLog } from '../../server/recovery/backups/save-log.ts'
+import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import type { Printed } from '../sidecar-call.ts'
+import type { BackupDirectory } from './backup-directory.ts'
+import { cannotWrite, syncDirectory } from './backup-file.ts'
+
+export interface LogRun {
+  readonly client: Client
+  readonly directory: BackupDirectory
+  /** Adds a whole backup to the directory, and reports it. */
+  backUp(): Promise<Printed & { readonly json: { readonly file: string } }>
+  reportFailure(reason: string): Promise<unknown>
+}
+
+/** Its time is that of the last whole backup that `--log-only` has taken. */
+const markName = '.last-whole-backup'
+const wholeBackupEveryMs = 3_600_000
+/** The lock of a killed run counts this long. */
+const staleMs = 10_000
+const unconfirmed = 'No majority has confirmed this node, so the directory may lack acknowledged writes'
+
+/** `--with-log`: a backup, and then the log since the previous one. */
+export async function backUpWithLog(run: LogRun): Promise<Printed> {
+  const held = await lock(run.directory.path, 10 * 60_000).catch((error: Error) => error)
+  try {
+    return await addBackupAndLog(run, held instanceof Error ? held : null)
+  } finally {
+    if (!(held instanceof Error)) await held()
+  }
+}
+
+/** `--log-only`: the log, or a whole backup if the node cannot continue the newest one. */
+export async function backUpLogOnly(run: LogRun): Promise<Printed> {
+  const { path } = run.directory
+  const failing = async (error: unknown): Promise<never> => {
+    await run.reportFailure(`Cannot save the log: ${reasonOf(error)}`)
+    throw error instanceof Error && 'syscall' in error ? cannotWrite(join(path, '*.log'), error) : error
+  }
+  const unlock = await lock(path, staleMs + 2000).catch((error: unknown) =>
+    hasCode(error, 'ELOCKED') ? null : failing(error),
+  )
+  if (unlock === null)
+    return { json: { entries: 0, isBusy: true }, text: `Saved nothing, because another run is adding to ${path}` }
+  try {
+    const { entries, isConfirmed } = await save(run, null).catch(failing)
+    if (entries !== null || !isConfirmed) {
+      const text = `Saved ${entries ?? 0} entries of the log in ${path}`
+      return { json: { entries: entries ?? 0, isConfirmed }, text: isConfirmed ? text : `${text}\n${unconfirmed}` }
+    }
+    const markedMs = (await stat(join(path, markName)).catch(() => null))?.mtimeMs ?? 0
+    if (Math.abs(Date.now() - markedMs) < wholeBackupEveryMs) {
+      const why = 'The node cannot continue the newest backup, and --log-only takes at most one whole backup an hour'
+      await failing(new FatalError(exitCodes.temporaryFailure, `${why}. Take a backup with --with-log`))
+    }
+    const saved = await addBackupAndLog(run, null)
+    await writeFile(join(path, markName), `${saved.json.file}\n`, { mode: 0o640 }).catch(failing)
+    return {
+      ...saved,
+      text: `The node cannot continue the newest backup, so this run takes a whole one.\n${saved.text}`,
+    }
+  } finally {
+    await unlock()
+  }
+}
+
+async function addBackupAndLog(run: LogRun, obstacle: Error | null) {
+  const saved = await run.backUp()
+  const outcome = obstacle ?? (await save(run, saved.json.file).catch((error: Error) => error))
+  if (outcome instanceof Error) {
+    const logFailure = `The backup is saved, but its log is not: ${reasonOf(outcome)}`
+    await run.reportFailure(logFailure)
+    return { json: { ...saved.json, entries: null, logFailure }, text: `${saved.text}\n${logFailure}` }
+  }
+  const { entries } = outcome
+  const text = entries === null ? 'No log leads to it from an earlier backup' : `Saved ${entries} entries of the log`
+  return { json: { ...saved.json, entries }, text: `${saved.text}\n${text}` }
+}
+
+function save({ client, directory }: LogRun, newBackup: string | null): Promise<SavedLog> {
+  return saveLog({
+    disk: { ...nodeDisk, syncDirectory },
+    directory: directory.path,
+    newBackup,
+    read: (from, confirm) => client.downloadLog(from, { confirm }),
+    makeRoom: (sizeBytes, { index }) => directory.makeRoomForLog(sizeBytes, index),
+  })
+}
+
+function reasonOf(error: unknown): string {
+  if (hasCode(error, 'ELOCKED')) return 'another run has been adding to the directory for ten minutes'
+  const isEarlier = error instanceof SidecarError && error.status === 404
+  return isEarlier ? 'the node needs release 0.10 or later for that' : messageOf(error)
+}
+
+/** Resolves with the function that releases the lock. Files get their names atomically, so a lost lock harms none. */
+async function lock(path: string, patienceMs: number): Promise<() => Promise<void>> {
+  const retries = { retries: patienceMs / 500, factor: 1, minTimeout: 500 }
+  const options = { lockfilePath: join(path, '.lock'), stale: staleMs, onCompromised: () => {} }
+  // The library would retry every error, such as a missing directory.
+  const release = await lockfile.lock(path, options).catch((error: unknown) => {
+    if (hasCode(error, 'ELOCKED')) return lockfile.lock(path, { ...options, retries })
+    throw error
+  })
+  return () => release().catch(() => {})
+}
