@@ -1,6 +1,5 @@
 // The read-only first step of `restore`: finds the files, and says which writes would be kept and lost.
 
-import { existsSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { exitCodes, FatalError, messageOf } from '../../server/base/errors.ts'
@@ -9,13 +8,12 @@ import { listBackups } from '../../server/recovery/backups/listing.ts'
 import { LogFileError, logFileNamed } from '../../server/recovery/backups/log-file.ts'
 import { refuseUnfitDump } from '../../server/recovery/listener-dump.ts'
 import { chooseLog } from '../../server/recovery/log-choice.ts'
-import { isUnused, oldDirectoriesIn } from '../../server/recovery/old-directories.ts'
+import { hasNodeFiles, isUnused, oldDirectoriesIn } from '../../server/recovery/old-directories.ts'
 import { describeMoment } from '../../server/recovery/plan.ts'
 import { planRestore, type RestorePlan } from '../../server/recovery/restore.ts'
 import { type Point, planUntil, type UntilPlan } from '../../server/recovery/until.ts'
 import { holderOf } from '../../server/storage/directory/directory-lock.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
-import { metafileName } from '../../server/storage/small-files/metafile.ts'
 import { usageError } from '../failure.ts'
 import { replayOptions, whereListenersContinue } from './new-cluster.ts'
 import { parsePoint } from './point.ts'
@@ -56,10 +54,8 @@ export async function readPlan(backups: string, settings: UntilSettings, replace
   const isDirectory = (await stat(path).catch(() => null))?.isDirectory() === true
   if (point === null && !isDirectory) return await planFile(path, settings)
   try {
-    const hasOwnLog =
-      replaced !== null && existsSync(join(replaced, metafileName)) && !(await isUnused(nodeDisk, replaced))
-    const hasOldFiles =
-      replaced !== null && existsSync(replaced) && (await oldDirectoriesIn(nodeDisk, replaced)).length > 0
+    const hasOwnLog = replaced !== null && (await hasNodeFiles(nodeDisk, replaced))
+    const hasOldFiles = replaced !== null && (await oldDirectoriesIn(nodeDisk, replaced).catch(() => [])).length > 0
     const fromDirectory = async () => {
       warn(`Checking the backups and the log files in ${path}.`)
       const plan = await planFromDirectory({

@@ -4,7 +4,7 @@
 import { timeOfBeginning } from '../founding/beginning.ts'
 import { DamageError } from '../storage/damage.ts'
 import { isOldDirectoryName, oldDirectoryPattern } from '../storage/directory/judge-directory.ts'
-import type { ReadOnlyDisk } from '../storage/disk/disk.ts'
+import { type ReadOnlyDisk, unlessMissing } from '../storage/disk/disk.ts'
 import { type MetafileContent, metafileName, readMetafile } from '../storage/small-files/metafile.ts'
 import { joinOnlyName } from '../storage/small-files/newcomer-file.ts'
 
@@ -47,6 +47,12 @@ export async function isUnused(disk: ReadOnlyDisk, path: string): Promise<boolea
   const names = await disk.list(path)
   if (names.includes(metafileName)) return (await metafileUnlessDamaged(disk, path))?.run === null
   return names.includes(joinOnlyName) || names.length === 0
+}
+
+/** Whether this directory exists, and holds a node that has run. */
+export async function hasNodeFiles(disk: ReadOnlyDisk, path: string): Promise<boolean> {
+  const names = await disk.list(path).catch(unlessMissing)
+  return names?.includes(metafileName) === true && !(await isUnused(disk, path))
 }
 
 /**

@@ -1,5 +1,5 @@
-// Serves the committed log to a backup directory, in pages. A page begins with the entry that was asked for, so that the
-// caller can compare it with the last one that it has.
+// Serves the committed log to a backup directory, in pages. A page begins with the entry that was asked for, so that
+// the caller can compare it with the last one that it has.
 
 import type { Entry } from '../../raft/entry.ts'
 import type { LogPage } from '../contract.ts'

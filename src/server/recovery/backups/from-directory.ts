@@ -25,7 +25,7 @@ import {
 } from './listing.ts'
 import { readLogHeader } from './log-file.ts'
 
-export interface DirectoryOptions extends ReplayOptions {
+export interface FromDirectory extends ReplayOptions {
   readonly disk: ReadOnlyDisk
   readonly directory: string
   /** Null: the end of the log. */
@@ -52,7 +52,7 @@ interface Directory extends Listing {
 }
 
 /** Rejects with a FatalError that says what is possible instead. The files must stay until the plan is closed. */
-export async function planFromDirectory(options: DirectoryOptions): Promise<DirectoryPlan> {
+export async function planFromDirectory(options: FromDirectory): Promise<DirectoryPlan> {
   const { disk, point, listenerAt = Number.POSITIVE_INFINITY } = options
   const directory = await readDirectory(options)
   const best = point === null ? chooseNewest(options, directory) : chooseBefore(options, directory, point)
@@ -109,7 +109,7 @@ export async function planFromDirectory(options: DirectoryOptions): Promise<Dire
   throw refusal(options, why, describeRanges({ ...directory, backups: usable }))
 }
 
-async function readDirectory(options: DirectoryOptions): Promise<Directory> {
+async function readDirectory(options: FromDirectory): Promise<Directory> {
   const listing = await listBackups(options.disk, options.directory)
   if (listing.backups.length === 0) {
     const found = listing.damaged.length > 0 ? 'every backup in it is damaged' : 'it holds no file *.snapshot'
@@ -129,7 +129,7 @@ async function readDirectory(options: DirectoryOptions): Promise<Directory> {
 }
 
 /** The newest name chooses the history. Within it, the most entries win, so an unconfirmed backup hides none. */
-function chooseNewest(options: DirectoryOptions, directory: Directory): ListedBackup {
+function chooseNewest(options: FromDirectory, directory: Directory): ListedBackup {
   const { backups, damaged } = directory
   const named = backups.at(-1) as ListedBackup
   const newer = damaged.find(({ order }) => order > named.order)
@@ -143,7 +143,7 @@ function chooseNewest(options: DirectoryOptions, directory: Directory): ListedBa
 }
 
 /** After an undo, two histories can reach the same time. The one with the newest backup wins. */
-function chooseBefore(options: DirectoryOptions, directory: Directory, point: Point): ListedBackup {
+function chooseBefore(options: FromDirectory, directory: Directory, point: Point): ListedBackup {
   const { backups, reachOf } = directory
   const reaching = backups.filter((each) => comparePoint(reachOf(each).end, point) >= 0)
   for (const named of reaching.toReversed()) {
@@ -155,7 +155,7 @@ function chooseBefore(options: DirectoryOptions, directory: Directory, point: Po
 }
 
 function follow(
-  { disk, onProgress, nextTurn }: DirectoryOptions,
+  { disk, onProgress, nextTurn }: FromDirectory,
   { start, span, later }: { start: ListedBackup; span: Span | undefined; later: readonly ListedBackup[] },
 ): Promise<Chain> {
   function onFile(index: number) {
@@ -165,8 +165,8 @@ function follow(
   return followLog({ disk, start, files: span?.files ?? [], later, onFile })
 }
 
-/** Throws if the directory has entries after this end. A file before them is missing, or the backup of their cluster. */
-function refuseLaterFiles(options: DirectoryOptions, directory: Directory, end: Moment): void {
+/** Throws if the directory has entries after this end. A log file or their cluster's backup is missing. */
+function refuseLaterFiles(options: FromDirectory, directory: Directory, end: Moment): void {
   for (const {
     span,
     end: { index, timestampMs },
@@ -180,7 +180,7 @@ function refuseLaterFiles(options: DirectoryOptions, directory: Directory, end: 
   }
 }
 
-/** The last command in the oldest of these backups that can be read, or else the oldest position that the plan keeps. */
+/** The last command in the oldest readable one of these backups, or else the oldest position that the plan keeps. */
 async function oldestPositionOf(
   disk: ReadOnlyDisk,
   newestFirst: readonly ListedBackup[],
@@ -220,6 +220,6 @@ function describeRanges({ backups, reachOf }: Directory): string {
     : `Add --until with one of these points, which are listed oldest first:\n${lines.join('\n')}`
 }
 
-function refusal({ directory }: DirectoryOptions, why: string, advice: string): FatalError {
+function refusal({ directory }: FromDirectory, why: string, advice: string): FatalError {
   return new FatalError(exitCodes.dataError, `Cannot restore ${directory}: ${why}. Nothing was changed. ${advice}`)
 }

@@ -78,8 +78,9 @@ export function spanAt(spans: readonly Span[], index: number): Span | undefined 
 
 /** The log files that continue none of the backups. */
 export function unneededFiles({ backups, files }: Listing): readonly LogFile[] {
+  const indexes = backups.map(({ index }) => index).sort((a, b) => a - b)
   return spansOf(files).flatMap((span) => {
-    const oldest = Math.min(...backups.map(({ index }) => index).filter((index) => index >= span.first))
+    const oldest = indexes.find((index) => index >= span.first) ?? Number.POSITIVE_INFINITY
     return span.files.filter(({ last }) => last <= oldest)
   })
 }

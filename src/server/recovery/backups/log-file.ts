@@ -1,6 +1,6 @@
 // A log file of a backup directory. It holds the records of committed entries (storage/log/record.ts), which are the
-// same on every node. It never changes once it has its name, FIRST-LAST.log. Its first entry is the last one of the file
-// or the backup before it, which links the two.
+// same on every node. It never changes once it has its name, FIRST-LAST.log. Its first entry is the last one of the
+// file or the backup before it, which links the two.
 //
 //  offset  bytes
 //       0      8  "RAFTLOGS"
@@ -13,7 +13,7 @@
 //
 // Little-endian throughout.
 
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../../common/checksums.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { createDurably, type Disk, type ReadOnlyDisk, withFile } from '../../storage/disk/disk.ts'
 import { readU32, readU48, writeU32, writeU48 } from '../../storage/little-endian.ts'

@@ -57,7 +57,7 @@ export function isDiskFull(error: unknown): boolean {
 }
 
 /** For a file to remove that another process may have removed already. */
-export function unlessMissing(error: unknown): void {
+export function unlessMissing(error: unknown): undefined {
   if (!hasCode(error, 'ENOENT')) throw error
 }
 

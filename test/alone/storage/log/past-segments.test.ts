@@ -13,6 +13,7 @@ import { fireTimersUntil, rest } from '../../../tools/storage/pace.ts'
 import {
   directory,
   encodeSnapshot,
+  ids,
   type Opened,
   open,
   pieces,
@@ -208,4 +209,38 @@ test('the disk is full when the room of the past segments is not enough', async 
   disk.capacityBytes = Number.POSITIVE_INFINITY
   await fireTimersUntil(time, () => changes.length === 2)
   await saved
+})
+
+test('past entries are read without those that were replaced, also by a later segment', async () => {
+  const disk = new MemoryDisk()
+  const opened = await open(disk.mount(), { pastBytes })
+  const { storage, save } = opened
+  storage.keepPast(wanted)
+  const of = (term: number, index: number) => entry({ term, index, kind: 'bytes', payload: Buffer.alloc(900, term) })
+  for (let index = 1; index <= 12; index++) await save([of(1, index)], term)
+  for (let index = 3; index <= 30; index++) await save([of(2, index)], { ...term, currentTerm: 2 })
+  await storage.takeSnapshot(snapshotMetadata(28, 2), pieces('store'), pieces('state'))
+  storage.compact({ index: 28, term: 2 })
+  await rest()
+  const termAt = (index: number) => (index < 3 ? 1 : 2)
+  const read = async (from: number, maxBytes = pastBytes) =>
+    ids(await storage.readPast({ from, through: 28, maxBytes, termAt }))
+  const all = ids(Array.from({ length: 28 }, (_, at) => of(termAt(at + 1), at + 1)))
+  for (let from = 1; from <= 28; from++) assert.deepEqual(await read(from), all.slice(from - 1))
+  assert.deepEqual([await read(5, 2000), await read(5, 1)], [all.slice(4, 6), all.slice(4, 5)])
+
+  await disk.mount().remove(`${directory}/${pastSegmentName(pastOf(disk)[5] as number)}`)
+  assert.deepEqual([await read(1), await read(27)], [[], all.slice(26)])
+})
+
+test('reading the end of the past log does not read its older segments', async () => {
+  const disk = new MemoryDisk()
+  const opened = await open(disk.mount(), { pastBytes })
+  opened.storage.keepPast(wanted)
+  await append(opened, 1, 130)
+  await compact(opened, 130)
+  const before = disk.count('open')
+  const entries = await opened.storage.readPast({ from: 127, through: 129, maxBytes: pastBytes, termAt: () => 1 })
+  assert.equal(entries.length, 3)
+  assert.ok(disk.count('open') - before <= 12, `${disk.count('open') - before} files were opened`)
 })

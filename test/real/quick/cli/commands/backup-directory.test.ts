@@ -72,6 +72,23 @@ describe('backups on a small disk', { skip: !isPossible && 'needs a mount namesp
     }
   })
 
+  it('log files make room before any backup, also on another disk than the data', async (t) => {
+    for (const [isDataElsewhere, backups, logs, expected] of [
+      [false, 4, 4, 2],
+      [true, 4, 6, 2],
+    ] as const) {
+      const { run, fill } = await start(t, { backups, isDataElsewhere })
+      const nameOfLog = (at: number) => `${[at, at + 1].map((index) => String(index).padStart(16, '0')).join('-')}.log`
+      for (let at = 0; at < logs; at++) {
+        await fill(`backups/${nameOfLog(at)}`, 1)
+      }
+      const { stdout, exitCode } = await run()
+      assert.equal(exitCode, 0)
+      assert.match(stdout, new RegExp(`Deleted ${expected} of the oldest log files`))
+      assert.doesNotMatch(stdout, /oldest backups/)
+    }
+  })
+
   it('where a fifth cannot be free, backups go only for a tenth', async (t) => {
     const { run, left, fill } = await start(t, { backups: 4 })
     await fill('data/log', 4.5)
