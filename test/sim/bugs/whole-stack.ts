@@ -1,4 +1,4 @@
-// The planted bugs of the API, the client, the hooks and defineMachine. Each brings back a fault that was once fixed.
+// The planted bugs of the API, the client, the hooks and defineMachine. Most bring back a fault that was once fixed.
 // See planted-bugs.ts.
 
 import { bug, bugs, inWholeStack, type PlantedBug } from './bug.ts'
@@ -43,6 +43,16 @@ export const wholeStackBugs: readonly PlantedBug[] = [
     ],
   ),
   // The client
+  {
+    ...bug(
+      'holder of a lock ignores its expired session',
+      'js/client/session/locks.ts',
+      "expired: () => this.#each(['held'], (claim) => lose(claim, 'unconfirmed')),",
+      'expired: () => {},',
+    ),
+    needsWholeStack: ['locks'],
+    directed: 'test/sim/whole/frozen-node.test.ts: a holder stops before its lock passes on',
+  },
   ...inWholeStack(
     ['orders'],
     [

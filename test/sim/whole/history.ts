@@ -28,6 +28,17 @@ export function runWholeStack(plan: Plan, listener?: (line: string) => void): Si
   return history.site
 }
 
+/** Takes the place of the time in which random faults strike. */
+export type Script = (setting: Setting, programs: Programs) => void
+
+/** Like `runWholeStack`, for a test that says what happens. */
+export function playWholeStack(plan: Plan, script: Script): Site {
+  const world = new World(plan.profile.seed, null, plan.profile.pace)
+  const history = new WholeStackHistory(world, plan)
+  runTrapped(world, () => history.run(script), history.runtime.standIns)
+  return history.site
+}
+
 class WholeStackHistory {
   readonly runtime: Runtime
   readonly site: Site
@@ -48,13 +59,14 @@ class WholeStackHistory {
     this.#faults = new StackFaults(this.#setting, this.#programs, this.runtime.tcp)
   }
 
-  run(): void {
+  run(script?: Script): void {
     const { world, profile, members, aftermath } = this.site
     this.#nemesis.start()
     this.#programs.supervise()
     this.#faults.start()
     new Progress(this.site).watch()
-    world.run(profile.safetyMs, () => aftermath.hasBegun)
+    if (script === undefined) world.run(profile.safetyMs, () => aftermath.hasBegun)
+    else script(this.#setting, this.#programs)
     if (this.#isOpen) this.#heal()
     if (this.#isOpen) for (const workload of this.#workloads) workload.check?.()
     for (const { owner } of [...this.#programs.all, ...members]) owner?.die()

@@ -9,9 +9,12 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import express, { type RequestHandler } from 'express'
+import { freePorts } from '../../../../../scripts/harness/ports.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
 import type { HooksOptions, RestoredState } from '../../../../../src/js/client/hooks.ts'
+import { defineMachine } from '../../../../../src/js/machine/machine.ts'
 import { temporaryDirectory } from '../../../../tools/apps/temporary-directory.ts'
+import { problem, scene } from '../../../../tools/client/client-kit.ts'
 import { deliver, positionOf } from './hook-kit.ts'
 import { hooksOf, type Serve, type Served, served, servers } from './hook-servers.ts'
 
@@ -140,5 +143,22 @@ test('a large state in chunks is checked with or without a temporary directory, 
     assert.equal((await put(app, state.length, Readable.from([state]))).status, 204)
     assert.ok(seen.state.equals(state))
     assert.deepEqual(readdirSync(directory), [])
+  }
+})
+
+test('a machine of defineMachine refuses a valid snapshot of another length', async (t) => {
+  const { sidecar } = await scene(t, [problem(503, 'no-leader')])
+  const [port = 0] = await freePorts(1)
+  const definition = defineMachine({ state: () => ({}), commands: { nothing() {} } })
+  const machine = await definition.start({ port, url: sidecar.url, onError: () => {} })
+  t.after(() => machine.close())
+  const [url, body] = [`http://127.0.0.1:${port}/raft`, '{"machine":1}\n']
+  for (const [length, status, position] of [
+    [body.length + 1, 400, 0],
+    [body.length, 204, 9],
+  ]) {
+    const headers = { 'raft-position': '9', 'raft-length': String(length) }
+    assert.equal((await fetch(`${url}/snapshot`, { method: 'PUT', headers, body })).status, status)
+    assert.equal(Object(await (await fetch(`${url}/position`)).json()).position, position)
   }
 })

@@ -50,8 +50,10 @@ function stopClock(t: TestContext): (byMs: number) => void {
 
 /** Holds a lock that is valid for 10 ms. */
 async function hold(t: TestContext) {
-  const started = await start(t)
   const [working, end] = [deferred<AbortSignal>(), deferred()]
+  // Closing the client waits for the work, so a test that has failed would hang.
+  t.after(() => end.resolve(undefined))
+  const started = await start(t)
   const work = ({ signal }: { readonly signal: AbortSignal }) => {
     working.resolve(signal)
     return end.promise
@@ -68,7 +70,7 @@ async function hold(t: TestContext) {
 test('a lock ends when the sidecar is silent, and is released only after the work has stopped', async (t) => {
   const { client, advance, signal, asked, streams, end, locked } = await hold(t)
   advance(11)
-  await once(signal, 'abort')
+  await until('the lock to be lost', () => signal.aborted)
   await client.status()
   assert.deepEqual([asked('DELETE /v1/locks/a'), streams[0]?.destroyed], [[], false])
   end()
@@ -98,7 +100,7 @@ test('a lock is lost when the continued session does not list it', async (t) => 
   await until(() => asked('POST /v1/sessions')[1]?.query.session === 's')
   assert.equal(signal.aborted, false)
   send('synced', { locks: [], jobs: [] })
-  await once(signal, 'abort')
+  await until('the lock to be lost', () => signal.aborted)
   end()
   await assert.rejects(locked, { code: 'lock-lost' })
 })
@@ -121,7 +123,10 @@ test('a client with another clock pings, and counts the time of a lock from befo
   send('pong', { ping: 1, validMs: 7010 })
   await until(() => signal)
   advance(11)
-  await assert.rejects(locked, { code: 'lock-lost' })
+  await Promise.all([
+    until('the lock to be lost', () => signal?.aborted),
+    assert.rejects(locked, { code: 'lock-lost' }),
+  ])
 })
 
 test('a job that a new stream repeats after it was finished does not run again', async (t) => {
