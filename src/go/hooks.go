@@ -40,8 +40,7 @@ type HooksOptions struct {
 	// later parts must not show later commands. It is closed if it is an io.Closer. It needs Restore.
 	// Beware that encoding/json leaves out unexported fields, and rounds large integers that it reads into an `any`.
 	Snapshot func(ctx context.Context) (io.Reader, error)
-	// Restore replaces the state. It is called when the whole state has arrived, and a state above 32 MiB waits in
-	// os.TempDir. A sidecar of release 0.9 streams the state instead, so read it to its end before you change anything.
+	// Restore replaces the state. Read the new one to its end before you change anything, because it may break off.
 	Restore func(ctx context.Context, state io.Reader, position int64) error
 	// Leadership gets changes in order, independently of the commands.
 	Leadership func(ctx context.Context, change LeadershipChange) error

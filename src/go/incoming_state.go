@@ -1,75 +1,72 @@
 // The body of a restore, checked against the header raft-length. A proxy or a middleware can shorten a body without an
-// error. Restore may stop reading early, as json.Decoder does, and cannot be undone. So the state is received first.
+// error. Restore may stop reading early, as json.Decoder does, and cannot be undone. So it gets only a checked state.
 
 package raftsidecar
 
 import (
+	"bufio"
 	"bytes"
-	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strconv"
 )
 
-// A larger state waits in a temporary file.
+// A larger state is streamed, because the sidecar's timeout would otherwise apply to the whole of Restore.
 const maxStateInMemoryBytes = 32 << 20
 
-// receiveState calls use with the state, unless its length is wrong.
+// receiveState calls use with the state, unless its length is known to be wrong. If that shows only while use reads
+// the state, it gets an error instead of the end.
 func receiveState(r *http.Request, use func(state io.Reader) error) error {
 	// A node of release 0.9 sends no length.
 	if len(r.Header.Values("Raft-Length")) == 0 {
-		if err := use(r.Body); err != nil {
-			return err
-		}
-		_, err := io.Copy(io.Discard, r.Body)
-		return err
+		return useWhole(r.Body, use)
 	}
 	length, err := strconv.ParseUint(r.Header.Get("Raft-Length"), 10, 53)
 	if err != nil {
 		return refusal(400, "The header raft-length is not a number of bytes")
 	}
-	var state io.ReadWriter = new(bytes.Buffer)
-	if length > maxStateInMemoryBytes {
-		// Many containers have no writable directory. The state then stays in memory.
-		if file, err := os.CreateTemp("", "raft-snapshot-"); err == nil {
-			// Without a name, a crash leaves no copy of the state. Windows removes only a closed file.
-			if os.Remove(file.Name()) != nil {
-				defer os.Remove(file.Name())
-			}
-			defer file.Close()
-			state = file
+	body := bufio.NewReader(&countedBody{body: r.Body, length: length})
+	// Package http enforces Content-Length. The first byte shows whether a middleware has consumed the body.
+	if length > maxStateInMemoryBytes && r.ContentLength == int64(length) {
+		if _, err := body.Peek(1); err != nil {
+			return err
 		}
+		return useWhole(body, use)
 	}
-	body := &countedBody{body: r.Body}
-	_, err = io.Copy(state, io.LimitReader(body, int64(length)))
-	// The rest is read and dropped, so that the sender can read the answer.
-	io.Copy(io.Discard, body)
-	if body.readBytes != length {
-		const format = "Cannot restore the snapshot: %d bytes have arrived, but raft-length is %d. " +
-			"Let no middleware or proxy read or change the body."
-		return refusal(400, format, body.readBytes, length)
-	}
-	if file, isFile := state.(*os.File); isFile && err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
+	state, err := io.ReadAll(body)
 	if err != nil {
-		return fmt.Errorf("Cannot save the snapshot before Restore: %w. Set TMPDIR to a directory with room for it", err)
+		return err
 	}
-	return use(state)
+	return use(bytes.NewReader(state))
 }
 
-// countedBody ends at any error, such as that of a body that a middleware has closed. The count then shows the loss.
+// useWhole reads what use has left, so that the sidecar can read the answer.
+func useWhole(body io.Reader, use func(state io.Reader) error) error {
+	if err := use(body); err != nil {
+		return err
+	}
+	_, err := io.Copy(io.Discard, body)
+	return err
+}
+
+// countedBody ends with a refusal unless it has had exactly length bytes.
 type countedBody struct {
 	body      io.Reader
+	length    uint64
 	readBytes uint64
 }
 
 func (c *countedBody) Read(part []byte) (int, error) {
 	count, err := c.body.Read(part)
 	c.readBytes += uint64(count)
-	if err != nil {
-		err = io.EOF
+	if err == nil && c.readBytes <= c.length {
+		return count, nil
 	}
-	return count, err
+	rest, _ := io.Copy(io.Discard, c.body)
+	if c.readBytes += uint64(rest); c.readBytes == c.length {
+		return count, io.EOF
+	}
+	const format = "Cannot restore the snapshot: %d bytes have arrived, but raft-length is %d. " +
+		"Let no middleware or proxy read or change the body."
+	return 0, refusal(400, format, c.readBytes, c.length)
 }

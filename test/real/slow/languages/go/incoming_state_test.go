@@ -7,8 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -73,16 +71,46 @@ func TestAStateThatAMiddlewareHasReadIsRefused(t *testing.T) {
 	equal(t, len(*states), 0)
 }
 
-func TestALargeStateIsCheckedWithOrWithoutATemporaryDirectoryAndLeavesNoFile(t *testing.T) {
-	state, directory := bytes.Repeat([]byte("0123456789a"), 3<<20), t.TempDir()
-	for _, path := range []string{directory, filepath.Join(directory, "missing")} {
-		t.Setenv("TMPDIR", path)
-		hooks, states := restoring(1 << 30)
-		fails(t, put(hooks, len(state)+1, bytes.NewReader(state)), "400", "bytes have arrived")
-		equal(t, put(hooks, len(state), bytes.NewReader(state)), "204 ")
-		equal(t, len(*states) == 1 && (*states)[0] == string(state), true)
-		equal(t, len(must(os.ReadDir(directory))), 0)
+func TestALargeStateIsStreamedAndChecked(t *testing.T) {
+	state := bytes.Repeat([]byte("0123456789a"), 3<<20)
+	unread, restored := new(countingBody), 0
+	hooks := hooksWith(rs.HooksOptions{
+		Snapshot: func(context.Context) (io.Reader, error) { return strings.NewReader("state"), nil },
+		Restore: func(_ context.Context, body io.Reader, _ int64) error {
+			isStreamed := unread.readBytes < 1<<20
+			read, err := io.ReadAll(body)
+			if err == nil && isStreamed && bytes.Equal(read, state) {
+				restored++
+			}
+			return err
+		},
+	})
+	skipping := func(skippedBytes int) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			io.CopyN(io.Discard, r.Body, int64(skippedBytes))
+			*unread = countingBody{ReadCloser: r.Body}
+			r.Body = unread
+			hooks.ServeHTTP(w, r)
+		})
 	}
+	fails(t, put(skipping(0), len(state)+1, bytes.NewReader(state)), "400", "bytes have arrived")
+	for _, skippedBytes := range []int{1, len(state)} {
+		fails(t, put(skipping(skippedBytes), len(state), bytes.NewReader(state)), "400", "bytes have arrived")
+	}
+	equal(t, ask(hooks, "GET", "position", ""), `200 {"position":0}`)
+	equal(t, put(skipping(0), len(state), bytes.NewReader(state)), "204 ")
+	equal(t, restored, 1)
+}
+
+type countingBody struct {
+	io.ReadCloser
+	readBytes int
+}
+
+func (c *countingBody) Read(part []byte) (int, error) {
+	count, err := c.ReadCloser.Read(part)
+	c.readBytes += count
+	return count, err
 }
 
 func TestTheAnswersOfTheHooksForbidCompression(t *testing.T) {
