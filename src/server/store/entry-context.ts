@@ -14,9 +14,3 @@ export interface Now {
 export interface Budget {
   left: number
 }
-
-/**
- * From `since.budgetedBytes` on, a change of a job takes one more item of the budget for each this many bytes of work.
- * For example, an entry starts 1,000 small jobs, or four of a megabyte. Another value needs a new cluster version.
- */
-export const bytesPerItem = 4096

@@ -34,3 +34,9 @@ export const limits = {
   /** The end of the year 9999. */
   unixMs: 253_402_300_799_999,
 } as const
+
+/**
+ * From `since.budgetedBytes` on, a change of a job takes one more item of the budget for each this many bytes of work.
+ * For example, an entry starts 1,000 small jobs, or four of a megabyte. Another value needs a new cluster version.
+ */
+export const bytesPerItem = 4096
