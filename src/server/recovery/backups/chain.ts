@@ -93,14 +93,19 @@ async function findFork(
 ): Promise<string | null> {
   const fork = (path: string) => `${file.path} and ${path} are from different histories`
   for (const backup of later.filter(({ index }) => file.first <= index && index <= file.last)) {
-    const { moment, termId } = endAt(file, backup.index)
-    if (!endsWith(backup, moment, termId)) return fork(backup.path)
+    if (!holdsEndOf(file, backup)) return fork(backup.path)
   }
   for (const other of others.filter(({ last }) => last <= file.last)) {
     const header = await readLogHeader(disk, other)
     if (header !== null && header.lastChecksum !== endAt(file, other.last).checksum) return fork(other.path)
   }
   return null
+}
+
+/** Whether the file has the backup's last entry. It must hold that index. */
+export function holdsEndOf(file: ReadFile, backup: ListedBackup): boolean {
+  const { moment, termId } = endAt(file, backup.index)
+  return endsWith(backup, moment, termId)
 }
 
 function endAt({ first, entries, termId }: ReadFile, index: number): End {

@@ -5,6 +5,7 @@ import type { LogPage } from '../../node/contract.ts'
 import type { Entry } from '../../raft/entry.ts'
 import { type Disk, temporaryEnding } from '../../storage/disk/disk.ts'
 import { decodeRecords } from '../../storage/log/record.ts'
+import { holdsEndOf } from './chain.ts'
 import { endsWith, type ListedBackup, listBackups, spanAt, spansOf } from './listing.ts'
 import { type LogFile, LogFileError, logFileNamed, readLogFile, writeLogFile } from './log-file.ts'
 
@@ -61,11 +62,19 @@ type Reader = Pick<LogSaving, 'disk'> & { readonly read: (from: number) => Promi
  * files that are damaged or from another history, so that they do not stop the log.
  */
 async function findEnd({ disk, read }: Reader, backup: ListedBackup, files: readonly LogFile[]): Promise<Page | null> {
-  for (const file of [...files].sort((a, b) => b.last - a.last)) {
-    const content = await readLogFile(disk, file).catch((error: unknown) => {
+  const contentOf = (file: LogFile) =>
+    readLogFile(disk, file).catch((error: unknown) => {
       if (error instanceof LogFileError) return null
       throw error
     })
+  let isLinked = false
+  for (const file of files.filter(({ first }) => first <= backup.index)) {
+    const content = await contentOf(file)
+    isLinked = content !== null && holdsEndOf({ ...file, ...content }, backup)
+    if (isLinked) break
+  }
+  for (const file of isLinked ? [...files].sort((a, b) => b.last - a.last) : []) {
+    const content = await contentOf(file)
     if (content === null) continue
     const page = await read(file.last)
     if (isSame(page.entries[0], content.entries.at(-1))) return page

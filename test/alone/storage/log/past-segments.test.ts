@@ -242,5 +242,6 @@ test('reading the end of the past log does not read its older segments', async (
   const before = disk.count('open')
   const entries = await opened.storage.readPast({ from: 127, through: 129, maxBytes: pastBytes, termAt: () => 1 })
   assert.equal(entries.length, 3)
-  assert.ok(disk.count('open') - before <= 12, `${disk.count('open') - before} files were opened`)
+  // A search by halves among 130 segments, and three of them. Each is tried under two names.
+  assert.ok(disk.count('open') - before <= 2 * (8 + 3), `${disk.count('open') - before} files were opened`)
 })
