@@ -46,18 +46,18 @@ test('every value may have spaces and a line end around it', () => {
   const paths = { DATA_DIR: 'here', TLS_CERT: 'c', TLS_KEY: 'k', TLS_CA: 'a', API_TOKENS_FILE: 't' }
   const others = { ZONE: 'a', STATUS_LISTEN: '127.0.0.1:4002', APP_URL: 'http://127.0.0.1:1', APP_HEALTH: '/up' }
   const clean: Record<string, string> = { ...Object.fromEntries(defaults), ...least, ...secrets, ...paths, ...others }
-  for (const [name, value] of Object.entries(clean))
-    for (const written of [`${value} `, `${value}\r`, `${value}\n`, ` ${value}`])
-      assert.deepEqual(load({ ...clean, [name]: written }), load(clean), `${name}=${JSON.stringify(written)}`)
+  for (const end of [' ', '\r', '\n']) {
+    const written = Object.entries(clean).map(([name, value]) => [name, ` ${value}${end}`])
+    assert.deepEqual(load(Object.fromEntries(written)), load(clean))
+  }
   assert.deepEqual(load({ ZONE: '\r', DATA_DIR: ' ' }), load({}))
 })
 
 test('words and units may have any letter case, and their usual synonyms', () => {
-  for (const name of ['LEAVE_ON_STOP', 'PEER_INSECURE', 'LEASE_READS', 'COMPARE_APPLICATIONS']) {
-    for (const word of ['True', 'TRUE', '1', 'yes', 'On'])
-      assert.deepEqual(load({ [name]: word }), load({ [name]: 'true' }))
-    for (const word of ['False', '0', 'NO', 'off']) assert.deepEqual(load({ [name]: word }), load({ [name]: 'false' }))
-  }
+  const all = (word: string) =>
+    load({ LEAVE_ON_STOP: word, PEER_INSECURE: word, LEASE_READS: word, COMPARE_APPLICATIONS: word })
+  for (const word of ['True', 'TRUE', '1', 'yes', 'On']) assert.deepEqual(all(word), all('true'))
+  for (const word of ['False', '0', 'NO', 'off']) assert.deepEqual(all(word), all('false'))
   for (const LOG_LEVEL of ['WARN', 'Warning']) assert.equal(load({ LOG_LEVEL }).logLevel, 'warn')
   assert.throws(() => load({ LOG_LEVEL: 'Off' }), /LOG_LEVEL="Off" is invalid/)
   for (const size of ['32 MiB', '32mib', '32Mi']) {
