@@ -1,7 +1,9 @@
 // The ways in which a node's process ends early: a failed start, a fatal error, an error that nothing has caught, or a
 // signal. Each writes a last line of JSON, and has an exit code that docs/operate/troubleshooting.md lists.
 
+import { closeSync } from 'node:fs'
 import { constants } from 'node:os'
+import { isatty } from 'node:tty'
 import { exitCodes } from '../base/errors.ts'
 import { forService } from '../base/service-advice.ts'
 import { goesToJournal, serviceName } from '../config/service-manager.ts'
@@ -22,6 +24,9 @@ export class ProcessEnding {
     process.on('uncaughtException', this.fail)
     process.on('unhandledRejection', this.fail)
     for (const signal of stopSignals) process.on(signal, this.#endStart)
+    // At the exit, Node.js resets each terminal that is still open here, and aborts if that terminal is gone.
+    for (const descriptor of [0, 1, 2].filter((each) => isatty(each)))
+      process.on('exit', () => isatty(descriptor) || closeSync(descriptor))
   }
 
   /** From now on, the first signal calls `stop`, and later ones do nothing. */
