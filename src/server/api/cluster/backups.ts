@@ -6,7 +6,7 @@ import { type Static, Type } from 'typebox'
 import type { BackupReport } from '../../store/commands/backup-commands.ts'
 import { limits } from '../../store/commands/limits.ts'
 import { readParameters, refuseBody } from '../bodies/body.ts'
-import { Duration, durationOf } from '../http/fields.ts'
+import { Duration, durationOf, integerOf } from '../http/fields.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
@@ -52,9 +52,9 @@ export type BackupReportRequest = Static<typeof BackupReportRequest>
 
 const LogQuery = Type.Object(
   {
-    from: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, description: 'Index of the first entry' }),
+    from: Type.String({ description: 'Index of the first entry' }),
     confirm: Type.Optional(
-      Type.Boolean({ description: 'Whether to wait up to 10 seconds for a majority. Default: true' }),
+      Type.Enum(['true', 'false'], { description: 'Whether to wait up to 10 seconds for a majority. Default: true' }),
     ),
   },
   closed,
@@ -126,7 +126,8 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
       hasHead: false,
     },
     async (request, reply) => {
-      const { from, confirm = true } = request.query
+      const from = integerOf('from', request.query.from, 0, Number.MAX_SAFE_INTEGER)
+      const confirm = request.query.confirm !== 'false'
       const { records, termId, through, isConfirmed } = await context.node.readLogPage(from, confirm)
       return reply
         .headers({
