@@ -107,7 +107,7 @@ const advice: Advice = {
   ],
   'too-many-schedules': ['no change', 'Delete some schedules. For a single run, add a job with `at`.'],
   'too-many-sessions': ['no change', 'Use one client for each process.'],
-  'too-many-streams': ['not_applied', 'Close some watches, or spread them over more nodes.'],
+  'too-many-streams': ['not_applied', 'Retry. Close unused watches, read every answer to its end, or use more nodes.'],
   'transfer-failed': [null, 'Retry, or choose another voter.'],
   unauthorized: ['not_applied', 'Send a valid [token](../operate/security.md).'],
   'unique-in-use': ['no change', 'Let the other job end, or cancel it.'],

@@ -108,7 +108,7 @@ function readRoutes(): readonly Route[] {
   const context = {} as ApiContext
   for (const add of addRoutes) add(collect, context)
   addChannel(collect, context, Fastify())
-  addOpenApi(collect, '0', [])
+  addOpenApi(collect, context, [])
   return routes
 }
 

@@ -7,8 +7,10 @@ import { maxEventChars } from '../../src/js/client/calls/event-stream.ts'
 import { maxDepth } from '../../src/js/machine/flaws.ts'
 import { maxJobBytes } from '../../src/js/machine/job-text.ts'
 import { maxBatchBodyBytes, maxLines } from '../../src/server/api/bodies/lines.ts'
+import { maxWaitingReads, reserveBytes } from '../../src/server/api/http/answer-budget.ts'
 import { maxLimit, maxTimeoutMs } from '../../src/server/api/http/parameters.ts'
-import { maxOtherStreams, maxSessionStreams } from '../../src/server/api/http/stream-slots.ts'
+import { maxOtherStreams, maxSearches, maxSessionStreams } from '../../src/server/api/http/stream-slots.ts'
+import { maxUnsentBytes, patientTimeouts, readerTimeoutMs, smallAnswerBytes } from '../../src/server/api/http/unsent.ts'
 import { maxAwaited } from '../../src/server/api/jobs/job-waits.ts'
 import { maxFounders } from '../../src/server/config/members.ts'
 import { settings } from '../../src/server/config/settings.ts'
@@ -99,6 +101,16 @@ export function limitsPage(): string {
     ...section('A node', [
       ['Sessions', number(maxSessionStreams)],
       ['Other streams and waiting reads', number(maxOtherStreams)],
+      ['Searches and changes of many jobs', number(maxSearches)],
+      [
+        `Answers above ${size(smallAnswerBytes)} that clients have not read yet`,
+        `${size(maxUnsentBytes)}, and ${size(reserveBytes)} more for operators. Further large reads wait, and get 429 after their \`timeout\`. Writes never wait for this.`,
+      ],
+      ['Reads of one route that wait for their turn', number(maxWaitingReads)],
+      [
+        'Time in which a client reads nothing of an answer',
+        `${(patientTimeouts * readerTimeoutMs) / 60_000} minutes, or ${readerTimeoutMs / 1000} s for a stream and while unread answers keep other reads waiting. The node then closes the connection, but that of a session only if it keeps other reads waiting.`,
+      ],
       ['Waits for the results of jobs', number(maxAwaited)],
       ['Writes that wait for their answer', setting('MAX_PENDING_PROPOSALS')],
       ['Total size of those writes', setting('MAX_PENDING_BYTES')],

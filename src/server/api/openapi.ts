@@ -3,7 +3,6 @@
 import { STATUS_CODES } from 'node:http'
 import { type TSchema, Type } from 'typebox'
 import { webhooks } from './commands/webhooks.ts'
-import { answerJson } from './http/answer.ts'
 import { type Code, ProblemResponse, rowOf } from './http/problem.ts'
 import {
   type AddedRoute,
@@ -15,6 +14,7 @@ import {
   tags,
 } from './http/route.ts'
 import { NoQuery } from './http/schemas.ts'
+import type { ApiContext } from './options.ts'
 
 export const commonHeaders = ['raft-index', 'raft-term', 'raft-leader', 'Retry-After'] as const
 export const commonProblems: readonly Code[] = [
@@ -25,8 +25,12 @@ export const commonProblems: readonly Code[] = [
   'internal-error',
 ]
 
-export function addOpenApi(route: AddRoute, version: string, routes: readonly AddedRoute[]): void {
-  let document: string | null = null
+export function addOpenApi(
+  route: AddRoute,
+  { version, answers }: Pick<ApiContext, 'version' | 'answers'>,
+  routes: readonly AddedRoute[],
+): void {
+  let document: Buffer | null = null
   route(
     'GET /openapi.json',
     {
@@ -36,10 +40,11 @@ export function addOpenApi(route: AddRoute, version: string, routes: readonly Ad
       summary: 'Download this document',
       query: NoQuery,
       answers: { 200: json('OpenAPI 3.1', Type.Object({}, { additionalProperties: true })) },
+      problems: ['too-many-streams'],
     },
     (_request, reply) => {
-      document ??= JSON.stringify(describe(version, routes))
-      return answerJson(reply, 200, document)
+      document ??= Buffer.from(JSON.stringify(describe(version, routes)))
+      return answers.send(reply, () => document)
     },
   )
 }

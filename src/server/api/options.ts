@@ -6,6 +6,7 @@ import type { Node, NodeStatus } from '../node/contract.ts'
 import type { KnownProblem } from '../node/status/diagnosis.ts'
 import type { ActivityView } from '../telemetry/activity.ts'
 import type { BodyBudget } from './bodies/body-budget.ts'
+import type { AnswerBudget } from './http/answer-budget.ts'
 import type { ErrorLog } from './http/error-log.ts'
 import type { Pace } from './http/pace.ts'
 import type { StreamSlots } from './http/stream-slots.ts'
@@ -49,7 +50,7 @@ export interface ApiOptions {
   readonly openFileLimit: () => number
   /** Bound on open streams and waiting long polls; 2,048 by default. */
   readonly maxStreams?: number
-  /** How long a client of a stream or a download may read nothing before its connection is closed. 60 s by default. */
+  /** Replaces `readerTimeoutMs`, the time after which a client that reads nothing may lose its connection. */
   readonly streamIdleTimeoutMs?: number
 }
 
@@ -58,6 +59,7 @@ export interface ApiContext extends ApiOptions {
   readonly streamIdleTimeoutMs: number
   readonly bodies: BodyBudget
   readonly pace: Pace
+  readonly answers: AnswerBudget
   readonly streams: StreamSlots
   /** Sessions have their own limit, so that watches never crowd them out. */
   readonly sessionStreams: StreamSlots

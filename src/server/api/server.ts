@@ -36,6 +36,7 @@ import { addCommands } from './commands/commands.ts'
 import { addDeliveries } from './commands/deliveries.ts'
 import { addSkip } from './commands/skip.ts'
 import { addRaftHeaders } from './http/answer.ts'
+import { AnswerBudget } from './http/answer-budget.ts'
 import {
   apiConnections,
   boundConnections,
@@ -55,7 +56,8 @@ import { Pace } from './http/pace.ts'
 import { internalProblem, problemOf, Refusal, sendProblem } from './http/problem.ts'
 import { type AddedRoute, routesOf } from './http/route.ts'
 import { type CheckSite, createSiteCheck } from './http/site-check.ts'
-import { maxOtherStreams, maxSessionStreams, StreamSlots } from './http/stream-slots.ts'
+import { maxOtherStreams, maxSearches, maxSessionStreams, StreamSlots } from './http/stream-slots.ts'
+import { checksPerTimeout, readerTimeoutMs } from './http/unsent.ts'
 import { addAllQueues } from './jobs/all-queues.ts'
 import { addChildren } from './jobs/children.ts'
 import { addDiagnoses } from './jobs/diagnoses.ts'
@@ -110,7 +112,7 @@ export interface Api {
 }
 
 export function createApi(options: ApiOptions): Api {
-  const { listen, statusListen, token, tokens = [], logger, version, closeTimeoutMs = 5_000 } = options
+  const { listen, statusListen, token, tokens = [], logger, closeTimeoutMs = 5_000 } = options
   const guard = token === null && tokens.length === 0 ? null : new TokenGuard(token, tokens)
   if ('host' in listen && !isLoopback(listen.host) && guard === null) {
     throw new FatalError(
@@ -125,13 +127,19 @@ export function createApi(options: ApiOptions): Api {
   const context: ApiContext = {
     ...options,
     closing: closing.signal,
-    streamIdleTimeoutMs: options.streamIdleTimeoutMs ?? 60_000,
+    streamIdleTimeoutMs: options.streamIdleTimeoutMs ?? readerTimeoutMs,
     bodies: new BodyBudget(options.maxPendingBytes),
     pace: new Pace(),
+    answers: new AnswerBudget(closing.signal),
     streams,
-    sessionStreams: new StreamSlots(maxSessionStreams, 'too-many-sessions'),
+    sessionStreams: new StreamSlots(maxSessionStreams, 'sessions on this node'),
     jobEnds: new JobEnds(options.node),
-    jobSearches: new JobSearches(options.node, streams, closing.signal),
+    // Searches have their own slots, so that leaked watches do not keep an operator from finding and changing jobs.
+    jobSearches: new JobSearches(
+      options.node,
+      new StreamSlots(maxSearches, 'searches and changes of many jobs'),
+      closing.signal,
+    ),
     errors: new ErrorLog(logger),
   }
   const checkSite = createSiteCheck(listen, guard !== null)
@@ -139,7 +147,7 @@ export function createApi(options: ApiOptions): Api {
   const main = createListener(context, checkSite, apiConnections, apiHint, (app) => {
     const added: AddedRoute[] = []
     const route = routesOf(app, guard ?? noGuard, added)
-    addOpenApi(route, version, added)
+    addOpenApi(route, context, added)
     for (const add of routes) add(route, context)
     addChannel(route, context, app)
   })
@@ -157,14 +165,20 @@ export function createApi(options: ApiOptions): Api {
           for (const add of [addLeader, addMetrics, addActivity]) add(route, context)
           addHealth(route, context, withoutQuotes)
           addStatus(route, context, withoutErrorTexts)
-          addDashboard(route)
+          addDashboard(route, context)
         })
   const listeners = status === null ? [main] : [main, status]
   const connectionLimit = maxConnections(apiConnections, options.openFileLimit())
   let closed: Promise<void> | null = null
+  const closeStalled = guarded(
+    () => context.answers.unsent.closeStalled(listeners.flatMap(({ sockets }) => [...sockets])),
+    (error) => context.errors.failed('The check for clients that read nothing', error),
+  )
+  const stallTimer = setInterval(closeStalled, context.streamIdleTimeoutMs / checksPerTimeout).unref()
 
   async function closeAll(): Promise<void> {
     closing.abort()
+    clearInterval(stallTimer)
     const cut = setTimeout(() => {
       for (const { sockets } of listeners) for (const socket of sockets) socket.destroy()
     }, closeTimeoutMs)

@@ -10,6 +10,7 @@ interface OwnAnswer {
   readonly request: RegExp
   readonly status: number
   readonly body: string
+  readonly retryAfterS?: number
 }
 
 export class NodeProxy {
@@ -67,8 +68,9 @@ export class NodeProxy {
       if (/^[A-Z]+ \//.test(String(chunk))) request = String(chunk)
       if (this.#own?.request.test(String(chunk))) {
         this.#own.count++
-        const { status, body } = this.#own
-        client.end(`HTTP/1.1 ${status} No\r\nconnection: close\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
+        const { status, body, retryAfterS } = this.#own
+        const more = retryAfterS === undefined ? '' : `retry-after: ${retryAfterS}\r\n`
+        client.end(`HTTP/1.1 ${status} No\r\n${more}connection: close\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
         return
       }
       if (this.losesAnswerTo?.test(String(chunk))) {

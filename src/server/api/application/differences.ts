@@ -72,17 +72,21 @@ export function addDifferences(route: AddRoute, context: ApiContext): void {
       params: { index: 'Index of the command' },
       headers: ['raft-min-index'],
       answers: { 200: json('The command and its results', CommandResults) },
+      problems: ['too-many-streams'],
     },
-    async (request) => {
+    async (request, reply) => {
       const index = indexOf('index', request.params.index, 1)
       await beginCall(node, request)
-      const [command, quotes] = await Promise.all([commandAt(node, index), node.quoteResults(index)])
-      const results = [...quotes].map(([member, quote]) => ({ member, ...quote }))
-      return {
-        index,
-        command,
-        results: results.sort((a, b) => a.member.localeCompare(b.member)),
-      } satisfies CommandResults
+      const build = async () => {
+        const [command, quotes] = await Promise.all([commandAt(node, index), node.quoteResults(index)])
+        const results = [...quotes].map(([member, quote]) => ({ member, ...quote }))
+        return {
+          index,
+          command,
+          results: results.sort((a, b) => a.member.localeCompare(b.member)),
+        } satisfies CommandResults
+      }
+      await context.answers.send(reply, build, 'monitoring')
     },
   )
 

@@ -5,7 +5,6 @@ import { EventEmitter } from 'node:events'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
-import type { FastifyReply } from 'fastify'
 import { messageText } from '../../../common/channel-messages.ts'
 
 /** What a call needs from its channel. */
@@ -15,10 +14,6 @@ export interface Carrier {
   send(text: string, written?: () => void): void
   /** Whether the channel has so much unsent text that a large answer should wait. */
   readonly isFull: boolean
-  /**
-   * Calls `answer` later, when the channel's send buffer has room, unless the call ends first. `answer` must not throw.
-   */
-  whenRoom(id: number, answer: () => void): void
   /** Tells the channel that the handler wants more of the body. */
   readMore(): void
   /** Tells the channel that the answer to this call has ended or broken off. */
@@ -124,22 +119,9 @@ export class CallResponse extends EventEmitter {
     this.#close()
   }
 
-  /**
-   * Calls `answer` when the channel's send buffer has room. Hundreds of reads may become ready together, and each could
-   * otherwise copy megabytes that the client does not read yet.
-   */
-  withRoom<Result>(answer: () => Result): Result | Promise<Result> {
-    if (!this.#carrier.isFull && !this.#isOver) return answer()
-    return new Promise((resolve, reject) => {
-      if (this.#isOver) return
-      this.#carrier.whenRoom(this.#id, () => {
-        try {
-          resolve(answer())
-        } catch (error) {
-          reject(error)
-        }
-      })
-    })
+  /** Whether the client has so much to read on this channel that the answer to a read should wait. */
+  get isChannelFull(): boolean {
+    return this.#carrier.isFull
   }
 
   /** Breaks off this answer alone. */
@@ -171,13 +153,4 @@ export class CallResponse extends EventEmitter {
       this.emit('close')
     })
   }
-}
-
-/**
- * Calls `answer`, which reads the store and may send a large text. On a channel, which many calls share, it first waits
- * until the send buffer has room. An HTTP connection needs no wait, because it has one answer at a time.
- */
-export function answerWithRoom(reply: FastifyReply, answer: () => FastifyReply): FastifyReply | Promise<FastifyReply> {
-  const response: unknown = reply.raw
-  return response instanceof CallResponse ? response.withRoom(answer) : answer()
 }

@@ -8,6 +8,7 @@ import { FramingError, isCarried, MessageReader } from '../../../common/channel-
 import { keepAliveTimeoutMs, markIdle, requestTimeoutMs } from '../http/connections.ts'
 import { guarded } from '../http/guarded.ts'
 import { type Code, internalProblem, outcomeFieldOf, problemText, rowOf } from '../http/problem.ts'
+import { offHeap } from '../http/unsent.ts'
 import type { ApiContext } from '../options.ts'
 import { CallRequest, CallResponse, type Carrier } from './call.ts'
 
@@ -71,9 +72,6 @@ export class Channel implements Carrier {
   /** Unsent texts that precede `#text`, split off at `maxWriteLength`. `#earlierLength` is their total length. */
   #earlierTexts: string[] = []
   #earlierLength = 0
-  /** The answers that wait for room in the send buffer, as functions that send them. By call id, oldest first. */
-  readonly #waitingForRoom = new Map<number, () => void>()
-  #isAnswerPlanned = false
   /** Ends the channel after a bug outside a call, because a message may have been only partly read or written. */
   readonly #fail = (error: unknown) => {
     this.#context.errors.failed('A channel', error)
@@ -119,14 +117,9 @@ export class Channel implements Carrier {
     if (written !== undefined) this.#written.push(written)
   }
 
+  /** Whether the channel's unsent text exceeds `maxUnsentLength`. */
   get isFull(): boolean {
-    return this.#waitingForRoom.size > 0 || !this.#hasRoom
-  }
-
-  /** Calls `answer` once the send buffer has room, unless the call with this id ends first. */
-  whenRoom(id: number, answer: () => void): void {
-    this.#waitingForRoom.set(id, answer)
-    this.#answerSoon()
+    return this.#earlierLength + this.#text.length + this.socket.writableLength > maxUnsentLength
   }
 
   /** Resumes reading from the socket, if it was paused until a handler read more of its request's body. */
@@ -144,29 +137,6 @@ export class Channel implements Carrier {
       this.readMore()
     }
     this.#calls.delete(id)
-    if (this.#waitingForRoom.size > 0) this.#waitingForRoom.delete(id)
-  }
-
-  /** Whether the channel's unsent text is within `maxUnsentLength`. */
-  get #hasRoom(): boolean {
-    return this.#earlierLength + this.#text.length + this.socket.writableLength <= maxUnsentLength
-  }
-
-  /** Sends waiting answers in a later turn of the event loop, so that a fast client cannot starve other work. */
-  #answerSoon(): void {
-    if (this.#waitingForRoom.size === 0 || this.#isAnswerPlanned) return
-    this.#isAnswerPlanned = true
-    setImmediate(guarded(() => this.#answerWaiting(), this.#fail))
-  }
-
-  /** Sends the delayed answers, oldest first, while the send buffer has room. */
-  #answerWaiting(): void {
-    this.#isAnswerPlanned = false
-    for (const [id, answer] of this.#waitingForRoom) {
-      if (!this.#hasRoom) return
-      this.#waitingForRoom.delete(id)
-      answer()
-    }
   }
 
   /** Parses bytes from the socket into calls. Invalid framing closes the channel. */
@@ -184,7 +154,6 @@ export class Channel implements Carrier {
   }
 
   #applyBackpressure(): void {
-    this.#answerSoon()
     if (this.#isBodyWaiting || this.socket.writableLength > maxUnsentLength) this.socket.pause()
     else if (this.socket.isPaused()) this.socket.resume()
   }
@@ -269,7 +238,9 @@ export class Channel implements Carrier {
   }
 
   #enforceTimeouts(): void {
-    this.#waitedMs = this.#arriving === null && this.#calls.size > 0 ? 0 : this.#waitedMs + checkEveryMs
+    // A client that is still reading is not idle. If it stops reading, `Unsent` closes its connection.
+    const isBusy = this.#calls.size > 0 || this.socket.writableLength > 0
+    this.#waitedMs = this.#arriving === null && isBusy ? 0 : this.#waitedMs + checkEveryMs
     if (this.#arriving === null) {
       if (this.#waitedMs > keepAliveTimeoutMs) this.socket.destroy()
     } else if (this.#waitedMs > requestTimeoutMs) {
@@ -291,15 +262,14 @@ export class Channel implements Carrier {
     if (written.length > 0) this.#written = []
     if (this.#earlierLength > 0) {
       this.#earlierLength = 0
-      for (const earlier of this.#earlierTexts.splice(0)) if (this.socket.writable) this.socket.write(earlier)
+      for (const earlier of this.#earlierTexts.splice(0)) if (this.socket.writable) this.socket.write(offHeap(earlier))
     }
     if (text === '' || !this.socket.writable) return
-    if (written.length === 0) this.socket.write(text)
+    if (written.length === 0) this.socket.write(offHeap(text))
     else
-      this.socket.write(text, () => {
+      this.socket.write(offHeap(text), () => {
         for (const call of written) call()
       })
-    this.#answerSoon()
     this.#markIdleIfUnused()
   }
 

@@ -44,10 +44,10 @@ export function addAudit(route: AddRoute, context: ApiContext): void {
       answers: { 200: json('The actions', Type.Object({ actions: Type.Array(ActionResponse) })) },
       problems: [...readProblems, 'upgrade-pending'],
     },
-    async (request) => {
+    async (request, reply) => {
       await readStore(context, request)
       await requireClusterVersion(context, request, since.audit)
-      return { actions: context.node.store.audit.lines.map(actionOf) }
+      await context.answers.send(reply, () => ({ actions: context.node.store.audit.lines.map(actionOf) }), 'monitoring')
     },
   )
 }

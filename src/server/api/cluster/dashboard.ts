@@ -6,8 +6,9 @@ import { readFile } from 'node:fs/promises'
 import { dashboardFile } from '../../../common/package.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, plainText } from '../http/route.ts'
+import type { ApiContext } from '../options.ts'
 
-export function addDashboard(route: AddRoute): void {
+export function addDashboard(route: AddRoute, { answers }: ApiContext): void {
   const reading = readFile(dashboardFile).catch((error: Error) => error)
   route(
     'GET /',
@@ -19,7 +20,7 @@ export function addDashboard(route: AddRoute): void {
       // A proxy that signs people in may add parameters.
       query: null,
       answers: { 200: plainText('One page that loads nothing else', 'text/html') },
-      problems: ['not-found'],
+      problems: ['not-found', 'too-many-streams'],
     },
     async (_request, reply) => {
       const page = await reading
@@ -27,15 +28,19 @@ export function addDashboard(route: AddRoute): void {
         const advice = 'Run `npm run build`, or install again. Then restart the node.'
         throw new Refusal('not-found', `Cannot read the dashboard: ${page.message}. ${advice}`)
       }
-      return reply
-        .headers({
-          'content-type': 'text/html; charset=utf-8',
-          'content-security-policy': policyOf(page),
-          'x-content-type-options': 'nosniff',
-          'referrer-policy': 'no-referrer',
-          'cache-control': 'no-cache',
-        })
-        .send(page)
+      const headers = {
+        'content-type': 'text/html; charset=utf-8',
+        'content-security-policy': policyOf(page),
+        'x-content-type-options': 'nosniff',
+        'referrer-policy': 'no-referrer',
+        'cache-control': 'no-cache',
+      }
+      await answers.make(
+        reply,
+        'monitoring',
+        () => ({ body: page }),
+        () => void reply.headers(headers).send(page),
+      )
     },
   )
 }

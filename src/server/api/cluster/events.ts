@@ -67,7 +67,9 @@ export function addEvents(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       await beginCall(node, request)
-      return sendEvents(reply, events.open(), context)
+      // Each stream begins with the node's status, which takes time to make.
+      const open = () => ({ body: '', stream: events.open() })
+      return sendEvents(reply, await context.answers.make(reply, 'stream', open, ({ stream }) => stream), context)
     },
   )
 }

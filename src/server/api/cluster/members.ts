@@ -100,11 +100,15 @@ export function addMembers(route: AddRoute, context: ApiContext): void {
       query: WaitQuery,
       headers: ['raft-min-index'],
       answers: { 200: json('The members', MemberListResponse) },
+      problems: ['too-many-streams'],
     },
-    async (request) => {
+    async (request, reply) => {
       await beginCall(node, request)
-      const { members, maxVoters } = node.status()
-      return { members: members.map(memberOf), maxVoters } satisfies MemberListResponse
+      const build = (): MemberListResponse => {
+        const { members, maxVoters } = node.status()
+        return { members: members.map(memberOf), maxVoters }
+      }
+      await context.answers.send(reply, build, 'monitoring')
     },
   )
   route(

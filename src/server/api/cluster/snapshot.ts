@@ -8,6 +8,7 @@ import { refuseBody } from '../bodies/body.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { nullable, SnapshotResponse, WaitQuery } from '../http/schemas.ts'
+import { wasCutOff } from '../http/unsent.ts'
 import type { ApiContext } from '../options.ts'
 import { recordEvent } from '../store/recording.ts'
 
@@ -24,7 +25,7 @@ type TakenSnapshotResponse = Static<typeof TakenSnapshotResponse>
 
 /** Adds the routes POST /v1/snapshot and GET /v1/snapshot. */
 export function addSnapshot(route: AddRoute, context: ApiContext): void {
-  const { node, cluster, logger, streamIdleTimeoutMs } = context
+  const { node, cluster, logger } = context
   const common = {
     tag: 'cluster',
     query: WaitQuery,
@@ -88,10 +89,9 @@ export function addSnapshot(route: AddRoute, context: ApiContext): void {
         parts.destroy()
         return reply.hijack()
       }
-      response.setTimeout(streamIdleTimeoutMs, () => {
-        const fields = { index, streamIdleTimeoutMs }
-        logger.warn(fields, 'The client of a backup reads nothing: its connection is closed')
-        response.destroy()
+      response.once('close', () => {
+        if (wasCutOff(request.socket))
+          logger.warn({ index }, 'The client of a backup reads nothing: its connection is closed')
       })
       return reply
         .headers({

@@ -9,6 +9,7 @@ import { allowWrites } from '../../status/outage.ts'
 import { beginCall } from '../http/min-index.ts'
 import { type AddRoute, json, plainText } from '../http/route.ts'
 import { closed, NoQuery, nullable, WaitQuery } from '../http/schemas.ts'
+import { offHeap } from '../http/unsent.ts'
 import type { ApiContext } from '../options.ts'
 import { memberOf } from './member-response.ts'
 import { SelectionQuery, selectQueues, sharing } from './queue-selection.ts'
@@ -101,13 +102,17 @@ export function addStatus(route: AddRoute, context: ApiContext, shown = (status:
       query: Type.Object({ ...WaitQuery.properties, ...SelectionQuery.properties }, closed),
       headers: ['raft-min-index'],
       answers: { 200: json('The status', StatusResponse) },
+      problems: ['too-many-streams'],
     },
-    async (request) => {
+    async (request, reply) => {
       await beginCall(node, request)
       const mayShare = request.query.queueLimit !== undefined && request.headers['raft-min-index'] === undefined
-      const { answer, queues } = mayShare ? shared() : current()
-      const selection = selectQueues(queues, request.query)
-      return selection === null ? answer : { ...answer, store: { ...answer.store, ...selection } }
+      const build = () => {
+        const { answer, queues } = mayShare ? shared() : current()
+        const selection = selectQueues(queues, request.query)
+        return selection === null ? answer : { ...answer, store: { ...answer.store, ...selection } }
+      }
+      await context.answers.send(reply, build, 'monitoring')
     },
   )
 }
@@ -129,7 +134,7 @@ export function addActivity(route: AddRoute, { activity }: ApiContext): void {
 }
 
 /** Adds the route GET /metrics, for Prometheus. */
-export function addMetrics(route: AddRoute, { metrics }: ApiContext): void {
+export function addMetrics(route: AddRoute, { metrics, answers }: ApiContext): void {
   route(
     'GET /metrics',
     {
@@ -140,10 +145,11 @@ export function addMetrics(route: AddRoute, { metrics }: ApiContext): void {
       // Accept any query, because Prometheus can add parameters, such as `name[]`.
       query: null,
       answers: { 200: plainText('The text format of Prometheus') },
+      problems: ['too-many-streams'],
     },
-    async (_request, reply) => {
-      const { contentType, body } = await metrics()
-      return reply.header('content-type', contentType).send(body)
-    },
+    (_request, reply) =>
+      answers.make(reply, 'monitoring', metrics, ({ contentType, body }) => {
+        reply.header('content-type', contentType).send(offHeap(body))
+      }),
   )
 }

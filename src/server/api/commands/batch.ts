@@ -9,6 +9,7 @@ import type { AppliedCommand, NewCommand, ProposalWait } from '../../node/contra
 import { bodyTypeOf, readProposal, unsupportedType } from '../bodies/body.ts'
 import { requireJson } from '../bodies/json-body.ts'
 import { maxBatchBodyBytes, maxBatchKeyLength, readLines, tooLarge } from '../bodies/lines.ts'
+import { CallResponse } from '../channel/call.ts'
 import { addRaftHeaders, answerWrite, commandAnswerText, resultText } from '../http/answer.ts'
 import { waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions } from '../http/parameters.ts'
@@ -16,6 +17,7 @@ import { ProblemResponse } from '../http/problem.ts'
 import { proposalHeaders, proposalHeadersOf, proposalProblems } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { CommittedResponse } from '../http/schemas.ts'
+import { offHeap } from '../http/unsent.ts'
 import type { ApiContext } from '../options.ts'
 import { requireReceiver } from './receiver.ts'
 import { CommandQuery, CommandResponse } from './schemas.ts'
@@ -133,14 +135,19 @@ async function answerInPieces(reply: FastifyReply, context: ApiContext, texts: r
     if (response.destroyed) return
     piece += at === 0 ? text : `,${text}`
     if (piece.length < maxPieceLength) continue
-    await new Promise<void>((resolve) => {
-      wake = resolve
-      response.write(piece, () => resolve())
-    })
+    context.answers.unsent.add(reply.request.socket, piece.length, 'write')
+    // On a channel, other calls and a session must get their turn between the pieces. Through HTTP, the pieces do not
+    // wait for the client, so that they are counted, and the results leave the heap.
+    if (response instanceof CallResponse)
+      await new Promise<void>((resolve) => {
+        wake = resolve
+        response.write(piece, () => resolve())
+      })
+    else response.write(offHeap(piece))
     piece = ''
     await nextTurn()
   }
-  response.end(`${piece}]}`)
+  response.end(offHeap(`${piece}]}`))
 }
 
 /** Returns the JSON result of a batch line that has failed. */

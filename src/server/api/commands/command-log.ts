@@ -54,7 +54,7 @@ export type ReadResponse = Static<typeof ReadResponse>
 
 /** Adds the route GET /v1/commands. */
 export function addCommandLog(route: AddRoute, context: ApiContext): void {
-  const { node, errors, streams } = context
+  const { node, answers, streams } = context
 
   async function stream({ headers, query }: Request, reply: FastifyReply): Promise<FastifyReply> {
     if (query.limit !== undefined || query.wait !== undefined)
@@ -62,20 +62,27 @@ export function addCommandLog(route: AddRoute, context: ApiContext): void {
     const after = lastEventIdOf(headers, query) ?? parseAfterIndex(query)
     const open = () => {
       refuseUnknown(node, after)
-      return commandsAfter(node, after, null)
+      return commandsAfter(node, after)
     }
-    const next = isAhead(node, after) ? whenConfirmed(node, open) : commandsAfter(node, after, await read(node, after))
-    return sendEvents(reply, streamOf(next, errors), context)
+    if (isAhead(node, after)) return sendEvents(reply, streamOf(whenConfirmed(node, open), reply, context), context)
+    // A read before the stream begins lets the request fail if the log is compacted.
+    await answers.make(
+      reply,
+      'stream',
+      () => read(node, after).then(() => ({ body: '' })),
+      () => {},
+    )
+    return sendEvents(reply, streamOf(commandsAfter(node, after), reply, context), context)
   }
 
-  async function page({ query }: Request, reply: FastifyReply, timeoutMs: number): Promise<FastifyReply> {
+  async function page({ query }: Request, reply: FastifyReply, timeoutMs: number): Promise<void> {
     const after = parseAfterIndex(query)
     const limit = limitOf(query.limit)
     const waitMs = waitMsOf(query.wait)
     const release = waitMs === 0 ? () => {} : streams.take()
     try {
       if (isAhead(node, after)) await catchUp(node, after, timeoutMs)
-      return answerJson(reply, 200, pageOf(await poll(context, reply, after, limit, waitMs)))
+      await poll(context, reply, after, limit, waitMs)
     } finally {
       release()
     }
@@ -152,22 +159,31 @@ async function catchUp(node: Node, after: number, timeoutMs: number): Promise<vo
   refuseUnknown(node, after)
 }
 
-/** Resolves with the commands after the index `after` as soon as there is one, or with none after `waitMs`. */
+/** Answers with the commands after the index `after` as soon as there is one, or with none after `waitMs`. */
 async function poll(
   context: ApiContext,
-  { raw: response }: FastifyReply,
+  reply: FastifyReply,
   after: number,
   limit: number,
   waitMs: number,
-): Promise<CommittedRead> {
-  const { node } = context
-  const end = endOf(context, response)
+): Promise<void> {
+  const { node, answers } = context
+  const end = endOf(context, reply.raw)
   const deadlineMs = performance.now() + waitMs
-  for (let at = after; ; ) {
+  let at = after
+  const build = async () => {
     const { commands, through } = await node.readCommitted(at, limit, pageBytes)
-    at = Math.max(at, through)
-    const leftMs = Math.ceil(deadlineMs - performance.now())
-    if (commands.length > 0 || leftMs <= 0 || end.aborted) return { commands, through: at }
+    const read = { commands, through: Math.max(at, through) }
+    return { ...read, body: pageOf(read) }
+  }
+  for (;;) {
+    const leftMs = await answers.make(reply, 'read', build, ({ commands, through, body }) => {
+      at = through
+      const leftMs = commands.length > 0 || end.aborted ? 0 : Math.ceil(deadlineMs - performance.now())
+      if (leftMs <= 0) answerJson(reply, 200, body)
+      return leftMs
+    })
+    if (leftMs <= 0) return
     await node.waitCommitted(at, leftMs, end)
   }
 }
@@ -183,21 +199,21 @@ function read(node: Node, after: number): Promise<CommittedRead> {
   return node.readCommitted(after, portionCommands, portionBytes)
 }
 
-/** Returns the source of events for the commands after `start`. `first` holds the commands that were already read. */
-function commandsAfter(node: Node, start: number, first: CommittedRead | null): NextEvents {
+/** Returns the source of events for the commands after `start`. */
+function commandsAfter(node: Node, start: number): NextEvents {
   let after = start
-  let next = first
-  return async (signal) => {
-    if (next === null || next.commands.length === 0) {
-      await node.waitCommitted(after, heartbeatMs, signal)
-      next = await read(node, after)
-    }
-    const { commands, through } = next
-    next = null
-    after = Math.max(after, through)
+  const build = async () => {
+    const { commands, through } = await read(node, after)
+    const end = Math.max(after, through)
     // An id without data is not an event, but the client resumes after it. Otherwise it would resume from an older
     // index, which may be compacted by then.
-    return commands.length === 0 ? Buffer.from(`:\nid: ${after}\n\n`) : Buffer.concat(commands.flatMap(eventOf))
+    return { body: commands.length === 0 ? `:\nid: ${end}\n\n` : Buffer.concat(commands.flatMap(eventOf)), end }
+  }
+  return async (signal, budgeted) => {
+    await node.waitCommitted(after, heartbeatMs, signal)
+    const { body, end } = await budgeted(build)
+    after = end
+    return body
   }
 }
 

@@ -72,8 +72,14 @@ export function addDeliveries(route: AddRoute, context: ApiContext): void {
       description: 'The node keeps this list in memory, so a restart empties it.',
       query: NoQuery,
       answers: { 200: json('The deliveries', DeliveriesResponse) },
+      problems: ['too-many-streams'],
     },
-    async () => ({ receiver: node.receiver, deliveries: node.deliveries().map(describe) }) satisfies DeliveriesResponse,
+    (_request, reply) =>
+      context.answers.send(
+        reply,
+        (): DeliveriesResponse => ({ receiver: node.receiver, deliveries: node.deliveries().map(describe) }),
+        'monitoring',
+      ),
   )
 
   route(

@@ -4,9 +4,11 @@
 import type { FastifyReply } from 'fastify'
 import type { AppliedCommand, CommittedCommand } from '../../node/contract.ts'
 import type { ApiContext } from '../options.ts'
+import { offHeap, smallAnswerBytes } from './unsent.ts'
 
 export function answerJson(reply: FastifyReply, status: number, json: string | Buffer): FastifyReply {
-  return reply.code(status).header('content-type', 'application/json; charset=utf-8').send(json)
+  const body = typeof json === 'string' ? offHeap(json) : json
+  return reply.code(status).header('content-type', 'application/json; charset=utf-8').send(body)
 }
 
 /** Adds the headers to an answer that goes through Fastify's reply. */
@@ -25,7 +27,7 @@ export function addRaftHeaders(reply: FastifyReply, { node, closing }: Pick<ApiC
 /** `etag`: version of the key that was written. Null: the answer has no ETag. */
 export function answerWrite(
   reply: FastifyReply,
-  { node, closing }: ApiContext,
+  { node, closing, answers }: ApiContext,
   { index, term }: Pick<CommittedCommand, 'index' | 'term'>,
   status: number,
   json: string,
@@ -47,8 +49,9 @@ export function answerWrite(
   if (etag !== null) headers.push('etag', etag)
   if (closing.aborted) headers.push('connection', 'close')
   reply.raw.writeHead(status, headers)
+  if (sizeBytes > smallAnswerBytes) answers.unsent.add(reply.request.socket, sizeBytes, 'write')
   // Text that is all ASCII skips the UTF-8 encoder.
-  reply.raw.end(json, sizeBytes === json.length ? 'latin1' : 'utf8')
+  reply.raw.end(offHeap(json), sizeBytes === json.length ? 'latin1' : 'utf8')
 }
 
 /** `resultJson` is undefined when the answer does not wait for the result. */

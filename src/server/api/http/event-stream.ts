@@ -8,8 +8,8 @@ import type { FastifyReply } from 'fastify'
 import { CompactedError, ReadError } from '../../base/errors.ts'
 import type { Node } from '../../node/contract.ts'
 import type { ApiContext } from '../options.ts'
-import type { ErrorLog } from './error-log.ts'
-import { compactedProblem, internalProblem, problemText } from './problem.ts'
+import type { Built } from './answer-budget.ts'
+import { compactedProblem, internalProblem, problemText, Refusal } from './problem.ts'
 
 /** Time between two heartbeats on a stream. Proxies close connections that stay silent for longer. */
 export const heartbeatMs = 15_000
@@ -48,16 +48,24 @@ export function wantsEvents({ accept }: IncomingHttpHeaders): boolean {
  * Resolves with the next portion of events, which is never empty. `signal` is aborted when the client leaves: then
  * nothing should wait any more.
  */
-export type NextEvents = (signal: AbortSignal) => Promise<Buffer | string>
+export type NextEvents = (signal: AbortSignal, budgeted: Budgeted) => Promise<Buffer | string>
+
+/**
+ * Builds a portion of events within the budget for answers. `build` may run again, and the call may reject, so a stream
+ * advances its position only afterwards.
+ */
+export type Budgeted = <Portion extends Built>(build: () => Portion | Promise<Portion>) => Promise<Portion>
 
 /**
  * Returns a stream of the events from `next`, which is called only when the connection accepts more. So a slow client
  * costs only the memory of one portion of events.
  */
-export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
+export function streamOf(next: NextEvents, reply: FastifyReply, { answers, errors }: ApiContext): Readable {
+  const budgeted: Budgeted = (build) => answers.make(reply, 'stream', build, (portion) => portion)
   const left = new AbortController()
   const stream = new Readable({
-    highWaterMark: portionBytes,
+    // A portion that was read ahead would wait where the budget does not count it.
+    highWaterMark: 0,
     read() {
       void pushNext()
     },
@@ -70,16 +78,18 @@ export function streamOf(next: NextEvents, errors: ErrorLog): Readable {
   })
   const pushNext = async () => {
     try {
-      stream.push(await next(left.signal))
+      stream.push(await next(left.signal, budgeted))
     } catch (error) {
-      end(error)
+      // The stream stays open while there is no room for its next portion.
+      if (error instanceof Refusal && error.code === 'too-many-streams') stream.push(heartbeat)
+      else end(error)
     }
   }
   const end = (error: unknown) => {
     if (stream.destroyed) return
     if (error instanceof CompactedError) stream.push(eventText('error', problemText(compactedProblem(error))))
     // A node that stops, or has too many waiting reads, only ends the stream. The client then reconnects.
-    else if (!(error instanceof ReadError)) {
+    else if (!(error instanceof ReadError || error instanceof Refusal)) {
       errors.failed('A stream of events', error)
       stream.push(internalErrorEvent)
     }
@@ -98,7 +108,7 @@ const askAgainMs = 1_000
  */
 export function whenConfirmed(node: Node, open: () => NextEvents): NextEvents {
   let next: NextEvents | null = null
-  return async (signal) => {
+  return async (signal, budgeted) => {
     try {
       if (next === null) await node.readBarrier('store', heartbeatMs)
     } catch (error) {
@@ -107,7 +117,7 @@ export function whenConfirmed(node: Node, open: () => NextEvents): NextEvents {
       return heartbeat
     }
     next ??= open()
-    return await next(signal)
+    return await next(signal, budgeted)
   }
 }
 

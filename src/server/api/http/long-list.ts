@@ -1,8 +1,6 @@
-// JSON of a list that has no pages. It is made in pieces, so that no string and no turn grows with the list.
+// JSON of a list that has no pages. It is made in pieces, so that no turn grows with the list.
 
-import { Readable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { FastifyReply } from 'fastify'
 
 const itemsPerPiece = 200
 
@@ -13,13 +11,12 @@ export function* listPieces(items: readonly unknown[]): Generator<string, void, 
   yield ']'
 }
 
-/** Answers with an object that has the list under this name. */
-export function answerList(reply: FastifyReply, name: string, items: readonly unknown[]): FastifyReply {
-  async function* pieces() {
-    yield `{"${name}":`
-    for (const piece of listPieces(items)) yield await nextTurn(piece)
-    yield '}'
+/** Returns the JSON of the items as `show` shows them, and takes a turn of the event loop for each piece. */
+export async function listJson<Item>(items: readonly Item[], show: (item: Item) => unknown): Promise<string> {
+  const pieces: string[] = []
+  for (let at = 0; at < items.length; at += itemsPerPiece) {
+    if (at > 0) await nextTurn()
+    pieces.push(JSON.stringify(items.slice(at, at + itemsPerPiece).map(show)).slice(1, -1))
   }
-  const body = items.length <= itemsPerPiece ? { [name]: items } : Readable.from(pieces(), { objectMode: false })
-  return reply.header('content-type', 'application/json; charset=utf-8').send(body)
+  return `[${pieces.join()}]`
 }

@@ -87,7 +87,7 @@ export const codes = {
   'too-many-queues': [429, 'The cluster has too many queues'],
   'too-many-schedules': [429, 'The cluster has too many schedules'],
   'too-many-sessions': [429, 'This node or the cluster has too many sessions', 1],
-  'too-many-streams': [429, 'Too many streams and waiting reads are open', 1],
+  'too-many-streams': [429, 'Too many streams, waiting reads or unread answers are open', 1],
   'transfer-failed': [503, 'The other node did not take over leadership in time', 5],
   unauthorized: [401, 'The request has no token that this node knows'],
   'unique-in-use': [409, 'Another job has the unique key of the failed job'],

@@ -1,20 +1,24 @@
-// Bounds the requests that stay open: streams and long polls. Each takes memory for as long as its client wants.
+// Bounds the requests that stay open: streams, long polls and searches. Each takes memory for as long as its
+// client wants.
 
 import type { Readable } from 'node:stream'
 import type { Usage } from '../../node/status/problems/limits.ts'
-import { type Code, Refusal } from './problem.ts'
+import { Refusal } from './problem.ts'
 
 export const maxSessionStreams = 4096
 export const maxOtherStreams = 2048
+export const maxSearches = 2048
+
+type Held = 'streams and waiting reads' | 'sessions on this node' | 'searches and changes of many jobs'
 
 export class StreamSlots {
   readonly #max: number
-  readonly #code: Code
+  readonly #what: Held
   #taken = 0
 
-  constructor(max: number, code: Code = 'too-many-streams') {
+  constructor(max: number, what: Held = 'streams and waiting reads') {
     this.#max = max
-    this.#code = code
+    this.#what = what
   }
 
   get usage(): Usage {
@@ -24,8 +28,8 @@ export class StreamSlots {
   /** Returns a function that gives the slot back; call it once. Throws Refusal when all slots are taken. */
   take(): () => void {
     if (this.#taken >= this.#max) {
-      const what = this.#code === 'too-many-sessions' ? 'sessions on this node' : 'streams and waiting reads'
-      throw new Refusal(this.#code, `There are ${this.#max} ${what} already: end one, or try again in a moment.`)
+      const code = this.#what === 'sessions on this node' ? 'too-many-sessions' : 'too-many-streams'
+      throw new Refusal(code, `There are ${this.#max} ${this.#what} already: end one, or try again in a moment.`)
     }
     this.#taken++
     return () => {

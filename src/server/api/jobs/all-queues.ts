@@ -1,12 +1,11 @@
 // GET /v1/jobs: searches all queues, for when the queue of a job is unknown.
 
 import { Type } from 'typebox'
-import { answerJson } from '../http/answer.ts'
 import { endOf } from '../http/event-stream.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { maxPageLength, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
+import { answerFromStore, maxPageLength, ReadQuery, readProblems } from '../store/store-calls.ts'
 import { FilterQuery, filterOf } from './job-filter.ts'
 import { JobResponse, jobJson } from './job-response.ts'
 import type { JobQuery } from './job-searches.ts'
@@ -40,34 +39,39 @@ export function addAllQueues(route: AddRoute, context: ApiContext): void {
           }),
         ),
       },
-      problems: [...readProblems, 'too-many-streams'],
+      problems: readProblems,
     },
     async (request, reply) => {
       const filter = filterOf(request.query)
-      const all = (await readStore(context, request)).queues.all().filter(({ jobs }) => jobs.size > 0)
       const search = { filter, order: 'newest', after: null, isLong: true, signal: endOf(context, reply.raw) } as const
-      const found: string[] = []
-      let length = 0
-      let searched = 0
-      for (const { name: queue } of all) {
-        if (found.length === maxQueues || length > maxPageLength) break
-        searched++
-        const texts = new Map<string, string>()
-        let more = false
-        for await (const job of failedFirst(context, { ...search, queue })) {
-          more = texts.size === jobsPerQueue || length > maxPageLength
-          if (more) break
-          const text = jobJson(context.node.store, queue, job)
-          // A job that was retried between the two searches is in both.
-          texts.set(job.id, text)
-          length += text.length
-        }
-        if (texts.size > 0)
-          found.push(`{"queue":${JSON.stringify(queue)},"jobs":[${[...texts.values()].join()}],"more":${more}}`)
-      }
-      return answerJson(reply, 200, `{"queues":[${found.join()}],"more":${searched < all.length}}`)
+      await answerFromStore(context, reply, () => findInAll(context, search), 'search')
     },
   )
+}
+
+/** Returns the JSON of the jobs that match in each queue. */
+async function findInAll(context: ApiContext, search: Omit<JobQuery, 'queue'>): Promise<string> {
+  const all = context.node.store.queues.all().filter(({ jobs }) => jobs.size > 0)
+  const found: string[] = []
+  let length = 0
+  let searched = 0
+  for (const { name: queue } of all) {
+    if (found.length === maxQueues || length > maxPageLength) break
+    searched++
+    const texts = new Map<string, string>()
+    let more = false
+    for await (const job of failedFirst(context, { ...search, queue })) {
+      more = texts.size === jobsPerQueue || length > maxPageLength
+      if (more) break
+      const text = jobJson(context.node.store, queue, job)
+      // A job that was retried between the two searches is in both.
+      texts.set(job.id, text)
+      length += text.length
+    }
+    if (texts.size > 0)
+      found.push(`{"queue":${JSON.stringify(queue)},"jobs":[${[...texts.values()].join()}],"more":${more}}`)
+  }
+  return `{"queues":[${found.join()}],"more":${searched < all.length}}`
 }
 
 /** A person mostly looks for the job that has failed, and many newer ones would hide it. */

@@ -8,7 +8,6 @@ import { isFixed, outcomeOfChild } from '../../store/jobs/fixed-outcomes.ts'
 import type { Job } from '../../store/jobs/job.ts'
 import type { StoreView } from '../../store/store.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { answerJson } from '../http/answer.ts'
 import { nameOf } from '../http/fields.ts'
 import { limitOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
@@ -16,7 +15,7 @@ import { type AddRoute, json } from '../http/route.ts'
 import { closed, Page } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { jobNameOf } from '../store/job-changes.ts'
-import { PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
+import { answerFromStore, PageQuery, pageOf, readProblems } from '../store/store-calls.ts'
 import { jobNotFound, queueParams } from './job-response.ts'
 
 const childStates = [...jobStates, 'deleted'] as const
@@ -66,22 +65,23 @@ export function addChildren(route: AddRoute, context: ApiContext): void {
       const { step, state, after, limit } = request.query
       const only = step === undefined ? undefined : nameOf('step', step)
       const from = after === undefined ? { step: only ?? '', position: 0 } : placeAfter(after)
-      const store = await readStore(context, request)
-      const parent = store.queues.get(queue)?.jobs.get(id)
-      if (parent === undefined) throw jobNotFound(store, queue, id)
-      const count = limitOf(limit)
-      const children: ReturnType<typeof childOf>[] = []
-      const place = { family: parent.details.family ?? 0, ...from }
-      for await (const links of partsOf(store, place, only)) {
-        for (const link of links) {
-          const child = childOf(store, parent, link)
-          if (child.state === (state ?? child.state)) children.push(child)
+      await answerFromStore(context, reply, async (store) => {
+        const parent = store.queues.get(queue)?.jobs.get(id)
+        if (parent === undefined) throw jobNotFound(store, queue, id)
+        const count = limitOf(limit)
+        const children: ReturnType<typeof childOf>[] = []
+        const place = { family: parent.details.family ?? 0, ...from }
+        for await (const links of partsOf(store, place, only)) {
+          for (const link of links) {
+            const child = childOf(store, parent, link)
+            if (child.state === (state ?? child.state)) children.push(child)
+          }
+          // Read one child more than the page holds, to learn whether another page follows.
+          if (children.length > count) break
         }
-        // Read one child more than the page holds, to learn whether another page follows.
-        if (children.length > count) break
-      }
-      const placeOf = ({ link }: { readonly link: FamilyLink }) => `${link.position}.${link.step}`
-      return answerJson(reply, 200, pageOf('children', children, count, childJson, placeOf))
+        const placeOf = ({ link }: { readonly link: FamilyLink }) => `${link.position}.${link.step}`
+        return pageOf('children', children, count, childJson, placeOf)
+      })
     },
   )
 }

@@ -10,7 +10,7 @@ import { nullable } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { SessionResponse, sessionResponse } from '../sessions/session-response.ts'
 import { jobNameOf } from '../store/job-changes.ts'
-import { ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
+import { answerFromStore, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
 import { errorKindOf } from './error-kinds.ts'
 import { jobNotFound, queueParams } from './job-response.ts'
 
@@ -56,29 +56,30 @@ export function addDiagnoses(route: AddRoute, context: ApiContext): void {
       answers: { 200: json('The diagnosis', QueueDiagnosis) },
       problems: readProblems,
     },
-    async (request): Promise<QueueDiagnosis> => {
+    async (request, reply) => {
       const name = queueNameOf(request.params.queue)
-      const store = await readStore(context, request)
-      const queue = store.queues.get(name)
-      if (queue === undefined) return { status: null, problems: [], workers: [] }
-      const { beginningIndex } = context.node
-      const { status, problems } = diagnoseQueue(store, queue, { unixMs: Date.now(), beginningIndex })
-      const workers = queue.workers.some(maxWorkers).flatMap((worker) => {
-        const { session: id, slots, takes, jobIds, failures, isSilent } = worker
-        const session = store.sessions.get(id)
-        const work = { slots, ...(takes && { takes }), running: jobIds.size, failures, isSilent }
-        return session ? [{ ...sessionResponse(session), ...work }] : []
+      await answerFromStore(context, reply, (store): QueueDiagnosis => {
+        const queue = store.queues.get(name)
+        if (queue === undefined) return { status: null, problems: [], workers: [] }
+        const { beginningIndex } = context.node
+        const { status, problems } = diagnoseQueue(store, queue, { unixMs: Date.now(), beginningIndex })
+        const workers = queue.workers.some(maxWorkers).flatMap((worker) => {
+          const { session: id, slots, takes, jobIds, failures, isSilent } = worker
+          const session = store.sessions.get(id)
+          const work = { slots, ...(takes && { takes }), running: jobIds.size, failures, isSilent }
+          return session ? [{ ...sessionResponse(session), ...work }] : []
+        })
+        return {
+          status,
+          problems: problems.map(({ name, what, next, remedies }) => ({
+            name,
+            what,
+            next,
+            ...(remedies && { remedies }),
+          })),
+          workers: workers.sort((a, b) => a.session - b.session),
+        }
       })
-      return {
-        status,
-        problems: problems.map(({ name, what, next, remedies }) => ({
-          name,
-          what,
-          next,
-          ...(remedies && { remedies }),
-        })),
-        workers: workers.sort((a, b) => a.session - b.session),
-      }
     },
   )
 

@@ -42,7 +42,7 @@ export function addFailures(route: AddRoute, context: ApiContext): void {
       params: queueParams,
       headers: ['raft-min-index'],
       answers: { 200: json('The kinds of errors', ErrorsResponse) },
-      problems: [...readProblems, 'too-many-streams'],
+      problems: readProblems,
     },
     async (request, reply): Promise<ErrorsResponse> => {
       const queue = queueNameOf(request.params.queue)

@@ -47,7 +47,7 @@ export function addGroups(route: AddRoute, context: ApiContext): void {
       params: queueParams,
       headers: ['raft-min-index'],
       answers: { 200: json('The groups', GroupsResponse) },
-      problems: [...readProblems, 'too-many-streams'],
+      problems: readProblems,
     },
     async (request, reply): Promise<GroupsResponse> => {
       const name = queueNameOf(request.params.queue)

@@ -31,7 +31,7 @@ const HistoryResponse = Type.Object({
 })
 export type HistoryResponse = Static<typeof HistoryResponse>
 
-export function addHistory(route: AddRoute, { node }: ApiContext): void {
+export function addHistory(route: AddRoute, { node, answers }: ApiContext): void {
   route(
     'GET /v1/job-history',
     {
@@ -48,14 +48,17 @@ export function addHistory(route: AddRoute, { node }: ApiContext): void {
         closed,
       ),
       answers: { 200: json('The history', HistoryResponse) },
+      problems: ['too-many-streams'],
     },
-    async ({ query }): Promise<HistoryResponse> => {
+    async ({ query }, reply) => {
       const names = query.queues.split(',').map((name) => queueNameOf(name))
       if (names.length > maxQueues)
         throw new Refusal('invalid-parameter', `\`queues\` has ${names.length} names: give at most ${maxQueues}.`)
-      const { sinceMs, fromMs, stepMs, series } = node.jobHistory.read(names, query.range ?? 'hour')
-      const queues = series.map((values, at) => ({ queue: names[at] as string, ...values }))
-      return { since: timeText(sinceMs), from: timeText(fromMs), stepMs, queues }
+      await answers.send(reply, (): HistoryResponse => {
+        const { sinceMs, fromMs, stepMs, series } = node.jobHistory.read(names, query.range ?? 'hour')
+        const queues = series.map((values, at) => ({ queue: names[at] as string, ...values }))
+        return { since: timeText(sinceMs), from: timeText(fromMs), stepMs, queues }
+      })
     },
   )
 }

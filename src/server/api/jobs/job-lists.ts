@@ -6,7 +6,6 @@ import type { Job } from '../../store/jobs/job.ts'
 import type { JobTable } from '../../store/jobs/job-table.ts'
 import { readParameters } from '../bodies/body.ts'
 import { quoted } from '../bodies/exact-body.ts'
-import { answerJson } from '../http/answer.ts'
 import { endOf } from '../http/event-stream.ts'
 import { integerOf, queueNameOf } from '../http/fields.ts'
 import { limitOf } from '../http/parameters.ts'
@@ -14,7 +13,15 @@ import { Refusal } from '../http/problem.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, nullable, Page } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { maxPageLength, PageQuery, pageOf, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
+import {
+  answerFromStore,
+  maxPageLength,
+  PageQuery,
+  pageOf,
+  ReadQuery,
+  readProblems,
+  readStore,
+} from '../store/store-calls.ts'
 import { FilterQuery, filterOf, hasOnly, type JobFilter } from './job-filter.ts'
 import { JobResponse, jobJson, queueParams } from './job-response.ts'
 import { comparerOf, type ScanPlace } from './job-scan.ts'
@@ -68,7 +75,7 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       params: queueParams,
       headers: ['raft-min-index'],
       answers: { 200: json('A page', JobPage) },
-      problems: [...readProblems, 'too-many-streams'],
+      problems: readProblems,
     },
     async (request, reply) => {
       const { query } = request
@@ -85,10 +92,13 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       const counts = query.count === 'true' && known === null
       const isLong = counts || passesMany(jobs, { filter, order, offset })
       const search = { queue, filter, order, after, offset, isLong, signal: endOf(context, reply.raw) } as const
-      const { page, count } = await readPage(context, search, limit, counts)
-      if (query.count !== 'true') return answerJson(reply, 200, page)
-      const total = counts ? count : (knownCount(context.node.store.queues.get(queue)?.jobs, filter) ?? known)
-      return answerJson(reply, 200, `${page.slice(0, -1)},"count":${total}}`)
+      const build = async () => {
+        const { page, count } = await readPage(context, search, limit, counts)
+        if (query.count !== 'true') return page
+        const total = counts ? count : (knownCount(context.node.store.queues.get(queue)?.jobs, filter) ?? known)
+        return `${page.slice(0, -1)},"count":${total}}`
+      }
+      await context.answers.send(reply, build, isLong ? 'search' : 'read')
     },
   )
 
@@ -110,17 +120,18 @@ export function addJobLists(route: AddRoute, context: ApiContext): void {
       const queue = queueNameOf(request.params.queue)
       const form = `{"ids":["a","b"]}, with at most ${maxIds} ids`
       const { ids } = await readParameters(request, context, JobIds, form, maxIdsBytes)
-      const store = await readStore(context, request)
-      const texts: string[] = []
-      let length = 0
-      for (const id of ids) {
-        const job = store.queues.get(queue)?.jobs.get(id)
-        const text = job === undefined ? 'null' : jobJson(store, queue, job)
-        length += text.length
-        if (length > maxPageLength && texts.length > 0) break
-        texts.push(text)
-      }
-      return answerJson(reply, 200, `{"jobs":[${texts.join(',')}]}`)
+      await answerFromStore(context, reply, (store) => {
+        const texts: string[] = []
+        let length = 0
+        for (const id of ids) {
+          const job = store.queues.get(queue)?.jobs.get(id)
+          const text = job === undefined ? 'null' : jobJson(store, queue, job)
+          length += text.length
+          if (length > maxPageLength && texts.length > 0) break
+          texts.push(text)
+        }
+        return `{"jobs":[${texts.join(',')}]}`
+      })
     },
   )
 }

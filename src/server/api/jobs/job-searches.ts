@@ -49,7 +49,7 @@ export class JobSearches {
   readonly #waitingToBegin: (() => void)[] = []
   #longSearches = 0
 
-  /** `slots` limits the node's open streams. Each long search takes one slot, also while it waits to begin. */
+  /** Each long search takes one of the `slots`, also while it waits to begin. */
   constructor(node: Pick<Node, 'store'>, slots: StreamSlots, closing: AbortSignal) {
     this.#closing = closing
     this.#slots = slots

@@ -45,7 +45,7 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
     let feed: Feed | undefined
     let earlierFailure: Feed['failure'] = null
     let position = lastId
-    return async (signal) => {
+    return async (signal, budgeted) => {
       if (signal.aborted) return heartbeat
       if (feed === undefined) {
         feed = feeds.join(queue, job, signal)
@@ -57,11 +57,16 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
       // Many listeners of one feed write in turns, so that they do not block the node. A lagging listener waits too,
       // because a fast connection would otherwise get its whole backlog in one turn of the event loop.
       if (isBehind || feed.listeners > maxUnpacedListeners) await fanOut.turn(`${queue}/${job ?? ''}`, isBehind)
-      if (feed.failure !== earlierFailure) throw feed.failure?.error
-      const portion = position === null ? null : feed.after(position)
-      const reset = position === null ? '' : eventText('reset', '{}')
-      position = portion?.position ?? feed.end
-      return portion?.text ?? reset + beginning(node, queue, job, position)
+      const joined = feed
+      const { body, end } = await budgeted(() => {
+        if (joined.failure !== earlierFailure) throw joined.failure?.error
+        const portion = position === null ? null : joined.after(position)
+        if (portion !== null) return { body: portion.text, end: portion.position }
+        const reset = position === null ? '' : eventText('reset', '{}')
+        return { body: reset + beginning(node, queue, job, joined.end), end: joined.end }
+      })
+      position = end
+      return body
     }
   }
 
@@ -89,7 +94,7 @@ export function addJobStream(route: AddRoute, context: ApiContext): void {
       await beginCall(node, request)
       return sendEvents(
         reply,
-        streamOf(consistency === 'local' ? begin() : whenConfirmed(node, begin), errors),
+        streamOf(consistency === 'local' ? begin() : whenConfirmed(node, begin), reply, context),
         context,
       )
     },

@@ -4,7 +4,15 @@
 import { type Static, Type } from 'typebox'
 import type { Job } from '../../store/jobs/job.ts'
 import { readParameters, refuseBody } from '../bodies/body.ts'
-import { eventText, heartbeat, heartbeatMs, portionBytes, sendEvents, streamOf } from '../http/event-stream.ts'
+import {
+  type Budgeted,
+  eventText,
+  heartbeat,
+  heartbeatMs,
+  portionBytes,
+  sendEvents,
+  streamOf,
+} from '../http/event-stream.ts'
 import { Refusal } from '../http/problem.ts'
 import { type AddRoute, eventStream, json } from '../http/route.ts'
 import { closed } from '../http/schemas.ts'
@@ -64,7 +72,7 @@ export function addJobWaits(route: AddRoute, context: ApiContext): void {
       refuseBody(request.headers)
       const id = randomId()
       const waits = new WaitStream(context, id)
-      const stream = streamOf(() => waits.next(), context.errors)
+      const stream = streamOf((_signal, budgeted) => waits.next(budgeted), reply, context)
       streams.set(id, waits)
       stream.once('close', () => {
         streams.delete(id)
@@ -163,7 +171,7 @@ class WaitStream {
   }
 
   /** Resolves with the text of the next events, or with a heartbeat if none comes in time. */
-  async next(): Promise<string> {
+  async next(budgeted: Budgeted): Promise<string> {
     if (this.#unsent.length === 0) {
       let timer: NodeJS.Timeout | undefined
       await new Promise<void>((resolve) => {
@@ -172,15 +180,17 @@ class WaitStream {
       })
       clearTimeout(timer)
     }
-    let text = ''
-    let count = 0
-    for (const textOf of this.#unsent) {
-      if (text.length >= portionBytes) break
-      text += textOf()
-      count++
-    }
+    const { body, count } = await budgeted(() => {
+      const portion = { body: '', count: 0 }
+      for (const textOf of this.#unsent) {
+        if (portion.body.length >= portionBytes) break
+        portion.body += textOf()
+        portion.count++
+      }
+      return portion
+    })
     this.#unsent.splice(0, count)
-    return text || heartbeat
+    return body || heartbeat
   }
 
   /** Queues an event, and wakes the stream. `textOf` is called only when the client can take the event. */

@@ -132,7 +132,8 @@ export function addJobs(route: AddRoute, context: ApiContext): void {
         const { index, term } = transacted.applied
         throw new Refusal(code, message, { outcome: 'committed', index, term })
       }
-      return answerJson(reply, hasEnded(found) ? 200 : 202, jobJson(context.node.store, job.queue, found))
+      reply.code(hasEnded(found) ? 200 : 202)
+      await context.answers.send(reply, () => jobJson(context.node.store, job.queue, found), 'write')
     },
   )
 

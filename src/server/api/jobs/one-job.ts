@@ -3,7 +3,6 @@
 import type { FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
 import { refuseBody } from '../bodies/body.ts'
-import { answerJson } from '../http/answer.ts'
 import { endOf } from '../http/event-stream.ts'
 import { nameOf, queueNameOf } from '../http/fields.ts'
 import { waitMsOf } from '../http/parameters.ts'
@@ -39,7 +38,7 @@ export function addOneJob(route: AddRoute, context: ApiContext): void {
       params,
       headers: ['raft-min-index'],
       answers: { 200: json('The job', JobResponse) },
-      problems: [...readProblems, 'job-not-found', 'too-many-streams'],
+      problems: [...readProblems, 'job-not-found'],
     },
     async (request, reply) => {
       const { queue, id } = jobOf(request)
@@ -48,8 +47,10 @@ export function addOneJob(route: AddRoute, context: ApiContext): void {
       await readStore(context, request)
       const job = await context.jobEnds.wait(queue, id, waitMs, endOf(context, reply.raw))
       if (job === undefined) throw jobNotFound(context.node.store, queue, id)
-      const timeline = await timelineTexts(context.node.store.queues.families, job)
-      return answerJson(reply, 200, jobJson(context.node.store, queue, job, timeline))
+      await context.answers.send(reply, async () => {
+        const timeline = await timelineTexts(context.node.store.queues.families, job)
+        return jobJson(context.node.store, queue, job, timeline)
+      })
     },
   )
 

@@ -19,6 +19,7 @@ import { closed, Existed, nullable, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
+  answerFromStore,
   changeProblems,
   changeStore,
   ReadQuery,
@@ -78,10 +79,10 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       answers: { 200: json('All queues', Type.Object({ queues: Type.Array(QueueResponse) })) },
       problems: readProblems,
     },
-    async (request) => {
-      const store = await readStore(context, request)
-      return { queues: store.queues.all().map(({ name }) => queueResponse(store, name)) }
-    },
+    (_request, reply) =>
+      answerFromStore(context, reply, (store) => ({
+        queues: store.queues.all().map(({ name }) => queueResponse(store, name)),
+      })),
   )
 
   route(
@@ -103,7 +104,7 @@ export function addQueues(route: AddRoute, context: ApiContext): void {
       params: queueParams,
       headers: ['raft-min-index'],
       answers: { 200: json('The queue. One that was never used is empty', QueueResponse) },
-      problems: [...readProblems, 'too-many-streams'],
+      problems: readProblems,
     },
     async (request, reply) => {
       const name = queueNameOf(request.params.queue)

@@ -12,7 +12,6 @@ import type { Timing } from '../../store/commands/schedule-commands.ts'
 import type { Schedule } from '../../store/schedules.ts'
 import { refuseBody } from '../bodies/body.ts'
 import { checked, parseExact, quoted } from '../bodies/exact-body.ts'
-import { answerJson } from '../http/answer.ts'
 import { Duration, durationOf, nameOf, plainNameOf, showDuration, Time, timeOf, timeText } from '../http/fields.ts'
 import { limitOf, timeoutMsOf } from '../http/parameters.ts'
 import { Refusal } from '../http/problem.ts'
@@ -24,6 +23,7 @@ import { additionOf } from '../store/job-changes.ts'
 import { showOwnSettings, targetFields } from '../store/job-options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
+  answerFromStore,
   changeProblems,
   changeStore,
   PageQuery,
@@ -31,7 +31,6 @@ import {
   ReadQuery,
   readJsonBody,
   readProblems,
-  readStore,
   requireClusterVersion,
 } from '../store/store-calls.ts'
 import { timingWords } from './timing-words.ts'
@@ -175,9 +174,11 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const { name } = request.params
-      const schedule = (await readStore(context, request)).schedules.get(name)
-      if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)
-      return answerJson(reply, 200, formatScheduleResponse(schedule))
+      await answerFromStore(context, reply, ({ schedules }) => {
+        const schedule = schedules.get(name)
+        if (schedule === undefined) throw new Refusal('not-found', `The schedule ${quoted(name)} does not exist.`)
+        return formatScheduleResponse(schedule)
+      })
     },
   )
 
@@ -205,20 +206,18 @@ export function addSchedules(route: AddRoute, context: ApiContext): void {
       const { after = '', limit, words } = request.query
       const wordsOf = words === 'true' ? timingWords : undefined
       const count = Math.min(limitOf(limit), maxPerPage)
-      const later = (await readStore(context, request)).schedules.all().filter(({ name }) => name > after)
-      later.sort((a, b) => (a.name < b.name ? -1 : 1))
-      const texts = new Map<Schedule, string>()
-      // Take one schedule more than the page holds, to learn whether another page follows.
-      for (const schedule of later.slice(0, count + 1)) {
-        texts.set(schedule, formatScheduleResponse(schedule, wordsOf?.(schedule.timing)))
-        if (texts.size % schedulesPerTurn === 0) await nextTurn()
-      }
-      const jsonOf = (schedule: Schedule) => texts.get(schedule) as string
-      return answerJson(
-        reply,
-        200,
-        pageOf('schedules', texts.keys(), count, jsonOf, ({ name }) => name),
-      )
+      await answerFromStore(context, reply, async ({ schedules }) => {
+        const later = schedules.all().filter(({ name }) => name > after)
+        later.sort((a, b) => (a.name < b.name ? -1 : 1))
+        const texts = new Map<Schedule, string>()
+        // Take one schedule more than the page holds, to learn whether another page follows.
+        for (const schedule of later.slice(0, count + 1)) {
+          texts.set(schedule, formatScheduleResponse(schedule, wordsOf?.(schedule.timing)))
+          if (texts.size % schedulesPerTurn === 0) await nextTurn()
+        }
+        const jsonOf = (schedule: Schedule) => texts.get(schedule) as string
+        return pageOf('schedules', texts.keys(), count, jsonOf, ({ name }) => name)
+      })
     },
   )
 }

@@ -83,21 +83,21 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): Nex
   if (position.through > node.store.appliedIndex) position = { through: -1, sentKey: null }
   let feed: Feed | undefined
   let isBehind = true
-  const isCurrent = () => position.sentKey === null && position.through === node.store.appliedIndex
+  const isCurrent = ({ sentKey, through } = position) => sentKey === null && through === node.store.appliedIndex
 
-  function nextEvents(feed: Feed): Buffer {
+  function nextEvents(feed: Feed) {
     const parts: Buffer[] = []
-    for (let length = 0; length < portionBytes && !isCurrent(); ) {
-      const { events, through, sentKey } = feed.after(node.store, position)
+    let end = position
+    for (let length = 0; length < portionBytes && !isCurrent(end); ) {
+      const { events, through, sentKey } = feed.after(node.store, end)
       parts.push(events)
       length += events.length
-      position = { through, sentKey }
+      end = { through, sentKey }
     }
-    isBehind = !isCurrent()
-    return parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts)
+    return { body: parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts), end }
   }
 
-  return async (signal) => {
+  return async (signal, budgeted) => {
     const deadlineMs = performance.now() + heartbeatMs
     for (let leftMs = heartbeatMs; leftMs > 0 && !signal.aborted; leftMs = Math.ceil(deadlineMs - performance.now())) {
       feed ??= joinFeed(watches.feeds, prefix, signal)
@@ -105,8 +105,11 @@ export function openKeys(node: Node, prefix: string, lastId: number | null): Nex
       if (isCurrent()) continue
       if (feed.watches > maxUnpacedWatches) await watches.fanOut.turn(prefix, isBehind)
       if (signal.aborted) break
-      const events = nextEvents(feed)
-      if (events.length > 0) return events
+      const joined = feed
+      const { body, end } = await budgeted(() => nextEvents(joined))
+      position = end
+      isBehind = !isCurrent()
+      if (body.length > 0) return body
     }
     // Every entry advances the id. Otherwise a client might resume from an index whose changes are no longer known.
     return `:\nid: ${position.through}\n\n`

@@ -10,8 +10,8 @@ import type { StoreResult } from '../../store/store.ts'
 import { bodyTypeOf, readProposal, refuseBody } from '../bodies/body.ts'
 import { checked, onOneLine, parseExact } from '../bodies/exact-body.ts'
 import { looksLikeJson, valueJsonOf } from '../bodies/json-body.ts'
-import { answerWithRoom } from '../channel/call.ts'
 import { answerJson, answerWrite } from '../http/answer.ts'
+import { tinyAnswerBytes } from '../http/answer-budget.ts'
 import { sendEvents, streamOf, wantsEvents, whenConfirmed } from '../http/event-stream.ts'
 import { beginCall, waitForMinIndex } from '../http/min-index.ts'
 import { lastEventIdOf, limitOf, meaningless, refuseConditions, refuseKey } from '../http/parameters.ts'
@@ -22,13 +22,13 @@ import { CommittedResponse, closed, LastEventId, nullable, Page, Timeout, WaitQu
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
 import {
+  answerFromStore,
   keyReused,
   maxPageLength,
   pageOf,
   ReadQuery,
   readJsonBody,
   readProblems,
-  readStore,
   refusalOf,
   transactOne,
   writeStore,
@@ -93,7 +93,7 @@ const params = { '*': 'May hold slashes, plain or as %2F; at most 1,024 bytes as
 
 /** Adds the routes that set, delete, read, list and watch keys. */
 export function addKv(route: AddRoute, context: ApiContext): void {
-  const { node, errors } = context
+  const { node, answers } = context
 
   route(
     'PUT /v1/kv/*',
@@ -201,7 +201,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
         304: { description: 'The key still has the version of If-None-Match' },
       },
       answerHeaders: ['ETag'],
-      problems: ['key-not-found', 'no-leader', 'read-timeout'],
+      problems: ['key-not-found', ...readProblems],
     },
     async (request, reply) => {
       const { headers, query } = request
@@ -211,13 +211,20 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const leftMs = await waitForMinIndex(node, request)
       if (query.consistency === 'local') node.noteLocalRead()
       else await node.readBarrier('store', leftMs)
-      return answerWithRoom(reply, () => {
+      const read = () => {
         const item = node.store.get(key)
         if (item === null) throw new Refusal('key-not-found', `The key ${JSON.stringify(key)} does not exist.`)
         const etag = etagOf(item.modifiedIndex)
+        return { etag, body: hasVersion(headers, etag) ? '' : itemJson(node.store, item) }
+      }
+      const answer = ({ etag, body }: ReturnType<typeof read>) => {
         reply.header('etag', etag)
-        return hasVersion(headers, etag) ? reply.code(304).send() : answerJson(reply, 200, itemJson(node.store, item))
-      })
+        if (body === '') reply.code(304).send()
+        else answerJson(reply, 200, body)
+      }
+      const found = read()
+      // Reading a small key is the most frequent read, so it does without the budget.
+      return found.body.length <= tinyAnswerBytes ? answer(found) : answers.make(reply, 'read', read, answer)
     },
   )
 
@@ -238,7 +245,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
           content: { 'application/json': KvListResponse, ...eventStream(KvEvents.properties) },
         },
       },
-      problems: ['no-leader', 'read-timeout', 'too-many-streams'],
+      problems: readProblems,
       hasHead: false,
     },
     async (request, reply) => {
@@ -252,22 +259,20 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       const isLocal = consistency === 'local'
       if (isWatch) {
         const open = () => openKeys(node, prefix, lastId)
-        return sendEvents(reply, streamOf(isLocal ? open() : whenConfirmed(node, open), errors), context)
+        return sendEvents(reply, streamOf(isLocal ? open() : whenConfirmed(node, open), reply, context), context)
       }
       if (isLocal) node.noteLocalRead()
       else await node.readBarrier('store', leftMs)
-      const { store } = node
-      return answerJson(
-        reply,
-        200,
-        pageOf(
+      return answers.send(reply, () => {
+        const { store } = node
+        return pageOf(
           'items',
           store.list(prefix, after),
           count,
           (item) => itemJson(store, item),
           ({ key }) => key,
-        ),
-      )
+        )
+      })
     },
   )
 
@@ -299,9 +304,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
       )
       const problem = keys.map(keyProblem).find((each) => each !== null)
       if (problem !== undefined) throw new Refusal('invalid-parameter', `A key ${problem}.`)
-      await readStore(context, request)
-      return answerWithRoom(reply, () => {
-        const { store } = node
+      await answerFromStore(context, reply, (store) => {
         const items: string[] = []
         let length = 0
         for (const key of keys) {
@@ -310,7 +313,7 @@ export function addKv(route: AddRoute, context: ApiContext): void {
           length += item?.valueJson.length ?? 0
           if (length > maxPageLength) break
         }
-        return answerJson(reply, 200, `{"items":[${items.join(',')}]}`)
+        return `{"items":[${items.join(',')}]}`
       })
     },
   )

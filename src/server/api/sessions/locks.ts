@@ -18,7 +18,7 @@ import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, Page, Timeout } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
 import { recordChange } from '../store/recording.ts'
-import { changeProblems, changeStore, PageQuery, pageOf, readProblems, readStore } from '../store/store-calls.ts'
+import { answerFromStore, changeProblems, changeStore, PageQuery, pageOf, readProblems } from '../store/store-calls.ts'
 import { SessionResponse, sessionResponse } from './session-response.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from './session-stream.ts'
 
@@ -161,17 +161,11 @@ export function addLocks(route: AddRoute, context: ApiContext): void {
     },
     async (request, reply) => {
       const { prefix = '', after, limit } = request.query
-      const locks = heldLocks(
-        await readStore(context, request),
-        prefix,
-        after === undefined || after < prefix ? prefix : `${after}\0`,
-        request.query.line === 'true',
-      )
-      return answerJson(
-        reply,
-        200,
-        pageOf('locks', locks, limitOf(limit), JSON.stringify, ({ name }) => name),
-      )
+      const from = after === undefined || after < prefix ? prefix : `${after}\0`
+      await answerFromStore(context, reply, (store) => {
+        const locks = heldLocks(store, prefix, from, request.query.line === 'true')
+        return pageOf('locks', locks, limitOf(limit), JSON.stringify, ({ name }) => name)
+      })
     },
   )
 }

@@ -1,5 +1,6 @@
 // The stream of a session, which the routes of sessions, locks and jobs open. The sidecar never closes the stream of a
-// living session, however long its client reads nothing, except when it stops, or after a bug.
+// living session, however long its client reads nothing, except when it stops, or after a bug. `http/unsent.ts` has one
+// more exception, for a connection that holds the room of other clients' answers.
 
 import { randomBytes } from 'node:crypto'
 import type { ServerResponse } from 'node:http'
@@ -22,6 +23,7 @@ import { beginCall } from '../http/min-index.ts'
 import type { Code } from '../http/problem.ts'
 import { eventStream } from '../http/route.ts'
 import { nullable, Timeout, urlFlag } from '../http/schemas.ts'
+import { markSession, wasCutOff } from '../http/unsent.ts'
 import { MetaResponse, metaJson, ParentResponse, parentResponse } from '../jobs/job-parts.ts'
 import type { ApiContext } from '../options.ts'
 import { changeProblems, refusalOf, requireClusterVersion } from '../store/store-calls.ts'
@@ -197,8 +199,9 @@ export class SessionStream {
       // A client that never learned the session's id cannot use the session. So attach it as one without pings, which
       // makes the `detach` below end it at once.
       if (!this.#hasBegun && continued === undefined) node.sessions.attach(this.#id, this.#listener, false)
-      // After a revoked token or a bug, the client may still use its locks. So they last as if its pings had stopped.
-      else if ((wasRevoked(this.#response) || this.#hasFailed) && !this.#isOver)
+      // If this node has closed the stream, the client may still use its locks. So they last as if its pings had
+      // stopped.
+      else if ((wasRevoked(this.#response) || wasCutOff(this.#request.socket) || this.#hasFailed) && !this.#isOver)
         node.sessions.attach(this.#id, this.#listener, true)
       // A restart of the sidecar ends no session.
       if (!closing.aborted) node.sessions.detach(this.#id, this.#listener)
@@ -229,6 +232,7 @@ export class SessionStream {
     this.#stopPinging()
     addRaftHeaders(this.#reply, this.#context)
     this.#hasBegun = true
+    markSession(this.#request.socket)
     this.#reply.headers(eventHeaders).hijack()
     this.#response.writeHead(200, this.#reply.getHeaders() as Record<string, string>)
     // Read the wall clock before the monotonic clock, so that a delay between the readings only makes the client's

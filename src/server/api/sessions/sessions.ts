@@ -2,13 +2,13 @@
 
 import { Type } from 'typebox'
 import { integerOf, nameOf } from '../http/fields.ts'
-import { answerList } from '../http/long-list.ts'
+import { listJson } from '../http/long-list.ts'
 import { Refusal } from '../http/problem.ts'
 import { proposalHeaders } from '../http/proposal-headers.ts'
 import { type AddRoute, json } from '../http/route.ts'
 import { closed, Existed, Timeout, WaitQuery } from '../http/schemas.ts'
 import type { ApiContext } from '../options.ts'
-import { changeProblems, changeStore, ReadQuery, readProblems, readStore } from '../store/store-calls.ts'
+import { answerFromStore, changeProblems, changeStore, ReadQuery, readProblems } from '../store/store-calls.ts'
 import { SessionResponse, sessionResponse } from './session-response.ts'
 import { SessionStream, streamAnswer, streamFields, streamProblems } from './session-stream.ts'
 
@@ -91,9 +91,10 @@ export function addSessions(route: AddRoute, context: ApiContext): void {
       answers: { 200: json('Oldest first', Type.Object({ sessions: Type.Array(SessionResponse) })) },
       problems: readProblems,
     },
-    async (request, reply) => {
-      const open = (await readStore(context, request)).sessions.all().filter(({ state }) => state === 'open')
-      return answerList(reply, 'sessions', open.map(sessionResponse))
-    },
+    (_request, reply) =>
+      answerFromStore(context, reply, async ({ sessions }) => {
+        const open = sessions.all().filter(({ state }) => state === 'open')
+        return `{"sessions":${await listJson(open, sessionResponse)}}`
+      }),
   )
 }

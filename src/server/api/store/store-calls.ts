@@ -20,6 +20,7 @@ import type { TransactionResult } from '../../store/transactions.ts'
 import { bodyTypeOf, readProposal, unsupportedType } from '../bodies/body.ts'
 import { maxBatchBodyBytes, maxBatchKeyLength, readLines } from '../bodies/lines.ts'
 import { answerWrite } from '../http/answer.ts'
+import type { ReadKind } from '../http/answer-budget.ts'
 import { beginCall, waitForMinIndex } from '../http/min-index.ts'
 import { refuseConditions, timeoutMsOf } from '../http/parameters.ts'
 import { type Code, nothingChanged, type ProblemDetails, problemOf, problemText, Refusal } from '../http/problem.ts'
@@ -49,7 +50,7 @@ export const PageQuery = Type.Object(
   closed,
 )
 
-export const readProblems: readonly Code[] = ['no-leader', 'read-timeout']
+export const readProblems: readonly Code[] = ['no-leader', 'read-timeout', 'too-many-streams']
 export const changeProblems: readonly Code[] = [...proposalProblems, 'read-timeout', 'upgrade-pending']
 
 /** Resolves with the store once it is as up to date as the request's `consistency` demands. */
@@ -58,6 +59,17 @@ export async function readStore({ node }: ApiContext, request: FastifyRequest): 
   if ((request.query as { readonly consistency?: string }).consistency === 'local') node.noteLocalRead()
   else await node.readBarrier('store', leftMs)
   return node.store
+}
+
+/** Answers with what `build` makes of an up-to-date store, within the budget for answers. `build` may run again. */
+export async function answerFromStore(
+  context: ApiContext,
+  reply: FastifyReply,
+  build: (store: StoreView) => unknown,
+  kind?: ReadKind,
+): Promise<void> {
+  await readStore(context, reply.request)
+  await context.answers.send(reply, () => build(context.node.store), kind)
 }
 
 /** Maximum length of one page of a listing, in characters of JSON. A larger item gets its own page. */

@@ -5,6 +5,7 @@ import { Socket } from 'node:net'
 import { test } from 'node:test'
 import { until } from '../../../../scripts/harness/until.ts'
 import { deferred } from '../../../../src/js/client/calls/waiting.ts'
+import { Channel } from '../../../../src/server/api/channel/channel.ts'
 import { appliedAt } from '../../../tools/api/fake-node.ts'
 import { startApi } from '../../../tools/api/running-api.ts'
 import { message, openChannel } from './raw-channel.ts'
@@ -13,15 +14,15 @@ const value = 'x'.repeat(1_000_000)
 const calls = 40
 
 for (const [target, body] of [
-  ['GET /v1/kv/a', ''],
-  ['POST /v1/reads', '{"keys":["a"]}'],
+  ['GET /v1/kv/a?timeout=60s', ''],
+  ['POST /v1/reads?timeout=60s', '{"keys":["a"]}'],
 ] as const) {
-  test(`${target} makes its answer only when the client has taken the earlier ones`, async (t) => {
+  test(`${target} sends its answer only when the client has taken the earlier ones`, async (t) => {
     const { port, node, send } = await startApi(t)
     node.set('a', `"${value}"`)
     const confirmed = deferred<number>()
     node.onBarrier = () => confirmed.promise
-    const reads = t.mock.method(node.store, 'get').mock
+    const sent = t.mock.method(Channel.prototype, 'send').mock
     const channel = await openChannel(t, port)
     channel.socket.pause()
     const ids = Array.from({ length: calls }, () => channel.send(target, body))
@@ -31,10 +32,10 @@ for (const [target, body] of [
     confirmed.resolve(42)
     // Each answer through HTTP shows that the node has had a turn.
     for (let turn = 0; turn < 10; turn++) await send('GET', '/livez')
-    assert.ok(reads.callCount() < calls / 2, `${reads.callCount()} answers were made`)
+    assert.ok(sent.callCount() < calls / 2, `${sent.callCount()} answers were sent`)
     channel.socket.resume()
     for (const id of ids) assert.ok((await channel.end(id)).text.includes(`"value":"${value}"`))
-    assert.equal(reads.callCount(), calls)
+    assert.equal(channel.messages.filter(({ status }) => status !== undefined).length, calls)
   })
 }
 

@@ -27,7 +27,7 @@ function watch(t: TestContext, node: FakeNode, prefix: string, lastId: number | 
   const left = new AbortController()
   t.after(() => left.abort())
   const next = openKeys(node, prefix, lastId)
-  return async () => String(await next(left.signal))
+  return async () => String(await next(left.signal, async (build) => await build()))
 }
 
 /** The store holds `a/1`, set at 42, and `b`, set at 43. */

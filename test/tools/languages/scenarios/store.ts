@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { ExampleApp } from '../../apps/example-app.ts'
 import type { Fields } from '../protocol.ts'
+import { NodeProxy } from '../proxy.ts'
 import { assertHas, type Scenarios } from '../scene.ts'
 
 const conditionFailed = { code: 'condition-failed' }
@@ -35,6 +36,21 @@ export const store: Scenarios = {
     assertHas(await s.call('listKeys', { prefix, pageSize: 2 }), items)
     await s.call('deletePrefix', { prefix })
     assertHas(await s.call('listKeys', { prefix: `${s.name}/` }), [{ key: `${s.name}/b` }])
+  },
+
+  async 'a read is repeated after the node has had no room for its answer'(s) {
+    const proxy = await NodeProxy.withDriver(s)
+    const item = { key: s.name, value: 1 }
+    await s.call('setKey', item)
+    const body = JSON.stringify({ code: 'too-many-streams', detail: 'Try again later' })
+    const reads = [['getKey', { key: s.name }, item] as const, ['listKeys', { prefix: s.name }, [item]] as const]
+    for (const [name, given, expected] of reads) {
+      const refused = proxy.answer({ request: /v1\/(kv|reads)/, status: 429, body, retryAfterS: 0 }, 2)
+      const read = s.call(name, given)
+      await refused
+      await proxy.answer(null)
+      assertHas(await read, expected)
+    }
   },
 
   async 'a watch gives the current keys, and then each write, deletion and expiry'(s) {
