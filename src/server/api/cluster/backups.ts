@@ -56,6 +56,7 @@ const LogQuery = Type.Object(
     confirm: Type.Optional(
       Type.Enum(['true', 'false'], { description: 'Whether to wait up to 10 seconds for a majority. Default: true' }),
     ),
+    ...WaitQuery.properties,
   },
   closed,
 )
@@ -122,22 +123,27 @@ export function addBackups(route: AddRoute, context: ApiContext): void {
         },
       },
       answerHeaders: ['raft-log-through', 'raft-log-term-id', 'raft-log-confirmed'],
-      problems: [],
+      problems: ['too-many-streams'],
       hasHead: false,
     },
     async (request, reply) => {
       const from = integerOf('from', request.query.from, 0, Number.MAX_SAFE_INTEGER)
       const confirm = request.query.confirm !== 'false'
-      const { records, termId, through, isConfirmed } = await context.node.readLogPage(from, confirm)
-      return reply
-        .headers({
-          'content-type': 'application/octet-stream',
-          'cache-control': 'no-store',
-          'raft-log-through': through,
-          'raft-log-term-id': termId,
-          'raft-log-confirmed': String(isConfirmed),
-        })
-        .send(records)
+      const read = async () => {
+        const { records, ...page } = await context.node.readLogPage(from, confirm)
+        return { ...page, body: Buffer.from(records.buffer, records.byteOffset, records.length) }
+      }
+      await context.answers.make(reply, 'monitoring', read, ({ body, termId, through, isConfirmed }) => {
+        reply
+          .headers({
+            'content-type': 'application/octet-stream',
+            'cache-control': 'no-store',
+            'raft-log-through': through,
+            'raft-log-term-id': termId,
+            'raft-log-confirmed': String(isConfirmed),
+          })
+          .send(body)
+      })
     },
   )
 

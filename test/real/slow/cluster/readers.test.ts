@@ -55,6 +55,7 @@ const large: Readonly<Record<string, readonly Burst[]>> = {
   propose: [page(`POST /v1/commands?${wait}`, { body: '200000', atLeast: 200_000 })],
   proposeBatch: [page(`POST /v1/commands/batch?${wait}`, { body: '1e5\n1e5', headers: lines, atLeast: 200_000 })],
   downloadSnapshot: [page(`GET /v1/snapshot?${wait}`)],
+  downloadLog: [page(`GET /v1/backups/log?from=FIRST&${wait}`, { atLeast: 900_000 })],
   status: [{ target: `GET /v1/status?${wait}` }],
   metrics: [{ target: 'GET /metrics' }],
   jobHistory: [{ target: `GET /v1/job-history?range=day&queues=${ids.map((id) => `q${id}`)}` }],
@@ -95,6 +96,7 @@ test('every route is listed here as one with large answers or with small ones', 
 test('a node with a small heap outlasts bursts of large answers to fast, slow and stuck readers', async (t) => {
   const random = new Random(testSeed)
   const { cluster, port, call } = await startNode(t)
+  const { index: first } = JSON.parse(String(await call('POST /v1/commands', 1)))
   await fillStore(t, port, call)
   const bursts = Object.values(large).flat()
   while (bursts.length > 0) {
@@ -105,7 +107,7 @@ test('a node with a small heap outlasts bursts of large answers to fast, slow an
     const readers = numbers(count + 4).map((at) => {
       const request = at < count ? burst : other
       const pace = at < 2 ? 'fast' : random.pick(['fast', 'slow', 'stuck', 'stuck', 'stuck', 'stuck'])
-      const reader = new RawReader(port, request)
+      const reader = new RawReader(port, { ...request, target: request.target.replace('FIRST', first) })
       if (pace === 'fast') reader.read(request.endsAfter)
       const isDone = () => {
         assert.deepEqual(cluster.surprises, [], burst.target)
