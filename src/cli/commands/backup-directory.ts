@@ -9,6 +9,7 @@ import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Backup, type BackupReport, type Client, SidecarError } from '../../js/client/client.ts'
 import { exitCodes, FatalError, hasCode } from '../../server/base/errors.ts'
+import { timeOfBeginning } from '../../server/founding/beginning.ts'
 import type { Listing } from '../../server/recovery/backups/listing.ts'
 import type { BackupTarget } from './backup-file.ts'
 import { size } from './status-screen.ts'
@@ -49,8 +50,9 @@ export class BackupDirectory {
   readonly file: string
   /** Number of backups that `makeRoom` has deleted. */
   deletedForRoom = 0
-  /** Number of log files that were deleted to make room. */
+  /** Number of log files that were deleted to make room, and that `takeDeletions` has not yet named. */
   deletedLogs = 0
+  #namedBackups = 0
   #hasRotated = false
   /** The node's answer about its disk. Null from a node before release 0.8. */
   #data: DataDisk | null | undefined
@@ -103,7 +105,10 @@ export class BackupDirectory {
   /** Deletes the oldest log files until a new one fits, but none that continues the backup with this index. */
   async makeRoomForLog(sizeBytes: number, backupIndex: number): Promise<void> {
     const isShared = await this.#sharesDisk()
-    if ((await this.#spareBytes(isShared ? freeShare.wanted : 0)) >= sizeBytes) return
+    const hasRoom = async (share: number, bytes: number) => (await this.#spareBytes(isShared ? share : 0)) >= bytes
+    // The node deletes its old log segments when space runs short, so they cost no log file.
+    if ((await hasRoom(freeShare.wanted, sizeBytes - this.#pastBytes)) && (await hasRoom(freeShare.least, sizeBytes)))
+      return
     const { listing, spared } = await this.#read()
     const logs = await oldestFirst(
       listing.files.filter(({ path, last }) => last <= backupIndex && !spared.has(basename(path))),
@@ -163,20 +168,35 @@ export class BackupDirectory {
     const own = backups.find(({ path }) => basename(path) === basename(this.file)) ?? backups.at(-1)
     const founding = this.#data?.foundedAfter ?? (own && emptyFoundingOf(own, backups)) ?? 0
     const earlier = [...backups.filter(({ index }) => index < founding), ...files.filter(({ last }) => last < founding)]
-    return { listing, spared: new Set(earlier.map(({ path }) => basename(path))) }
+    // An invalid or damaged file shows no index, so its name decides.
+    const foundedName = nameOf(new Date(timeOfBeginning({ index: founding, term: 0 })))
+    const unreadable = (earlier.length > 0 ? await this.#others() : []).filter(
+      ({ path, kind }) =>
+        kind !== 'part' &&
+        basename(path) < foundedName &&
+        !backups.some((each) => basename(each.path) === basename(path)),
+    )
+    return { listing, spared: new Set([...unreadable, ...earlier].map(({ path }) => basename(path))) }
   }
 
-  /** Sentences about what this run has deleted for room, and about what it will never delete. */
-  async notes(): Promise<readonly string[]> {
-    const spared = [...(await this.#read()).spared].filter((path) => path.endsWith('.snapshot'))
-    const notes = [
-      this.deletedLogs > 0 && `Deleted ${this.deletedLogs} of the oldest log files, to make room`,
-      this.deletedForRoom > 0 &&
-        `Deleted ${this.deletedForRoom} of the oldest backups, to leave room for the node's data`,
-      spared.length > 0 &&
-        `Warning: this cluster began empty, but the directory has backups of an earlier one, up to ${spared.at(-1)}. They are never deleted. Restore them if their data was lost by mistake, or else move them away`,
+  /** Sentences about what was deleted for room since the last call. */
+  takeDeletions(): readonly string[] {
+    const [logs, backups] = [this.deletedLogs, this.deletedForRoom - this.#namedBackups]
+    this.deletedLogs = 0
+    this.#namedBackups = this.deletedForRoom
+    return [
+      ...(logs > 0 ? [`Deleted ${logs} of the oldest log files, to make room`] : []),
+      ...(backups > 0 ? [`Deleted ${backups} of the oldest backups, to leave room for the node's data`] : []),
     ]
-    return notes.filter((note) => note !== false)
+  }
+
+  /** Warns of the backups that this cluster will never delete. */
+  async warnings(): Promise<readonly string[]> {
+    const newest = [...(await this.#read()).spared].findLast((name) => name.endsWith('.snapshot'))
+    if (newest === undefined) return []
+    return [
+      `Warning: this cluster began empty, but the directory has backups of an earlier one, up to ${newest}. They are never deleted. Restore them if their data was lost by mistake, or else move them away`,
+    ]
   }
 
   /**

@@ -2,12 +2,14 @@
 // costs a backup, and the status shows it.
 
 import { stat, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import lockfile from 'proper-lockfile'
 import { type Client, SidecarError } from '../../js/client/client.ts'
-import { exitCodes, FatalError, hasCode, messageOf } from '../../server/base/errors.ts'
+import { hasCode, InvalidSnapshotError, messageOf } from '../../server/base/errors.ts'
 import { type SavedLog, saveLog } from '../../server/recovery/backups/save-log.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
+import { cliExitCodes } from '../exit-codes.ts'
+import { CliFailure } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import type { BackupDirectory } from './backup-directory.ts'
 import { cannotWrite, syncDirectory } from './backup-file.ts'
@@ -41,7 +43,9 @@ export async function backUpWithLog(run: LogRun): Promise<Printed> {
 export async function backUpLogOnly(run: LogRun): Promise<Printed> {
   const { path } = run.directory
   const failing = async (error: unknown): Promise<never> => {
-    await run.reportFailure(`Cannot save the log: ${reasonOf(error)}`)
+    const failure = `Cannot save the log: ${reasonOf(error)}`
+    await run.reportFailure(failure)
+    if (lacksRoute(error)) throw new CliFailure(cliExitCodes.refused, error.code, failure)
     throw error instanceof Error && 'syscall' in error ? cannotWrite(join(path, '*.log'), error) : error
   }
   const unlock = await lock(path, staleMs + 2000).catch((error: unknown) =>
@@ -52,16 +56,24 @@ export async function backUpLogOnly(run: LogRun): Promise<Printed> {
   try {
     const { entries, isConfirmed } = await save(run, null).catch(failing)
     if (entries !== null || !isConfirmed) {
-      const text = `Saved ${entries ?? 0} entries of the log in ${path}`
-      return { json: { entries: entries ?? 0, isConfirmed }, text: isConfirmed ? text : `${text}\n${unconfirmed}` }
+      const lines = [`Saved ${entries ?? 0} entries of the log in ${path}`, ...run.directory.takeDeletions()]
+      const text = (isConfirmed ? lines : [...lines, unconfirmed]).join('\n')
+      return { json: { entries: entries ?? 0, isConfirmed }, text }
     }
     const markedMs = (await stat(join(path, markName)).catch(() => null))?.mtimeMs ?? 0
     if (Math.abs(Date.now() - markedMs) < wholeBackupEveryMs) {
       const why = 'The node cannot continue the newest backup, and --log-only takes at most one whole backup an hour'
-      await failing(new FatalError(exitCodes.temporaryFailure, `${why}. Take a backup with --with-log`))
+      await failing(
+        new CliFailure(cliExitCodes.refused, 'backup-needed', `${why}. Take one with --keep and --with-log`),
+      )
     }
-    const saved = await addBackupAndLog(run, null)
-    await writeFile(join(path, markName), `${saved.json.file}\n`, { mode: 0o640 }).catch(failing)
+    const mark = () => writeFile(join(path, markName), `${new Date().toISOString()}\n`, { mode: 0o640 }).catch(failing)
+    const saved = await addBackupAndLog(run, null).catch(async (error: unknown) => {
+      // An invalid backup stays in the directory, so one a minute would fill the disk.
+      if (error instanceof InvalidSnapshotError) await mark()
+      throw error
+    })
+    await mark()
     return {
       ...saved,
       text: `The node cannot continue the newest backup, so this run takes a whole one.\n${saved.text}`,
@@ -74,21 +86,23 @@ export async function backUpLogOnly(run: LogRun): Promise<Printed> {
 async function addBackupAndLog(run: LogRun, obstacle: Error | null) {
   const saved = await run.backUp()
   const outcome = obstacle ?? (await save(run, saved.json.file).catch((error: Error) => error))
+  const linesWith = (line: string) => [saved.text, ...run.directory.takeDeletions(), line].join('\n')
   if (outcome instanceof Error) {
     const logFailure = `The backup is saved, but its log is not: ${reasonOf(outcome)}`
     await run.reportFailure(logFailure)
-    return { json: { ...saved.json, entries: null, logFailure }, text: `${saved.text}\n${logFailure}` }
+    return { json: { ...saved.json, entries: null, logFailure }, text: linesWith(logFailure) }
   }
   const { entries } = outcome
   const text = entries === null ? 'No log leads to it from an earlier backup' : `Saved ${entries} entries of the log`
-  return { json: { ...saved.json, entries }, text: `${saved.text}\n${text}` }
+  return { json: { ...saved.json, entries }, text: linesWith(text) }
 }
 
 function save({ client, directory }: LogRun, newBackup: string | null): Promise<SavedLog> {
   return saveLog({
     disk: { ...nodeDisk, syncDirectory },
     directory: directory.path,
-    newBackup,
+    // The listing does not normalise its paths, as `join` has done for this one.
+    newBackup: newBackup && `${directory.path}/${basename(newBackup)}`,
     read: (from, confirm) => client.downloadLog(from, { confirm }),
     makeRoom: (sizeBytes, { index }) => directory.makeRoomForLog(sizeBytes, index),
   })
@@ -96,14 +110,17 @@ function save({ client, directory }: LogRun, newBackup: string | null): Promise<
 
 function reasonOf(error: unknown): string {
   if (hasCode(error, 'ELOCKED')) return 'another run has been adding to the directory for ten minutes'
-  const isEarlier = error instanceof SidecarError && error.status === 404
-  return isEarlier ? 'the node needs release 0.10 or later for that' : messageOf(error)
+  return lacksRoute(error) ? 'the node needs release 0.10 or later for that. Upgrade it' : messageOf(error)
+}
+
+function lacksRoute(error: unknown): error is SidecarError {
+  return error instanceof SidecarError && error.status === 404
 }
 
 /** Resolves with the function that releases the lock. Files get their names atomically, so a lost lock harms none. */
 async function lock(path: string, patienceMs: number): Promise<() => Promise<void>> {
   const retries = { retries: patienceMs / 500, factor: 1, minTimeout: 500 }
-  const options = { lockfilePath: join(path, '.lock'), stale: staleMs, onCompromised: () => {} }
+  const options = { lockfilePath: join(path, '.lock'), stale: staleMs, realpath: false, onCompromised: () => {} }
   // The library would retry every error, such as a missing directory.
   const release = await lockfile.lock(path, options).catch((error: unknown) => {
     if (hasCode(error, 'ELOCKED')) return lockfile.lock(path, { ...options, retries })

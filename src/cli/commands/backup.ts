@@ -39,10 +39,10 @@ export async function snapshot(client: Client, file: string | undefined, options
     await client.reportBackup({ copied: true })
     return { json: { copied: true }, text: 'The cluster knows of the copy' }
   }
+  if (!file && (options.withLog || options.logOnly))
+    throw usageError('--with-log and --log-only need a directory: give its name')
   if (file === undefined) {
     if (force || maxAge !== undefined) throw usageError('--force, --keep and --max-age need a file: give its name')
-    if (options.withLog || options.logOnly)
-      throw usageError('--with-log and --log-only need a directory: give its name')
     return await takeSnapshot(client)
   }
   if (options.withLog && !options.logOnly && keep === undefined) throw usageError('--with-log needs --keep')
@@ -153,7 +153,7 @@ async function addBackup(client: Client, directory: BackupDirectory, keep: numbe
     await directory.makeRoom(sizeBytes, unconfirmedAfter !== null ? 'nothing' : keep === 'all' ? 'logs' : 'backups')
     const saved = await save({ ...backup, body: directory.paced(backup.body) }, directory.targetOf(backup))
     if (unconfirmedAfter === null && keep !== 'all') await directory.keepNewest(keep)
-    return { ...saved, text: [saved.text, ...(await directory.notes())].join('\n') }
+    return { ...saved, text: [saved.text, ...directory.takeDeletions(), ...(await directory.warnings())].join('\n') }
   } catch (error) {
     download.abort()
     throw error instanceof Error && 'syscall' in error ? cannotWrite(directory.file, error) : error

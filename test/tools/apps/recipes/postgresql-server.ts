@@ -29,6 +29,7 @@ export async function startPostgresql(t: TestContext) {
   const user = process.getuid?.() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : null
   if (user !== null) await chown(directory, user.uid, user.gid)
   const options = { ...user, cwd: directory, env: { PGDATA: directory } }
+  const env = { PGHOST: directory, PGUSER: 'test', PGDATABASE: 'postgres' }
   let server: ChildProcess | null = null
 
   async function connect() {
@@ -62,6 +63,11 @@ export async function startPostgresql(t: TestContext) {
     if (server?.kill('SIGQUIT')) await once(server, 'exit')
   }
 
+  /** Runs a client program, such as pg_dump, and returns its output. */
+  async function run(program: string, ...args: readonly string[]): Promise<string> {
+    return (await promisify(execFile)(`${programs}/${program}`, args, { env, maxBuffer: 2 ** 26 })).stdout
+  }
+
   process.once('exit', stop)
   t.after(async () => {
     await stop()
@@ -70,5 +76,5 @@ export async function startPostgresql(t: TestContext) {
   })
   await promisify(execFile)(`${programs}/initdb`, ['--no-sync', '-U', 'test', '-A', 'trust', '-E', 'UTF8'], options)
   await start()
-  return { env: { PGHOST: directory, PGUSER: 'test', PGDATABASE: 'postgres' }, connect, query, start, stop }
+  return { env, connect, query, run, start, stop }
 }

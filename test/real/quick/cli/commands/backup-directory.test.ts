@@ -8,10 +8,12 @@ import { tmpdir } from 'node:os'
 import { describe, it, type TestContext } from 'node:test'
 import { until } from '../../../../../scripts/harness/until.ts'
 import { SnapshotError } from '../../../../../src/server/base/errors.ts'
+import { beginningAfter } from '../../../../../src/server/founding/beginning.ts'
 import { describeDataDisk } from '../../../../../src/server/sidecar/data-disk.ts'
 import { FakeBackup, snapshotBytes } from '../../../../tools/api/fake-backup.ts'
 import { startApi } from '../../../../tools/api/running-api.ts'
 import { runAt } from '../../../../tools/cli/command-line.ts'
+import { entry } from '../../../../tools/entries.ts'
 
 const MiB = 1024 * 1024
 /** As under systemd, the node reaches its directory through a mount of its own. */
@@ -21,8 +23,12 @@ const withDisk = ['--map-root-user', '--mount', 'sh', '-c', `${mounts} && echo &
 const isPossible = spawnSync('unshare', [...withDisk, tmpdir()]).status === 0
 
 const nameAt = (hour: number) => `2020-01-01T0${hour}-00-00.000Z.snapshot`
+const nameOfLog = (at: number) => `${[at, at + 1].map((index) => String(index).padStart(16, '0')).join('-')}.log`
 
-async function start(t: TestContext, { backups = 0, isDataElsewhere = false, backupMiB = 1, neededMiB = 0 }) {
+async function start(
+  t: TestContext,
+  { backups = 0, isDataElsewhere = false, backupMiB = 1, neededMiB = 0, founding = 0 },
+) {
   const outside = await mkdtemp(`${tmpdir()}/raft-sidecar-disk-`)
   const holder = spawn('unshare', [...withDisk, outside])
   t.after(async () => {
@@ -36,7 +42,11 @@ async function start(t: TestContext, { backups = 0, isDataElsewhere = false, bac
   await mkdir(`${disk}/backups`)
   for (let hour = 0; hour < backups; hour++) await fill(`backups/${nameAt(hour)}`, 1)
   const { node, port } = await startApi(t, {
-    dataDisk: () => describeDataDisk(isDataElsewhere ? outside : `${disk}/data`, neededMiB * MiB),
+    dataDisk: () =>
+      describeDataDisk(isDataElsewhere ? outside : `${disk}/data`, neededMiB * MiB, {
+        index: founding,
+        isEmpty: founding > 0,
+      }),
   })
   node.onBackup = async () => new FakeBackup(snapshotBytes(backupMiB * MiB - 4000))
   return {
@@ -44,7 +54,21 @@ async function start(t: TestContext, { backups = 0, isDataElsewhere = false, bac
     node,
     fill,
     freeMiB: () => statfs(disk).then(({ bavail, bsize }) => (bavail * bsize) / MiB),
-    run: () => runAt(`http://127.0.0.1:${port}`, ['snapshot', `${disk}/backups`, '--keep', '48']),
+    run: (...flags: string[]) =>
+      runAt(`http://127.0.0.1:${port}`, ['snapshot', `${disk}/backups`, '--keep', '48', ...flags]),
+    /** Adds log files of 1 MiB that begin with these entries, the oldest first. */
+    async addLogs(...firsts: number[]) {
+      for (const [seconds, first] of firsts.entries()) {
+        await fill(`backups/${nameOfLog(first)}`, 1)
+        await utimes(`${disk}/backups/${nameOfLog(first)}`, seconds, seconds)
+      }
+    },
+    /** The first entry of each log file. */
+    logs: async () =>
+      (await readdir(`${disk}/backups`))
+        .filter((name) => name.endsWith('.log'))
+        .map((name) => Number.parseInt(name, 10))
+        .sort((a, b) => a - b),
     /** The hour of each old file, and `+` for a new one. */
     left: async () =>
       (await readdir(`${disk}/backups`))
@@ -72,21 +96,59 @@ describe('backups on a small disk', { skip: !isPossible && 'needs a mount namesp
     }
   })
 
-  it('log files make room before any backup, also on another disk than the data', async (t) => {
-    for (const [isDataElsewhere, backups, logs, expected] of [
-      [false, 4, 4, 2],
-      [true, 4, 6, 2],
-    ] as const) {
-      const { run, fill } = await start(t, { backups, isDataElsewhere })
-      const nameOfLog = (at: number) => `${[at, at + 1].map((index) => String(index).padStart(16, '0')).join('-')}.log`
-      for (let at = 0; at < logs; at++) {
-        await fill(`backups/${nameOfLog(at)}`, 1)
-      }
-      const { stdout, exitCode } = await run()
-      assert.equal(exitCode, 0)
-      assert.match(stdout, new RegExp(`Deleted ${expected} of the oldest log files`))
-      assert.doesNotMatch(stdout, /oldest backups/)
+  it('the oldest log files make room before any backup, also on another disk than the data', async (t) => {
+    for (const isDataElsewhere of [false, true]) {
+      const { run, addLogs, logs, left } = await start(t, { backups: isDataElsewhere ? 6 : 4, isDataElsewhere })
+      // After an undo, the oldest files have the highest indexes.
+      await addLogs(90, 91, 40, 41)
+      assert.match((await run()).stdout, /Deleted 2 of the oldest log files/)
+      assert.deepEqual(await logs(), [40, 41])
+      assert.match(await left(), /0123/)
     }
+  })
+
+  it('--log-only makes room with the log before the newest backup, unless past segments can go', async (t) => {
+    for (const [file, expected] of [
+      ['data/log', [38, 39, 40]],
+      ['data/0000000001.segment.past', [37, 38, 39, 40]],
+    ] as const) {
+      const { run, addLogs, logs, fill, disk, node } = await start(t, {})
+      await writeFile(`${disk}/backups/${nameAt(0)}`, snapshotBytes(0))
+      await addLogs(37, 38, 39)
+      await fill(file, 4.75)
+      let through = 41
+      node.readLogPage = async (from) => {
+        const entries = [from, from + 1].map((index) => entry({ index, term: 2, payload: 'x'.repeat(MiB / 4) }))
+        return { records: Buffer.concat(entries.map(({ record }) => record)), termId: 0, through, isConfirmed: true }
+      }
+      const { stdout } = await run('--log-only')
+      assert.deepEqual([await logs(), /Deleted 1 of the oldest log/.test(stdout)], [expected, file === 'data/log'])
+      if (file !== 'data/log') continue
+      through = 60
+      assert.match((await run('--log-only')).stderr, /a tenth of it must stay free/)
+      assert.equal((await logs()).includes(40), true)
+      assert.ok((await readdir(`${disk}/backups`)).includes(nameAt(0)))
+    }
+  })
+
+  it('--log-only keeps at most one invalid backup an hour', async (t) => {
+    const { run, node, disk } = await start(t, {})
+    node.readLogPage = async () => ({ records: Buffer.alloc(0), termId: 0, through: 40, isConfirmed: true })
+    node.onBackup = async () => new FakeBackup(snapshotBytes(0, { rows: ['not a row'] }))
+    assert.match((await run('--log-only')).stderr, /Cannot verify the backup/)
+    assert.match((await run('--log-only')).stderr, /at most one whole backup an hour/)
+    assert.equal((await readdir(`${disk}/backups`)).filter((name) => name.endsWith('.invalid')).length, 1)
+  })
+
+  it('a cluster that began empty deletes no earlier file for room, not even a damaged one', async (t) => {
+    const founding = beginningAfter({ index: 0, term: 0 }, Date.now()).index
+    const { run, addLogs, disk } = await start(t, { backups: 2, founding })
+    for (const hour of [2, 3, 4]) await writeFile(`${disk}/backups/${nameAt(hour)}`, snapshotBytes(MiB))
+    await addLogs(40, 41, 42)
+    const names = await readdir(`${disk}/backups`)
+    const { exitCode, stderr } = await run()
+    assert.deepEqual([exitCode, await readdir(`${disk}/backups`)], [74, names])
+    assert.match(stderr, /a tenth of it must stay free/)
   })
 
   it('where a fifth cannot be free, backups go only for a tenth', async (t) => {
