@@ -47,7 +47,7 @@ const large: Readonly<Record<string, readonly Burst[]>> = {
   findJobs: [page(`GET /v1/jobs?search=x&${wait}`, { atLeast: 900_000 })],
   getJob: [page(`GET /v1/jobs/flow/parent?${wait}`, { atLeast: 900_000 })],
   addJob: [page(`POST /v1/jobs/flow?id=parent&wait=finished&timeout=5s`, { body: '1', atLeast: 900_000 })],
-  listChildren: [page(`GET /v1/jobs/flow/parent/children?${wait}`)],
+  listChildren: [page(`GET /v1/jobs/families/parent/children?${wait}`)],
   listQueues: [page(`GET /v1/queues?${wait}`, { atLeast: 200_000 })],
   listSchedules: [page(`GET /v1/schedules?${wait}`)],
   getSchedule: [page(`GET /v1/schedules/s0?${wait}`, { atLeast: 900_000 })],
@@ -144,7 +144,7 @@ async function addCalls({ target }: Burst, reader: RawReader, call: Call): Promi
     for (const id of numbers(10)) reader.socket.write(callMessage(id + 1, `GET /v1/kv/one?${wait}`))
   } else if (target === 'POST /v1/job-waits') {
     const id = await until(() => /"id":"(\w+)"/.exec(reader.head)?.[1])
-    await call(`POST /v1/job-waits/${id}`, { add: numbers(5).map((number) => ({ number, queue: 'part', id: 'p0' })) })
+    await call(`POST /v1/job-waits/${id}`, { add: numbers(5).map((number) => ({ number, queue: 'flow', id: 'parent' })) })
   }
 }
 
@@ -194,9 +194,12 @@ async function fillStore(t: TestContext, port: number, call: Call): Promise<void
     return jobs()
   }
   await call('POST /v1/jobs/flow?id=parent', 1)
-  const [{ token }] = await take('flow', 1)
-  const parentOf = (position: number) => ({ job: 'parent', queue: 'flow', token, step: 'parts', position })
-  await change(numbers(5).map((at) => ({ addJob: 'part', id: `p${at}`, data: 1, parent: parentOf(at) })))
+  const [done] = await take('flow', 1)
+  await call('POST /v1/jobs/finish', { id: 'parent', token: done.token, result: whole })
+  // This job keeps running, because a job that is done has no children.
+  await call('POST /v1/jobs/families?id=parent', 1)
+  const [{ token }] = await take('families', 1)
+  const parentOf = (position: number) => ({ job: 'parent', queue: 'families', token, step: 'parts', position })
+  await change(numbers(5).map((at) => ({ addJob: 'part', data: 1, parent: parentOf(at) })))
   for (const { id, token } of await take('part', 5)) await call('POST /v1/jobs/finish', { id, token, result: whole })
-  await call('POST /v1/jobs/finish', { id: 'parent', token, result: whole })
 }
