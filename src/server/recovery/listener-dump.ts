@@ -1,22 +1,17 @@
 // Judges `restore --listener-at`: whether a listener can continue from a dump of its database at that position.
 
 import { exitCodes, FatalError } from '../base/errors.ts'
-import { isCommand } from '../raft/entry.ts'
-import type { OldLog } from './old-log.ts'
+import { decodePart } from '../storage/snapshots/application-part.ts'
 import type { RestorePlan } from './restore.ts'
 
-interface Evidence {
-  /** The log after the plan's backup. */
-  readonly log?: OldLog
-  /** The oldest position that would fit with an earlier backup. */
-  readonly oldestPosition?: number | null
-}
-
-/** Rejects with FatalError unless the restored cluster has every command after `position`, and that command itself. */
+/**
+ * Rejects with FatalError unless the restored cluster has every command after `position`, and that command itself.
+ * `oldestPosition` is the oldest one that would fit with an earlier backup.
+ */
 export async function refuseUnfitDump(
   position: number | undefined,
-  { positions, backup }: RestorePlan,
-  { log, oldestPosition }: Evidence = {},
+  { positions, application }: RestorePlan,
+  oldestPosition: number | null = null,
 ): Promise<void> {
   if (position === undefined) return
   const { first, last } = positions ?? { first: 0, last: 0 }
@@ -36,8 +31,11 @@ export async function refuseUnfitDump(
       'its dump needs commands that this restore lacks',
       'Use a later dump, or add earlier backups and their log',
     )
-  if (position === first || log === undefined || position < backup.verified.metadata.lastIncluded.index) return
-  for await (const entry of log.entries(position - 1, position))
-    if (!isCommand(entry))
-      throw refusal('that entry is not a command, so the dump is from another cluster', 'Check the position')
+  if (position === first) return
+  // The range also covers indexes of other histories, such as those that an earlier restore has left behind.
+  for await (const { index } of (await decodePart(application()))?.kept?.commands ?? []) {
+    if (index === position) return
+    if (index > position) break
+  }
+  throw refusal('that entry is not a command of this history, so the dump is from another one', 'Check the position')
 }

@@ -74,7 +74,7 @@ export async function planWithLog(options: UntilOptions, log: OldLog): Promise<U
       commands: { kept, skipped, lost: replayed.lost },
       store: () => encodeStore(replayed.copy, nextTurn),
     }
-    await refuseUnfitDump(options.listenerAt, plan, { log })
+    await refuseUnfitDump(options.listenerAt, plan)
     return plan
   } catch (error) {
     await close()

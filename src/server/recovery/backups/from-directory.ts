@@ -93,7 +93,7 @@ export async function planFromDirectory(options: FromDirectory): Promise<Directo
               plan,
             )
           : null
-        await refuseUnfitDump(options.listenerAt, plan, { log, oldestPosition })
+        await refuseUnfitDump(options.listenerAt, plan, oldestPosition)
         return { ...plan, unusable, oldestPosition }
       } catch (error) {
         await plan.close()
@@ -176,7 +176,9 @@ function refuseLaterFiles(options: FromDirectory, directory: Directory, end: Mom
     if (!isLater && !(isAbove && timestampMs >= end.timestampMs)) continue
     const gap = isAbove ? `the entries ${end.index} to ${span.first} are in no file, or ` : ''
     const why = `${span.files[0]?.path} has later entries that the newest backup does not lead to: ${gap}that file is from another cluster`
-    throw refusal(options, why, lastPoint(end))
+    // After an undo, an earlier backup may lead to those entries.
+    const isReached = directory.backups.some((backup) => directory.reachOf(backup).end.timestampMs > end.timestampMs)
+    throw refusal(options, why, isReached ? describeRanges(directory) : lastPoint(end))
   }
 }
 

@@ -39,19 +39,19 @@ export async function saveLog(saving: LogSaving): Promise<SavedLog> {
   const { backups, files } = await listBackups(disk, directory)
   const spans = spansOf(files)
   const confirmed = backups.filter(({ path }) => path !== newBackup && !path.endsWith('.unconfirmed.snapshot'))
-  let isConfirmed: boolean | null = null
+  const { through, isConfirmed } = await saving.read(0, true)
   async function read(from: number): Promise<Page> {
-    const page = await saving.read(from, isConfirmed === null)
-    isConfirmed ??= page.isConfirmed
+    const page = await saving.read(from, false)
     return { ...page, entries: decodeRecords(page.records) }
   }
   for (const backup of newBackup === null ? confirmed.slice(-1) : confirmed.reverse()) {
+    // After an undo, this saves reading all files of the abandoned cluster once for each of its backups.
+    if (backup.index > through) continue
     const later = spanAt(spans, backup.index)?.files.filter(({ last }) => last > backup.index) ?? []
     const page = await findEnd({ disk, read }, backup, later)
-    if (page === null) continue
-    return { entries: await savePages({ ...saving, read }, backup, page), isConfirmed: isConfirmed === true }
+    if (page !== null) return { entries: await savePages({ ...saving, read }, backup, page), isConfirmed }
   }
-  return { entries: null, isConfirmed: isConfirmed ?? (await read(0)).isConfirmed }
+  return { entries: null, isConfirmed }
 }
 
 type Page = LogPage & { readonly entries: readonly Entry[] }
