@@ -6,7 +6,8 @@ import * as files from './files.ts'
 import * as handshake from './handshake.ts'
 import * as http from './http.ts'
 import * as limits from './limits.ts'
+import * as logFiles from './log-files.ts'
 import * as peerMessages from './peer-messages.ts'
 import type { FuzzTarget } from './target.ts'
 
-export const targets: readonly FuzzTarget[] = [handshake, peerMessages, http, channel, answers, files, limits]
+export const targets: readonly FuzzTarget[] = [handshake, peerMessages, http, channel, answers, files, logFiles, limits]

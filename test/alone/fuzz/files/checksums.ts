@@ -1,6 +1,7 @@
 // Recomputes the checksums of damaged files, so that they do not reveal the damage. An attacker would do the same.
 
 import { crc32 } from 'node:zlib'
+import { logFileNamed } from '../../../../src/server/recovery/backups/log-file.ts'
 import { batchHeaderBytes, segmentHeaderBytes, segmentNumber } from '../../../../src/server/storage/log/segment.ts'
 import {
   chunkHeadBytes,
@@ -9,11 +10,13 @@ import {
 } from '../../../../src/server/storage/snapshots/snapshot-file.ts'
 
 const slotHeaderBytes = 24
+const logFileHeaderBytes = 32
 
 export function withChecksums(name: string, bytes: Buffer): Buffer {
   const sealed = Buffer.from(bytes)
   if (segmentNumber(name) !== null) sealSegment(sealed)
   else if (snapshotId(name) !== null) sealSnapshot(sealed)
+  else if (logFileNamed('', name) !== null) sealLogFile(sealed)
   else sealSlots(sealed)
   return sealed
 }
@@ -49,6 +52,18 @@ function sealSnapshot(bytes: Buffer): void {
     if (isLast) seal(bytes, end, 0, end)
     offset = isLast ? bytes.length : end
   }
+}
+
+function sealLogFile(bytes: Buffer): void {
+  for (let record = logFileHeaderBytes; record + 8 < bytes.length; ) {
+    const size = bytes.readUInt32LE(record + 4)
+    if (size < 8 || record + size > bytes.length) break
+    seal(bytes, record, record + 4, record + size)
+    // The header repeats the checksum of the last record.
+    bytes.copy(bytes, 24, record, record + 4)
+    record += size
+  }
+  seal(bytes, 28, 0, 28)
 }
 
 function sealSlots(bytes: Buffer): void {
