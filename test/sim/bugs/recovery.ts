@@ -7,6 +7,7 @@ const [keeping, recover, replay] = ['keeping', 'recover', 'replay'].map((name) =
   string,
   string,
 ]
+const fromDirectory = 'server/recovery/backups/from-directory.ts'
 const hooksReplay = 'server/delivery/loop/replay.ts'
 const restoration = 'server/delivery/snapshots/restoration.ts'
 const namedPosition = 'server/delivery/listener/named-position.ts'
@@ -19,7 +20,42 @@ function scripted(title: string, ...planted: readonly PlantedBug[]): readonly Pl
   return onWorstDays(...planted).map((each) => ({ ...each, directed: `test/sim/worst-day/scripted.test.ts: ${title}` }))
 }
 
+function afterTotalLoss(title: string, planted: PlantedBug): PlantedBug {
+  return { ...planted, needsWorstDay: true, directed: `test/sim/worst-day/total-loss.test.ts: ${title}` }
+}
+
 export const recoveryBugs: readonly PlantedBug[] = [
+  afterTotalLoss(
+    'a missing log file is refused',
+    bug(
+      'a directory ends at a gap in silence',
+      fromDirectory,
+      'if (point === null) refuseLaterFiles(',
+      'if (false) refuseLaterFiles(',
+    ),
+  ),
+  afterTotalLoss(
+    'a truncated log file is refused',
+    bug(
+      'a directory ends at a damaged file in silence',
+      fromDirectory,
+      'point ?? { index: end.index }',
+      'point ?? { index: chain.end.index }',
+    ),
+  ),
+  afterTotalLoss(
+    'listeners continue from a dump that is older',
+    bug('a dump does not choose the backup', fromDirectory, 'index <= Math.max(listenerAt, oldest.index)', 'index > 0'),
+  ),
+  afterTotalLoss(
+    'a deposed leader saves the committed entries',
+    bug(
+      'the saved log has replaced entries',
+      'server/storage/log/past-reader.ts',
+      ' || entry.term !== termAt(entry.index)',
+      '',
+    ),
+  ),
   {
     ...bug(
       'an earlier erasure drops the first snapshot of a backup',

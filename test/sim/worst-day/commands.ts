@@ -1,5 +1,6 @@
 // `recover`, `restore` and `reset` with --replace, put together from the production code as src/cli/offline/ does.
 
+import { planFromDirectory } from '../../../src/server/recovery/backups/from-directory.ts'
 import { chooseLog } from '../../../src/server/recovery/log-choice.ts'
 import { beginCluster } from '../../../src/server/recovery/new-cluster.ts'
 import { lastUsedIn, nextOldName, oldDirectoriesIn } from '../../../src/server/recovery/old-directories.ts'
@@ -15,6 +16,7 @@ import {
 import { planRestore } from '../../../src/server/recovery/restore.ts'
 import { openSurvivor } from '../../../src/server/recovery/survivor.ts'
 import { type Point, planUntil } from '../../../src/server/recovery/until.ts'
+import { decodePart } from '../../../src/server/storage/snapshots/application-part.ts'
 import { clusterName, segmentBytes } from '../clusters/machine.ts'
 import { digestOf } from '../invariants/reference-store.ts'
 
@@ -51,6 +53,28 @@ export async function restoreUntil(place: Place, backups: readonly string[], poi
     planUntil({ ...replaying, disk, backups, point, directory: await chooseLog(disk, place.directory, point) }),
   )
   return backup.path
+}
+
+/** `restore DIR`, with `--until` and `--listener-at`. */
+export interface DirectoryRequest {
+  readonly directory: string
+  readonly point: Point | null
+  readonly listenerAt?: number | undefined
+}
+
+/** Resolves with the backup that it has chosen, and the last entry that it keeps. */
+export async function restoreDirectory(place: Place, request: DirectoryRequest) {
+  const { backup, last } = await begin(place, () => planFromDirectory({ ...replaying, ...request, disk: place.disk }))
+  return { path: backup.path, index: last.index }
+}
+
+/** The same with `--dry-run`. `kept` has the indexes of the commands for the application. */
+export async function tryDirectory(disk: NestedDisk, request: DirectoryRequest) {
+  const plan = await planFromDirectory({ ...replaying, ...request, disk })
+  const kept: number[] = []
+  for await (const { index } of (await decodePart(plan.application()))?.kept?.commands ?? []) kept.push(index)
+  await plan.close()
+  return { path: plan.backup.path, index: plan.last.index, oldestPosition: plan.oldestPosition, kept }
 }
 
 export async function resetFiles(place: Place): Promise<void> {

@@ -12,6 +12,7 @@ import { type Backup, type Day, type Host, timeoutMs } from './day.ts'
 import { Era, fatalKey, isFatal, poison, type Row } from './era.ts'
 import { copyBackups, operate, operateOnce, reset } from './operator.ts'
 import { hasFirstSnapshot, settle } from './settle.ts'
+import type { Restored } from './total-loss.ts'
 import { erasure, resultsOf, type Traffic } from './traffic.ts'
 
 /** What the first machine knew when the cluster stopped. */
@@ -81,6 +82,7 @@ export class Disasters {
     if (trouble === 'lag' || trouble === 'late erasure' || trouble === 'poison') this.#lag(trouble)
     if (trouble === 'split') this.#split(first)
     if (trouble === 'split elsewhere') this.#split(day.random.pick(day.others))
+    this.#traffic.inTrouble()
     const { lastIndex } = day.node.status()
     day.run(200)
     const { node: firstNode } = day
@@ -174,6 +176,14 @@ export class Disasters {
     return { store: this.#goBack(ending, backup, index), results: new Set([...backup.results, ...ending.results]) }
   }
 
+  /** The first machine has restored a directory. The others are new, and each listener has the dump. */
+  afterTotalLoss(ending: Ending, { backup, index, listenerAt }: Restored): Expected {
+    const day = this.#day
+    const position = day.receiver.kind === 'listener' ? (listenerAt ?? backup.index) : 0
+    for (const { app } of day.hosts) app.load(backup.era.rows.filter((row) => row.index <= position))
+    return { store: this.#goBack(ending, backup, index, true), results: backup.results }
+  }
+
   /** Returns how the cluster had ended to which all machines return. */
   undo(): Ending {
     const day = this.#day
@@ -194,7 +204,7 @@ export class Disasters {
     return ending
   }
 
-  #goBack(ending: Ending, backup: Backup, index: number): Store {
+  #goBack(ending: Ending, backup: Backup, index: number, areAllLost = false): Store {
     const day = this.#day
     const { era } = backup
     const { store, commands } = day.result(era.after(era.entries.slice(0, index - era.beginning)))
@@ -204,17 +214,17 @@ export class Disasters {
     next.isWhole = false
     next.hasState = hasStateAt(era, backup.index)
     day.first.app.mayMissBefore = Number.POSITIVE_INFINITY
-    this.#begin(next, ending)
+    this.#begin(next, ending, areAllLost)
     return store
   }
 
   /** The other machines are reset, or replaced by new ones. */
-  #begin(next: Era, ending: Ending): void {
+  #begin(next: Era, ending: Ending, areAllLost = false): void {
     const day = this.#day
     const { era, first, hosts, random, receiver } = day
     const cluster = first.cluster as Cluster
     const before = hosts.map((host) => ({ host, rows: host.app.rows, wholeFrom: host.wholeFrom }))
-    const areLost = random.chance(0.3)
+    const areLost = areAllLost || random.chance(0.3)
     day.era = next
     next.founder = first.name
     day.tokens.floor = day.tokens.highest

@@ -33,6 +33,8 @@ export interface DayPlan {
   /** Whether the nodes take snapshots and shorten their logs without being asked. */
   readonly isCompacting: boolean
   readonly disasters: number
+  /** How often every machine is lost after those disasters. The machines save their log only for these losses. */
+  readonly totalLosses: number
 }
 
 export function drawDay(seed: number): DayPlan {
@@ -43,6 +45,7 @@ export function drawDay(seed: number): DayPlan {
     size: random.pick([1, 3, 3, 3]),
     isCompacting: random.chance(0.35),
     disasters: 1 + random.below(3),
+    totalLosses: random.pick([0, 1, 1, 2]),
   }
 }
 

@@ -2,33 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { inMacrotask } from '../world/drain.ts'
-import { Day, obstacleOf, timeoutMs } from './day.ts'
-import { Disasters, fatalCommand } from './disasters.ts'
+import { obstacleOf, timeoutMs } from './day.ts'
+import { fatalCommand } from './disasters.ts'
 import { poison } from './era.ts'
 import { startAgain } from './morning.ts'
 import { copyFirstSnapshot } from './operator.ts'
-import type { DayPlan } from './plan.ts'
 import { settle } from './settle.ts'
-import { Traffic } from './traffic.ts'
-
-interface Stage {
-  readonly day: Day
-  readonly traffic: Traffic
-  readonly disasters: Disasters
-}
-
-async function play(receiver: DayPlan['receiver'], script: (stage: Stage) => void): Promise<void> {
-  const day = new Day({ seed: 1, receiver, size: 3, isCompacting: false, disasters: 0 })
-  const traffic = new Traffic(day)
-  await inMacrotask(() =>
-    day.play(() => {
-      traffic.catchUp()
-      script({ day, traffic, disasters: new Disasters(day, traffic) })
-    }),
-  )
-  assert.equal(day.world.violation, null)
-}
+import { play } from './stage.ts'
 
 test('two restores in a row keep the versions, and a skip that came after the point', () =>
   play('machines', ({ day, traffic, disasters }) => {

@@ -15,6 +15,9 @@ type StoreCommand = Parameters<typeof encodeStoreCommand>[0]
 export const erasure: NewCommand = { kind: 'store', payload: encodeStoreCommand({ op: 'erase' }) }
 
 export class Traffic {
+  /** What else happens after each step, and while the cluster is in its last trouble. See archive.ts. */
+  afterStep = () => {}
+  inTrouble = () => {}
   readonly #day: Day
   #count = 0
 
@@ -29,6 +32,7 @@ export class Traffic {
     for (let step = 0; step < steps; step++) {
       const act: () => unknown = random.pick(random.chance(0.12) ? rare : usual)
       act.call(this)
+      this.afterStep()
     }
   }
 
@@ -65,12 +69,12 @@ export class Traffic {
     this.#change({ op: 'transactions', list: [{ conditions: [{ op: 'lock', lock, token }], changes }] })
   }
 
-  backUp(): Backup {
+  backUp(on?: Host): Backup {
     const day = this.#day
     const outcome = { kind: 'saved', index: 1, sizeBytes: 1, isComplete: true } as const
     // The nodes keep their past log only for a cluster that takes backups.
     this.#change({ op: 'backup', member: 'n1', maxAgeMs: 3_600_000, outcome })
-    const host = day.random.pick(day.hosts.filter(({ isRunning }) => isRunning))
+    const host = on ?? day.random.pick(day.hosts.filter(({ isRunning }) => isRunning))
     const node = host.node as RaftNode
     day.result(node.readBarrier('application', timeoutMs))
     const results = day.receiver.hasSnapshots ? resultsOf(day, host) : new Set<number>()
@@ -164,7 +168,7 @@ export class Traffic {
   #cutPower(): void {
     const host = this.#day.random.pick(this.#day.hosts)
     host.losePower()
-    this.#bringBack(host)
+    this.bringBack(host)
   }
 
   #replace(): void {
@@ -177,10 +181,10 @@ export class Traffic {
     day.tell(`${host.name} joins again`)
     reset(day, host)
     this.order()
-    this.#bringBack(host)
+    this.bringBack(host)
   }
 
-  #bringBack(host: Host): void {
+  bringBack(host: Host): void {
     const day = this.#day
     if (day.receiver.isMachine) host.app.load([])
     this.catchUp()
