@@ -47,12 +47,7 @@ export const nodeDiskBugs: readonly PlantedBug[] = [
     ),
     directed: 'test/alone/node/parts/disk/snapshot-taker.test.ts: a backup asks for the state again',
   },
-  bug(
-    'backup is called confirmed without a majority',
-    'server/node/disk/backups.ts',
-    '() => new Date(lastWriteMs()).toISOString()',
-    '() => null',
-  ),
+  bug('backup is called confirmed without a majority', 'server/node/disk/backups.ts', '() => false', '() => true'),
   {
     ...bug(
       'snapshot named for an earlier entry',
