@@ -2,9 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Archive } from './archive.ts'
+import { Archive, savedPath } from './archive.ts'
+import { tryDirectory } from './commands.ts'
 import { timeoutMs } from './day.ts'
+import { Era } from './era.ts'
 import { startAgain } from './morning.ts'
+import { operateOnce } from './operator.ts'
 import type { Files } from './saved.ts'
 import { play, type Stage } from './stage.ts'
 import { TotalLoss } from './total-loss.ts'
@@ -99,4 +102,34 @@ test('empty instances get their commands back from a backup that was taken befor
       assert.equal(stage.day.first.app.rows.filter(({ index }) => index < stage.day.era.beginning).length, 3)
     },
     { isUnused: true },
+  ))
+
+test('the backups of a cluster that was founded on emptied disks do not take the place of the lost one', () =>
+  play(
+    'no application',
+    (stage) => {
+      const { day, traffic, disasters } = stage
+      const archive = archiveOf(stage)
+      archive.withLog(day.first)
+      saveRounds(stage, archive, 1)
+      const files = archive.copy(day.first)
+      const index = archive.saved.contentsOf(files).logs.at(-1)?.last ?? assert.fail()
+      disasters.stop('none', false)
+      for (const host of day.hosts) {
+        host.loseDisk()
+        host.disk.setBack(new Map([...files].map(([name, bytes]) => [`${savedPath}/${name}`, bytes])))
+      }
+      day.era = new Era()
+      traffic.catchUp()
+      while (day.node.status().firstIndex <= day.era.beginning + 1) traffic.order()
+      for (const host of day.hosts) archive.withLog(host)
+      disasters.stop('none', false)
+      for (const host of day.hosts) {
+        const restore = (point: { index: number } | null) =>
+          operateOnce(day, host, ({ disk }) => tryDirectory(disk, { directory: savedPath, point }))
+        assert.throws(() => restore(null), new RegExp(`began empty.*through entry ${index} `, 's'))
+        assert.equal(restore({ index }).index, index)
+      }
+    },
+    { isCompacting: true },
   ))
