@@ -17,6 +17,10 @@ Commands:
   NAME [SETTING=VALUE ...]
       Install, change or start the service raft-sidecar@NAME, with hourly
       backups. A running node restarts only if its settings have changed.
+  NAME --backup-log=never|with-backups|every-minute
+      Choose when the log is saved beside the backups, and copied with them. A
+      new service has with-backups, and one from before release 0.10 has never.
+      The choice stays until you change it. You can give it among the settings.
   --restart NAME
       Restart the node, and wait until it is ready. The installer refuses if the
       node does not answer, or if the other nodes need it for their majority.
@@ -36,10 +40,14 @@ Commands:
 
 Commands that stop the node, replace its data, and start it:
   NAME --restore [BACKUP] [--until TIME|INDEX] [--log PATH] [--paused]
-      Go back to a backup, by default the newest on this machine. Stop all nodes
+      Go back to a backup, by default the newest on this machine, without any
+      log. If BACKUP is a directory, go to the end of its log. Stop all nodes
       first, and run this on one machine only. --until goes back to a time or a
       log index, and --paused pauses queues and schedules. `raft-sidecar restore
       --help` explains the options.
+  NAME --restore ... --listener-at POSITION
+      Keep the commands after a listener's dump. Without BACKUP, this uses the
+      directory of this machine's backups, with its log.
   NAME --restore ... --dry-run
       Only check the restore, and say what it would lose. This neither stops nor
       starts the node.
@@ -58,6 +66,9 @@ Commands that stop the node, replace its data, and start it:
       Put back the files that --restore, --recover or --rejoin has replaced. OLD
       is the folder that holds them. This lowers fencing tokens. To keep them
       rising, follow "Undo a restore" in the manual instead.
+  NAME --begin-empty
+      Move this machine's backups into a subdirectory, so that its node without
+      data may found an empty cluster. Run this on each machine.
 
 Settings:
   MEMBERS=n1=HOST:PORT,...  JOIN=HOST:PORT
@@ -133,10 +144,13 @@ fail() {
 
 settings=/etc/raft-sidecar
 units=/etc/systemd/system
-unit_files='raft-sidecar@.service raft-sidecar-backup@.service raft-sidecar-backup@.timer'
+unit_files='raft-sidecar@.service raft-sidecar-backup@.service raft-sidecar-backup@.timer
+  raft-sidecar-backup-log@.service raft-sidecar-backup-log@.timer'
 # On Ubuntu, needrestart runs after apt, and restarts every service whose program or library was replaced.
 needrestart=/etc/needrestart/conf.d/raft-sidecar.conf
 data=/var/lib/private/raft-sidecar
+backups=/var/lib/raft-sidecar-backups
+locks=/run
 package=$(dirname "$(dirname "$(readlink -f "$0")")")
 program=$package/dist/main.js
 # The deb and the archive have a launcher, which fits the heap to MAX_STORE_BYTES.
@@ -201,7 +215,8 @@ install_units() {
   [ "${earlier:-$package}" = "$package" ] ||
     echo "The services now use release $("$node" "$program" --version) in $package, instead of $earlier." >&2
   for unit in $unit_files; do
-    put "$units/$unit" 644 "$(sed -E "s#(^ExecStart=|[{] )raft-sidecar #\\1${launcher:-$node $program} #" "$package/systemd/$unit")"
+    put "$units/$unit" 644 "$(sed -E "s#(^ExecStart=-?|[{] )raft-sidecar #\\1${launcher:-$node $program} #g
+      /^Exec/s# raft-sidecar-install # /bin/sh $package/scripts/install.sh #" "$package/systemd/$unit")"
   done
   # With the unit of release 0.6, systemd 247 has created these for root alone.
   for parent in /var/lib/raft-sidecar /run/raft-sidecar; do [ ! -d "$parent" ] || chmod go+x "$parent"; done
@@ -549,7 +564,10 @@ $lines"
 
 record_disks() {
   tie_to_disks raft-sidecar "$data/$name" "$(data_directory)"
-  tie_to_disks raft-sidecar-backup "/var/lib/raft-sidecar-backups/$name"
+  tie_to_disks raft-sidecar-backup "$backups/$name"
+  # The copy also names a disk that is missing now.
+  install -d -m 755 "$units/raft-sidecar-backup-log@$name.service.d"
+  put "$(disks_file raft-sidecar-backup-log)" 644 "$(cat "$(disks_file raft-sidecar-backup)")"
   systemctl daemon-reload
   (check_disks raft-sidecar-backup) || true
 }
@@ -558,6 +576,31 @@ check_disks() { # SERVICE
   missing=$(missing_disk "$1")
   [ -z "$missing" ] ||
     fail "$1@$name cannot start, because no disk is mounted at $missing. Mount the disk or its replacement. If the service should no longer use a disk there, delete $(disks_file "$1"), and run this command again"
+}
+
+# The choice is kept in drop-ins, so neither an upgrade nor --uninstall changes it.
+choose_backup_log() { # never|with-backups|every-minute
+  flag=$units/raft-sidecar-backup@$name.service.d/raft-sidecar-log.conf
+  timer=$units/raft-sidecar-backup@$name.timer.d/raft-sidecar-log.conf
+  install -d -m 755 "${flag%/*}" "${timer%/*}"
+  if [ "$1" = never ]; then rm -f "$flag"; else put "$flag" 644 '[Service]
+Environment=WITH_LOG=--with-log'; fi
+  if [ "$1" = every-minute ]; then put "$timer" 644 '[Unit]
+Wants=raft-sidecar-backup-log@%i.timer'; else
+    rm -f "$timer"
+    systemctl stop "raft-sidecar-backup-log@$name.timer"
+  fi
+}
+
+# Runs before each start of the node, which cannot read its backups. src/server/sidecar/first-start.ts reads the marks.
+# They are directories, because mkdir follows no link that the service has left.
+look_for_backups() {
+  # This mark stays when the disk is missing, fails or hangs.
+  mkdir -p "$RUNTIME_DIRECTORY/backups-unknown"
+  [ -z "$(missing_disk raft-sidecar-backup)" ] || return 0
+  found=$([ ! -e "$backups/$name" ] || find "$backups/$name/" -maxdepth 1 -name '*.snapshot' -print -quit)
+  if [ -n "$found" ]; then mkdir -p "$RUNTIME_DIRECTORY/backups-found"; else rm -df "$RUNTIME_DIRECTORY/backups-found"; fi
+  rmdir "$RUNTIME_DIRECTORY/backups-unknown"
 }
 
 use_name() { # NAME
@@ -570,10 +613,19 @@ install_instance() { # NAME [SETTING=VALUE ...]
   use_name "$1"
   shift
   check_application_urls "$@"
+  log=
+  [ -e "$env" ] || log=with-backups
+  for setting; do
+    case $setting in
+      --backup-log=never | --backup-log=with-backups | --backup-log=every-minute) log=${setting#*=} ;;
+      --backup-log*) fail "Give --backup-log=never, --backup-log=with-backups or --backup-log=every-minute" ;;
+    esac
+  done
   check_disks raft-sidecar
   opens=
   install_units
   install -d -m 755 "$settings"
+  [ -z "$log" ] || choose_backup_log "$log"
   if [ ! -e "$env" ]; then
     case " $*" in
       *" MEMBERS="* | *" JOIN="*) ;;
@@ -586,7 +638,7 @@ install_instance() { # NAME [SETTING=VALUE ...]
   for setting; do
     value=${setting#*=}
     case $setting in
-      --keep-secret) ;;
+      --keep-secret | --backup-log=*) ;;
       PEER_SECRET_FILE=*)
         keep_credential PEER_SECRET "$value"
         keeps_secret "$@" || for part in TLS_CERT TLS_KEY TLS_CA; do rm -f "$(credential "$part")"; done
@@ -727,23 +779,43 @@ while_stopped() { # COMMAND [ARGUMENT ...]
 }
 
 restore() { # [ARGUMENT ...]
-  backups=/var/lib/raft-sidecar-backups/$name
-  default=$(find "$backups/" -maxdepth 1 -name '*.snapshot' 2>/dev/null | sort | tail -n 1)
+  default=$(find "$backups/$name/" -maxdepth 1 -name '*.snapshot' 2>/dev/null | sort | tail -n 1)
   given=
   previous=
   how=while_stopped
   for argument; do
     case $argument in
-      --until | --until=*) default=$backups ;;
+      --until | --until=* | --listener-at | --listener-at=*) default=$backups/$name ;;
       --dry-run) how=with_heap ;;
       -*) ;;
-      *) case $previous in --until | --log | --keep-as) ;; *) given=yes ;; esac ;;
+      *) case $previous in --until | --listener-at | --log | --keep-as) ;; *) given=yes ;; esac ;;
     esac
     previous=$argument
   done
-  [ -n "$given$default" ] || fail "Cannot restore: $backups has no backup. Give the path of one after --restore"
+  [ -n "$given$default" ] || fail "Cannot restore: $backups/$name has no backup. Give the path of one after --restore"
   [ -n "$given" ] || set -- "$default" "$@"
   "$how" restore --replace "$@"
+}
+
+begin_empty() { # [ARGUMENT ...]
+  [ $# = 0 ] || fail 'Give nothing after --begin-empty'
+  check_disks raft-sidecar-backup
+  [ ! -e "$(data_directory)/metafile" ] || fail "Cannot begin empty: raft-sidecar@$name has data. Nothing was changed"
+  [ ! -e "$(data_directory)/join-only" ] ||
+    fail "Cannot begin empty: after --rejoin, raft-sidecar@$name only joins a cluster. Nothing was changed"
+  if [ -n "$(find "$backups/$name/" -maxdepth 1 -name '*.snapshot' 2>/dev/null)" ]; then
+    aside=$backups/$name/old-$(date -u +%Y%m%dT%H%M%SZ)
+    mkdir -p "$aside"
+    # after-backup must not mirror a half-empty directory. So it waits, and the files that it keeps here go first.
+    (
+      flock 9
+      find "$backups/$name/" -maxdepth 1 ! -type d ! -name '*.snapshot' ! -name '*.log' -exec mv -t "$aside" {} +
+      find "$backups/$name/" -maxdepth 1 ! -type d -exec mv -t "$aside" {} +
+    ) 9>"$locks/raft-sidecar-after-backup-$name.lock"
+    echo "The backups are now in $aside, and stay there until you delete them."
+  fi
+  start "$name"
+  echo "Started raft-sidecar@$name. An empty cluster begins when no machine in MEMBERS has data or backups."
 }
 
 replace_data() { # NAME FORM [ARGUMENT ...]
@@ -760,6 +832,7 @@ replace_data() { # NAME FORM [ARGUMENT ...]
     --recover) while_stopped recover "$(data_directory)" --replace "$@" ;;
     --rejoin) while_stopped reset "$@" ;;
     --undo) while_stopped reset --undo "$@" ;;
+    --begin-empty) begin_empty "$@" ;;
   esac
 }
 
@@ -795,7 +868,7 @@ upgrade() {
 }
 
 # An application that restarts would cancel an ordinary stop. It also starts its node again while the unit exists.
-stop_all() { systemctl stop --job-mode=replace-irreversibly 'raft-sidecar@*' 'raft-sidecar-backup@*'; }
+stop_all() { systemctl stop --job-mode=replace-irreversibly 'raft-sidecar@*' 'raft-sidecar-backup@*' 'raft-sidecar-backup-log@*'; }
 
 uninstall() {
   stop_all
@@ -808,8 +881,8 @@ uninstall() {
   rm -f "$needrestart"
   systemctl daemon-reload
   stop_all
-  systemctl reset-failed 'raft-sidecar@*' 'raft-sidecar-backup@*' 2>/dev/null || true
-  echo "Removed the services. The data is still in $data, the backups are in /var/lib/raft-sidecar-backups,"
+  systemctl reset-failed 'raft-sidecar@*' 'raft-sidecar-backup@*' 'raft-sidecar-backup-log@*' 2>/dev/null || true
+  echo "Removed the services. The data is still in $data, the backups are in $backups,"
   echo "and settings and secrets are in $settings."
 }
 
@@ -828,8 +901,12 @@ case ${1:-} in
     hand_over "$3"
     ;;
   --restart) [ $# = 2 ] || fail 'Give the name of the service' && find_node && restart "$2" ;;
+  --look-for-backups)
+    use_name "$2"
+    look_for_backups
+    ;;
   --upgrade) upgrade ;;
   --uninstall) uninstall ;;
   '' | -*) usage && exit 1 ;;
-  *) case ${2:-} in --restore | --recover | --rejoin | --undo) replace_data "$@" ;; *) install_instance "$@" ;; esac ;;
+  *) case ${2:-} in --restore | --recover | --rejoin | --undo | --begin-empty) replace_data "$@" ;; *) install_instance "$@" ;; esac ;;
 esac

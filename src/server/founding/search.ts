@@ -24,6 +24,8 @@ export interface SearchOptions {
   readonly members: Configuration | null
   /** After `reset`, the node asks the nodes in `members`, but takes no part in a founding. */
   readonly wasReset?: boolean
+  /** This machine has backups of the service, or may have some. The node then behaves as after `reset`. */
+  readonly backups?: { readonly state: 'found' | 'unknown'; readonly service: string } | null
   /** No other node can know the port of this one, so there is no call to listen for before a founding. */
   readonly isUnreachable?: boolean
   /** Addresses of nodes in an existing cluster, for a node without `members`. */
@@ -94,7 +96,7 @@ export class ClusterSearch {
     this.#options = options
     this.#sleeper = new Sleeper(options)
     const { name, incarnation } = options
-    const members = options.wasReset ? null : options.members
+    const members = options.wasReset || options.backups ? null : options.members
     this.#own = { name, incarnation, membersDigest: members === null ? null : foundingDigest(members) }
     this.#founder = members?.members.map(({ id }) => id).sort()[0] ?? null
   }
@@ -333,18 +335,29 @@ export class ClusterSearch {
 
 /** Returns what the node waits for, and a sentence that explains it. */
 function describe(
-  { members, wasReset }: SearchOptions,
+  { members, wasReset, backups }: SearchOptions,
   obstacles: readonly FoundingObstacle[],
 ): [places: string, sentence: string] {
   const places = obstacles.map(({ place }) => place).join(', ')
   const details = obstacles.map(({ place, why }) => `${place} (${why})`).join(', ')
+  const answers = members?.members.length === 1 ? 'MEMBERS names no other node' : details
   if (wasReset) {
     const advice =
       'If no node has the data any more, stop this one, and run `raft-sidecar reset --undo` or restore a backup'
-    const answers = members?.members.length === 1 ? 'MEMBERS names no other node' : details
     return [places, `This node was reset, so it waits for a node that has a cluster: ${answers}. ${advice}`]
   }
   if (members === null) return [places, `Waiting for a node in JOIN that has a cluster: ${details}`]
+  if (backups) {
+    const install = `raft-sidecar-install ${backups.service}`
+    const directory = `/var/lib/raft-sidecar-backups/${backups.service}`
+    const waits = `so it founds no cluster, and waits for a node that has one: ${answers}`
+    const restore = `If no node has the data any more, run \`${install} --restore ${directory}\` on the machine with the newest files there`
+    const begin = `To begin without that data, run \`${install} --begin-empty\` on each machine`
+    const mount = `Mount or repair the disk of ${directory}, and run \`systemctl restart raft-sidecar@${backups.service}\``
+    return backups.state === 'found'
+      ? [places, `This node has no data, but its machine has backups, ${waits}. ${restore}. ${begin}`]
+      : [places, `This node has no data, and cannot tell whether its machine has backups, ${waits}. ${mount}`]
+  }
   if (obstacles.length === 0) return ['the founder', 'Waiting for the first node in MEMBERS to found the cluster']
   const rule = 'A new cluster needs an empty data directory on every node in MEMBERS'
   return [places, `Waiting for ${places} to found the cluster or to answer for it. ${rule}: ${details}`]

@@ -3,6 +3,8 @@
 
 import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
+import { existsSync } from 'node:fs'
+import { basename } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createWaitingApi } from '../api/waiting.ts'
 import { exitCodes, FatalError } from '../base/errors.ts'
@@ -11,7 +13,7 @@ import type { Address, Config } from '../config/config.ts'
 import { serviceName } from '../config/service-manager.ts'
 import { emptyState } from '../founding/empty-state.ts'
 import { answerAsMember } from '../founding/member.ts'
-import { ClusterSearch } from '../founding/search.ts'
+import { ClusterSearch, type SearchOptions } from '../founding/search.ts'
 import { systemClock } from '../node/wiring/system-clock.ts'
 import { Reception } from '../peers/introductions/reception.ts'
 import type { TransportOptions } from '../peers/settings.ts'
@@ -88,6 +90,7 @@ export async function findCluster(
     showTo: (founder) => newcomer.showTo(founder, newIncarnation()),
     members: members && { members },
     wasReset: (await nodeDisk.list(dataDir)).includes(joinOnlyName),
+    backups: backupsOfMachine(),
     isUnreachable: config.peerListen.port === 0 && members?.length === 1,
     join: () => resolveAll(join ?? []),
     ask: (address, wantsToJoin, incarnation) =>
@@ -138,6 +141,14 @@ export async function findCluster(
       await Promise.all([reception.close(), api.close()])
     },
   }
+}
+
+/** Reads the mark that a privileged step of raft-sidecar@.service has left: `look_for_backups` in the installer. */
+function backupsOfMachine(): NonNullable<SearchOptions['backups']> | null {
+  const [directory] = process.env.RUNTIME_DIRECTORY?.split(':') ?? []
+  if (!directory) return null
+  const state = (['found', 'unknown'] as const).find((each) => existsSync(`${directory}/backups-${each}`))
+  return state === undefined ? null : { state, service: basename(directory) }
 }
 
 /** Returns a random id for a new data directory, by which peers notice that a node's disk was replaced. */

@@ -2,7 +2,18 @@
 
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, realpathSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -200,6 +211,7 @@ it('an upgrade ties a service to its disks, and no command forgets or uses a dis
       settings: root,
       units: root,
       data: '/d',
+      backups: '/var/lib/raft-sidecar-backups',
       mounted: mounted.join('\n'),
     })
   const values = (service: string, key: string) =>
@@ -213,7 +225,8 @@ it('an upgrade ties a service to its disks, and no command forgets or uses a dis
     const paths = ['/bound', '/d', `${disk}%`, `${root}/link`].map((path) => `"${path}/shop"`)
     assert.deepEqual(values('raft-sidecar', 'RequiresMountsFor'), paths.sort())
     assert.deepEqual(values('raft-sidecar', 'AssertPathIsMountPoint'), ['/bound', `${disk}%`].sort())
-    assert.deepEqual(values('raft-sidecar-backup', 'AssertPathIsMountPoint'), [backups])
+    for (const service of ['raft-sidecar-backup', 'raft-sidecar-backup-log'])
+      assert.deepEqual(values(service, 'AssertPathIsMountPoint'), [backups])
   }
   for (const command of ['install_instance shop', 'replace_data shop --rejoin']) {
     const { status, stdout, stderr } = run(command, '/bound')
@@ -238,6 +251,7 @@ function install(directory: string, ...given: readonly string[]) {
     'as_service',
     'keep_authorities',
     'provide_application_url',
+    'choose_backup_log',
     'install_instance',
   ]
   const faked =
@@ -248,9 +262,73 @@ function install(directory: string, ...given: readonly string[]) {
     'umask 077; setpriv() { false; }',
     'install_instance shop JOIN=127.0.0.1:4000 "$@"',
   ]
-  const env = { PATH: process.env.PATH, settings: directory, package: directory }
+  const env = { PATH: process.env.PATH, settings: directory, package: directory, units: directory }
   return spawnSync('sh', ['-euc', run.join('\n'), script, ...given], { encoding: 'utf8', env })
 }
+
+it('only a new service saves its log unasked, and a choice stays until the next one', async (t) => {
+  const directory = await temporaryDirectory(t)
+  const after = (given: string) => {
+    assert.equal(install(directory, given).status, 0)
+    const has = (unit: string) => existsSync(`${directory}/raft-sidecar-backup@shop.${unit}.d/raft-sidecar-log.conf`)
+    return ['service', 'timer'].filter(has).join()
+  }
+  const calls = ['ZONE=a', '--backup-log=every-minute', 'ZONE=b', '--backup-log=never', 'ZONE=c']
+  assert.deepEqual(calls.map(after), ['service', 'service,timer', 'service,timer', '', ''])
+  assert.equal(after('--backup-log=with-backups'), 'service')
+})
+
+it('a restore replays the log only when it is given a directory, a point or a dump', async (t) => {
+  const backups = await temporaryDirectory(t)
+  mkdirSync(`${backups}/shop`)
+  for (const file of ['1.snapshot', '2.snapshot', '3-4.log']) writeFileSync(`${backups}/shop/${file}`, '')
+  const restore = (given: string) =>
+    withFunctions(['restore'], `while_stopped() { shift 2; printf %s "$*"; }; restore ${given}`, {
+      backups,
+      name: 'shop',
+    })
+  assert.equal(restore('--paused').stdout, `${backups}/shop/2.snapshot --paused`)
+  for (const given of ['--until 7', '--listener-at 7', '--listener-at=7'])
+    assert.equal(restore(given).stdout, `${backups}/shop ${given}`)
+  for (const given of ['copies', '--listener-at 7 copies']) assert.equal(restore(given).stdout, given)
+})
+
+it('a node learns of backups, and of a disk that may hold some, until they are set aside', async (t) => {
+  const root = await temporaryDirectory(t)
+  const [backups, data] = [`${root}/backups/shop`, `${root}/data`]
+  const variables = { backups: `${root}/backups`, name: 'shop', locks: root, RUNTIME_DIRECTORY: `${root}/run`, data }
+  const faked = 'missing_disk() { echo "$missing"; }; data_directory() { echo "$data"; }; start() { :; }'
+  const run = (command: string, missing = '') =>
+    withFunctions(['fail', 'disks_file', 'check_disks', 'look_for_backups', 'begin_empty'], `${faked}; ${command}`, {
+      ...variables,
+      units: root,
+      missing,
+    })
+  const marks = (missing = '', before = '') => {
+    run(`${before}look_for_backups`, missing)
+    return readdirSync(`${root}/run`).join()
+  }
+  assert.deepEqual([marks(), marks('/disk')], ['', 'backups-unknown'])
+  for (const directory of [backups, data]) mkdirSync(directory, { recursive: true })
+  assert.deepEqual([marks(), marks('', 'find() { false; }; ')], ['', 'backups-unknown'])
+  const files = ['.mark', '1.snapshot', '2-3.log']
+  for (const file of files) writeFileSync(`${backups}/${file}`, '')
+  assert.equal(marks(), 'backups-found')
+
+  assert.match(run('begin_empty', '/disk').stderr, /no disk is mounted/)
+  for (const file of ['metafile', 'join-only']) {
+    writeFileSync(`${data}/${file}`, '')
+    assert.match(run('begin_empty').stderr, /Nothing was changed/)
+    rmSync(`${data}/${file}`)
+  }
+  assert.equal(marks(), 'backups-found')
+  for (const _ of ['first time', 'again']) assert.equal(run('begin_empty').status, 0)
+  assert.equal(marks(), '')
+  assert.deepEqual(
+    readdirSync(backups).map((aside) => readdirSync(`${backups}/${aside}`)),
+    [files],
+  )
+})
 
 const hooks = 'APP_URL=http://127.0.0.1:8080/raft'
 const listener = 'APP_WEBHOOK_URL=http://127.0.0.1:8080/commands'
@@ -276,6 +354,7 @@ const refusals: readonly (readonly [what: string, saved: string | null, given: s
   ['APP_URL beside a saved listener', listener, [hooks], /Cannot set both/],
   ['a listener beside a saved APP_URL', ' APP_URL = "http://127.0.0.1"\r\n', [listener], /has APP_URL/],
   ['a change from APP_URL to a listener in one step', hooks, ['APP_URL=', listener], /first run .* snapshot/],
+  ['an unknown time for the log', null, ['--backup-log=daily'], /Give --backup-log=never, /],
   ['a URL without a scheme', null, ['APP_WEBHOOK_URL=localhost:8080/a'], /begin the URL with http/],
   ...[' ', '"', "'", '\\', '\n'].map((character): (typeof refusals)[number] => [
     `a URL with ${JSON.stringify(character)}`,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -94,6 +94,32 @@ describe('the unit', () => {
     const { unavailable, ioError, temporaryFailure, software } = exitCodes
     for (const status of [unavailable, ioError, temporaryFailure]) assert.ok(waits(`${status}`), `${status}`)
     for (const status of ['0', 'KILL', `${software}`]) assert.ok(!waits(status), status)
+  })
+
+  it('copies a directory with a backup, one program at a time, and reports the outcome', async () => {
+    const root = await mkdtemp(join(directory, 'copies-'))
+    const backups = `${root}/raft-sidecar-backups/shop`
+    await mkdir(backups, { recursive: true })
+    // The program says whether another one could take the lock.
+    const program = `#!/bin/sh\nflock --nonblock ${root}/raft-sidecar-after-backup-shop.lock true || echo "alone in $1"\nexit $CODE`
+    await writeFile(`${root}/after-backup`, program, { mode: 0o755 })
+    await writeFile(`${root}/raft-sidecar`, '#!/bin/sh\necho "$*"', { mode: 0o755 })
+    async function copy(service: string, CODE: string): Promise<string> {
+      const unit = await readFile(new URL(`${service}@.service`, unitUrl), 'utf8')
+      const command = String(/^ExecStartPost=\+\/bin\/sh -c '(.*)'$/m.exec(unit)?.[1])
+      const script = command
+        .replace(/%S|%t|\/etc\/raft-sidecar/g, root)
+        .replaceAll('%i', 'shop')
+        .replaceAll('$$', '$')
+      return spawnSync('sh', ['-c', script], { env: { CODE, PATH: `${root}:${process.env.PATH}` }, encoding: 'utf8' })
+        .stdout
+    }
+    assert.equal(await copy('raft-sidecar-backup-log', '0'), '')
+    await writeFile(`${backups}/1.snapshot`, '')
+    for (const service of ['raft-sidecar-backup', 'raft-sidecar-backup-log']) {
+      assert.equal(await copy(service, '0'), `alone in ${backups}\nsnapshot --instance shop --copied\n`)
+      assert.match(await copy(service, '1'), /^alone in .*\nsnapshot .* --failed .*\n$/)
+    }
   })
 
   it('shows the service the process that holds its data directory', async () => {

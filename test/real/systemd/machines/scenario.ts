@@ -26,6 +26,7 @@ import {
   type Running,
 } from './going-back.ts'
 import { checkSignedListener } from './listener.ts'
+import { checkCopies, checkLostData } from './lost-data.ts'
 import { Machine, type Site } from './machine.ts'
 import { checkMistakes } from './mistakes.ts'
 import { Operator } from './operator.ts'
@@ -261,6 +262,7 @@ class Scenario {
 
     await this.#operator.paste(upgrade)
     await settledAt(newestVersion)
+    assert.equal(await n1.sh('systemctl show -P Environment raft-sidecar-backup@orders'), 'WITH_LOG=')
     await this.#discardCluster()
   }
 
@@ -379,7 +381,7 @@ class Scenario {
     await this.#settled()
     // An hourly backup may have run before.
     for (const { name } of this.#members) {
-      const newest = await host.sh(`ls /var/backups/${name}/orders | tail -n 1`)
+      const newest = await host.sh(`basename -a /var/backups/${name}-*/orders/*.snapshot | sort | tail -n 1`)
       assert.ok(newest > begun && /^\d\S+\.snapshot$/.test(newest), `the newest copy of ${name} is ${newest}`)
     }
   }
@@ -422,6 +424,8 @@ class Scenario {
         this.#onEmptyMachines([new Machine({ ...this.#site, image: this.#site.imageWithNode }, 6)], checkNpm),
       'A signed listener': () => this.#onEmptyMachines([n1, n2, n3], checkSignedListener),
       'A data disk that mounts late': () => this.#onEmptyMachines([n1], checkDisks),
+      'Lost data disks': () => this.#onEmptyMachines([n1, n2], checkLostData),
+      'Copies of every minute': () => this.#onEmptyMachines([n1, n4], checkCopies),
       'Containers of Compose': () => this.#onEmptyMachines([n1, n2, n3], checkCompose),
       'Containers of the StatefulSet': () => this.#onEmptyMachines([n1, n2, n3], checkStatefulSet),
       'Move from npm to the deb': (move = '') => this.#moveAndClose(move),
