@@ -35,6 +35,8 @@ Commands:
       requires it. Restart the application afterwards.
   --uninstall
       Remove all services. Their data, backups, settings and secrets stay.
+  --look-for-backups NAME
+      Only for the unit: tell the node whether this machine has its backups.
   --help
       Print this help.
 
