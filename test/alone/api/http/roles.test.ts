@@ -19,7 +19,7 @@ function as(role: string): Record<string, string> {
 }
 
 const forOperators =
-  /^(?!GET)\w+ \/v1\/(members|application|voters|leader|backups|deliveries|commands\/.*\/skip)|\/v1\/(snapshot|erasures)/
+  /^(?!GET)\w+ \/v1\/(members|application|voters|leader|backups|deliveries|commands\/.*\/skip)|\/v1\/(snapshot|erasures|backups)/
 const readsWithPost = /^POST \/v1\/(reads|job-waits|jobs\/\{queue\}\/read$)/
 const open = /^\w+ \/(|openapi\.json|livez|readyz.*|health\/.*)$/
 

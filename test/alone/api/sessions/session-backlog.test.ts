@@ -56,7 +56,7 @@ test('the pieces of a list are its JSON, and do not grow with it', () => {
 })
 
 test('a slow worker gets all its large jobs in order, and the node holds copies of only a few', async (t) => {
-  const { ok, open } = await startStoreApi(t, { limits: { maxPendingBytes: 16_000_000 } })
+  const { ok, open, pass } = await startStoreApi(t, { limits: { maxPendingBytes: 16_000_000 } })
   const ids: string[] = []
   const lines = Array(50)
     .fill(JSON.stringify('x'.repeat(60_000)))
@@ -71,7 +71,11 @@ test('a slow worker gets all its large jobs in order, and the node holds copies 
   const worker = await open()
   worker.response.pause()
   await ok(`POST /v1/jobs/q/work?session=${worker.id}&slots=${ids.length}`)
-  assert.equal((await ok('GET /v1/queues/q')).running, ids.length)
+  // One entry starts only a few large jobs.
+  await until('all jobs to run', async () => {
+    await pass(10)
+    return (await ok('GET /v1/queues/q')).running === ids.length
+  })
   worker.response.resume()
   const jobs = () => worker.events.filter(({ name }) => name === 'job')
   await until(() => jobs().length === ids.length)
