@@ -1,4 +1,4 @@
-// Directed tests of the loss of every machine. The checks are those of the random seeds, in archive.ts and total-loss.ts.
+// Directed tests of the loss of every machine, with the checks of the random seeds (archive.ts and total-loss.ts).
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
