@@ -144,7 +144,9 @@ async function addCalls({ target }: Burst, reader: RawReader, call: Call): Promi
     for (const id of numbers(10)) reader.socket.write(callMessage(id + 1, `GET /v1/kv/one?${wait}`))
   } else if (target === 'POST /v1/job-waits') {
     const id = await until(() => /"id":"(\w+)"/.exec(reader.head)?.[1])
-    await call(`POST /v1/job-waits/${id}`, { add: numbers(5).map((number) => ({ number, queue: 'flow', id: 'parent' })) })
+    await call(`POST /v1/job-waits/${id}`, {
+      add: numbers(5).map((number) => ({ number, queue: 'flow', id: 'parent' })),
+    })
   }
 }
 
