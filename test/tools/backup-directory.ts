@@ -112,7 +112,7 @@ export class Directory {
   }
 
   /** The node serves ten new entries in a page. */
-  async save(cluster: Cluster, newBackup: string | null = null) {
+  async save(cluster: Cluster, newBackup: string | null = null, goesBack = newBackup !== null) {
     const { entries, history, keptFrom } = cluster
     const through = entries.at(-1)?.index ?? 0
     async function read(from: number) {
@@ -121,7 +121,7 @@ export class Directory {
       return { records, through, isConfirmed: true, termId: history.findLast((each) => each.from <= from)?.id ?? 0 }
     }
     const saving = { disk: this.disk, directory: '/backups', read, makeRoom: async () => {} }
-    return (await saveLog({ ...saving, newBackup: newBackup && `/backups/${newBackup}` })).entries
+    return (await saveLog({ ...saving, goesBack, newBackup: newBackup && `/backups/${newBackup}` })).entries
   }
 
   /** Resolves with the last entry, and the indexes of the kept commands. */

@@ -62,6 +62,8 @@ export async function backUpLogOnly(run: LogRun): Promise<Printed> {
     }
     const markedMs = (await stat(join(path, markName)).catch(() => null))?.mtimeMs ?? 0
     if (Math.abs(Date.now() - markedMs) < wholeBackupEveryMs) {
+      // After an undo, the log still continues an earlier backup. With it, no restore picks the abandoned history.
+      await save(run, null, true).catch(failing)
       const why = 'The node cannot continue the newest backup, and --log-only takes at most one whole backup an hour'
       await failing(
         new CliFailure(cliExitCodes.refused, 'backup-needed', `${why}. Take one with --keep and --with-log`),
@@ -97,12 +99,17 @@ async function addBackupAndLog(run: LogRun, obstacle: Error | null) {
   return { json: { ...saved.json, entries }, text: linesWith(text) }
 }
 
-function save({ client, directory }: LogRun, newBackup: string | null): Promise<SavedLog> {
+function save(
+  { client, directory }: LogRun,
+  newBackup: string | null,
+  goesBack = newBackup !== null,
+): Promise<SavedLog> {
   return saveLog({
     disk: { ...nodeDisk, syncDirectory },
     directory: directory.path,
     // The listing does not normalise its paths, as `join` has done for this one.
     newBackup: newBackup && `${directory.path}/${basename(newBackup)}`,
+    goesBack,
     read: (from, confirm) => client.downloadLog(from, { confirm }),
     makeRoom: (sizeBytes, { index }) => directory.makeRoomForLog(sizeBytes, index),
   })

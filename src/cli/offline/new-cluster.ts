@@ -48,7 +48,8 @@ export function carryOut(
       ...{ ...options, held, oldName: replacement?.oldName ?? null, unixMs: Date.now(), random: Math.random() },
       identity: { ...identity, incarnation: randomBytes(8).toString('hex') },
       async onWritten(path) {
-        if (replacement?.named) await saveCommandNote(held.disk, path, replacement.named)
+        if (replacement?.named)
+          await saveCommandNote(held.disk, path, { ...replacement.named, name: replacement.oldName })
         await giveToOwner(directory)
         await giveToOwner(path)
       },

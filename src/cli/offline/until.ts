@@ -73,8 +73,10 @@ export async function readPlan(backups: string, settings: UntilSettings, replace
       if (!isRefused || !isDirectory || log !== undefined) throw error
       const hasLogFiles = (await listBackups(nodeDisk, path)).files.length > 0
       if (!hasLogFiles) return await fromDirectory().catch(() => Promise.reject(error))
-      warn(`The log of this node does not help. ${error.message}`)
-      return await fromDirectory()
+      return await fromDirectory().catch((refusal: unknown) => {
+        warn(error.message)
+        throw refusal
+      })
     })
   } catch (cause) {
     if (!(cause instanceof LogFileError || (cause instanceof Error && 'syscall' in cause))) throw cause
@@ -143,7 +145,9 @@ export function describePlan(plan: ReadPlan): string {
   return [
     ...unusable.map((path) => `${path} cannot be loaded, so an earlier backup is used.`),
     `Keeps everything through ${describeMoment(last)}: the backup ${backup.path}, and the log after it (entries: ${last.index - from}, commands among them: ${commands.kept}${skipped}).`,
-    `Loses every later command, key and job (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
+    'oldestPosition' in plan && end.index === last.index
+      ? 'Loses every later command, key and job. These files do not show whether there were any.'
+      : `Loses every later command, key and job (entries: at least ${end.index - last.index}, commands among them: ${commands.lost}). This log is known to be committed through ${describeMoment(end)}.`,
     lostKeys,
     ...(losesCurrent ? ['That log is not the current one, so this also loses what only the current files have.'] : []),
     ...(commands.kept > 0 && hasState

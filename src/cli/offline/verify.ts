@@ -1,7 +1,9 @@
 // `verify`: loads a backup as `restore` does, without a cluster or settings, and says what it holds.
 
-import { resolve } from 'node:path'
+import { stat } from 'node:fs/promises'
+import { basename, resolve } from 'node:path'
 import { nodeName } from '../../server/raft/configuration.ts'
+import { logFileNamed } from '../../server/recovery/backups/log-file.ts'
 import { checkBackup, checkContents } from '../../server/recovery/check-backup.ts'
 import { nodeDisk } from '../../server/storage/disk/node-disk.ts'
 import { doubtAboutState } from '../../server/storage/snapshots/application-part.ts'
@@ -10,12 +12,17 @@ import { OpenSnapshot } from '../../server/storage/snapshots/stored-snapshot.ts'
 import { jobStates } from '../../server/store/commands/job-changes.ts'
 import type { Queue } from '../../server/store/jobs/queue.ts'
 import { fieldLines } from '../commands/table.ts'
+import { usageError } from '../failure.ts'
 import type { Printed } from '../sidecar-call.ts'
 import { columns } from '../terminal.ts'
 import { watchHeap } from './heap.ts'
 import { saveState } from './save-state.ts'
 
 export async function verify(file: string, { state }: { readonly state?: string }): Promise<Printed> {
+  if (logFileNamed('', basename(file)) !== null || (await stat(file).catch(() => null))?.isDirectory())
+    throw usageError(
+      `Cannot verify ${file}: give one backup. To check a directory and its log files, run \`raft-sidecar restore DIR --dry-run\``,
+    )
   const backup = await checkBackup(nodeDisk, resolve(file))
   const store = await checkContents(nodeDisk, backup, watchHeap())
   if (state !== undefined) await saveState(backup, state)

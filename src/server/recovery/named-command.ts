@@ -39,7 +39,11 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
   // An interrupted command is rolled back, so it does not count as having run.
   if (names.length === 0 || names.includes(replacingName)) return false
   const [newest = ''] = await oldDirectoriesIn(disk, directory)
-  if (name > newest) return false
+  const [note, notedName] = String(
+    (await readWhole(disk, `${directory}/${commandNoteName}`).catch(unlessMissing)) ?? '',
+  ).split('\n')
+  // On an empty machine, a command keeps no files under its name. Only its note shows that it has run.
+  if (name > newest && name !== notedName) return false
   const example = await nextOldName(disk, directory, unixMs)
   // Refuse a name that sorts before an existing `old-…` directory. The order of the names decides which files an undo
   // puts back, and which log a restore continues.
@@ -47,8 +51,7 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
   const hasBegunCluster =
     names.includes(metafileName) && (await readMetafile(disk, directory)).identity.joinedIndex === 0
   if (hasBegunCluster === (command === 'reset')) throw refusal('another command has used that name', example)
-  const note = await readWhole(disk, `${directory}/${commandNoteName}`).catch(unlessMissing)
-  if (note && String(note) !== noteOf(named)) throw refusal(`\`${String(note).trim()}\` has used that name`, example)
+  if (note && note !== noteOf(named)) throw refusal(`\`${note.trim()}\` has used that name`, example)
   return true
 }
 
@@ -56,12 +59,13 @@ export async function hasRun(disk: ReadOnlyDisk, directory: string, named: Named
 export function saveCommandNote(
   disk: Disk,
   path: string,
-  named: Pick<NamedCommand, 'command' | 'choice'>,
+  named: Pick<NamedCommand, 'command' | 'choice' | 'name'>,
 ): Promise<void> {
-  return createDurably(disk, path, commandNoteName, (file) => file.write(Buffer.from(noteOf(named)), 0))
+  const text = `${noteOf(named)}\n${named.name}\n`
+  return createDurably(disk, path, commandNoteName, (file) => file.write(Buffer.from(text), 0))
 }
 
-/** Returns the text of the file that records which command created a directory. */
+/** The first line of the file that records which command created a directory. From 0.10 on, the name follows. */
 function noteOf({ command, choice = '' }: Pick<NamedCommand, 'command' | 'choice'>): string {
-  return `${command} ${choice}\n`
+  return `${command} ${choice.replaceAll('\n', ' ')}`
 }

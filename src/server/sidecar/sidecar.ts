@@ -197,6 +197,7 @@ async function assemble(
     const ownPlace = { machines: machinesOf(config, identity), service: serviceName() }
     const diagnosisSettings = {
       appUrl,
+      hasAppHeaders: Object.keys(config.appHeaders).length > 0,
       heapLimitBytes: heldBytes,
       tokenFile,
       credentials,

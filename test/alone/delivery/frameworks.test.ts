@@ -135,6 +135,17 @@ test('no error quotes a value of APP_HEADERS', async (t) => {
   }
 })
 
+test('a value of APP_HEADERS is hidden after an escape, and in what the parser quotes', async (t) => {
+  const secret = 'Zq9SECRETsecret'
+  for (const [status, body] of [
+    [500, JSON.stringify({ error: `bad key:\n${secret}` })],
+    [200, `${secret} is wrong`],
+  ] as const) {
+    const webhook = await webhookFor(t, (_, response) => response.writeHead(status).end(body), { 'x-key': secret })
+    assert.doesNotMatch(reasonOf(await webhook.apply(0, commands)), /Zq9/)
+  }
+})
+
 test('only a refusal that can depend on a command names that command', () => {
   const general = [
     [400, '<h1>Bad Request (400)</h1>'],

@@ -174,6 +174,22 @@ test('after an undo, the newest name chooses the history, and the log continues 
   assert.match(await directory.refusal(abandoned.at(20)), /has later entries/)
 })
 
+test('after an undo, the log alone keeps a restore from choosing the abandoned history', async () => {
+  const { cluster, directory } = await filled()
+  await directory.backUp(new Cluster(cluster))
+  assert.equal(await directory.save(cluster.through(62), null, true), 2)
+  assert.match(await directory.refusal(cluster.at(62)), /has later entries/)
+})
+
+test('a dump from before a restore is refused with the points that fit it', async () => {
+  const { cluster, directory } = await filled()
+  await directory.backUp(new Cluster(cluster).through(10))
+  await assert.rejects(
+    directory.restore(null, cluster.at(20)),
+    new RegExp(`Add --until.*through entry ${cluster.at(60)}`, 's'),
+  )
+})
+
 test('an unconfirmed backup with the newest name does not win over later entries', async () => {
   const [cluster, directory] = [new Cluster().through(20), new Directory()]
   await directory.backUp(cluster)

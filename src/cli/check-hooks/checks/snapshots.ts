@@ -207,11 +207,22 @@ export const largeSnapshot: Check = {
         'PUT /snapshot with 4 MiB was answered 413, so a new instance could not get a state of that size: remove the limit for this route, in nginx with client_max_body_size 0',
       )
     }
+    if (status >= 400 && (await acceptsPadding(subject, current))) {
+      throw new Failure(
+        `PUT /snapshot with 4 MiB was answered ${status}, although a smaller one with the same padding was restored: remove the limit for the size of the body, in Django by reading it with request.read()`,
+      )
+    }
     await subject.restore(current)
     return status < 300
       ? undefined
       : `the answer was ${status}, perhaps because the check padded the snapshot with spaces`
   },
+}
+
+async function acceptsPadding({ hooks, log }: Subject, { position, body }: FetchedSnapshot): Promise<boolean> {
+  const padded = { position, body: Buffer.concat([body, Buffer.alloc(1024, ' ')]) }
+  const answer = await hooks.putSnapshot(padded, log.versionAt(position)).catch(() => null)
+  return answer !== null && answer.status < 300
 }
 
 async function takeWhileRead(subject: Subject, commands: readonly Entry[]): Promise<void> {

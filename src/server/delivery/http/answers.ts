@@ -229,11 +229,12 @@ function judgeApplied(answer: HookAnswer, commands: readonly Entry[]): ApplyOutc
 /** Returns the failure for an application's answer whose body is not JSON, or is nested too deeply. */
 function unreadable(answer: HookAnswer, body: string): HookFailure {
   try {
-    JSON.parse(body)
+    // The parser quotes a few characters, which may be the start of a secret.
+    JSON.parse(censored(answer, body))
   } catch (error) {
     // The parser's message shows where in the body the error is.
     return malformed(
-      `The application answered ${answer.status}, but not with JSON: ${censored(answer, messageOf(error)).replaceAll(/\s+/g, ' ')}`,
+      `The application answered ${answer.status}, but not with JSON: ${messageOf(error).replaceAll(/\s+/g, ' ')}`,
     )
   }
   return unfit(answer, `its body ${depthProblem(Buffer.from(body), maxAnswerDepth)}`)

@@ -13,7 +13,10 @@ export function censorFor(headers: AppHeaders = {}, secretUrl?: URL): Censor | u
     .flatMap((value) => [value, ...value.split(/[\s,;=:]+/).filter(({ length }) => length >= 8)])
     .filter((value) => !/^https?$/i.test(value))
   if (values.length === 0) return ofUrl
-  const pattern = new RegExp(`(?<![a-z\\d])${anyOf(values.flatMap(formsOf))}(?![a-z\\d])`, 'gi')
+  const forms = values.flatMap(formsOf)
+  // A short value could also be a part of an ordinary word. A long one may follow an escape, such as \n.
+  const [short, long] = [forms.filter(({ length }) => length < 8), forms.filter(({ length }) => length >= 8)]
+  const pattern = new RegExp(`${anyOf(long)}|(?<![a-z\\d])${anyOf(short)}(?![a-z\\d])`, 'gi')
   return (text, status) => {
     const hidden = text.replaceAll(pattern, '***')
     return ofUrl?.(hidden, status) ?? hidden

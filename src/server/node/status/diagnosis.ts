@@ -41,6 +41,7 @@ export interface KnownProblem extends Problem {
 export interface DiagnosisSettings {
   /** URL at which this node reaches its application. Null without an application. */
   readonly appUrl: string | null
+  readonly hasAppHeaders?: boolean
   /** The size to which the heap of this process may grow. */
   readonly heapLimitBytes: number
   /** Says why API_TOKENS_FILE cannot be used now. Null without that setting. */
@@ -114,7 +115,12 @@ function collectProblems(
   const { id, leader, members, commitIndex, disk, application, machine, listener } = status
   const of = (part: WatchingPart, find: () => readonly FoundProblem[]) => brokenParts.run(part, find) ?? []
   if (!members.some((member) => member.self)) return withFork(status, [notAMember(status)])
-  const view = { commitIndex, url: settings.appUrl, waitingProposals: status.pendingProposals }
+  const view = {
+    commitIndex,
+    url: settings.appUrl,
+    hasHeaders: settings.hasAppHeaders,
+    waitingProposals: status.pendingProposals,
+  }
   const problems = [
     ...of('status.cluster', () => clusterProblems(status)),
     ...of('status.disk', () => diskProblems({ id, disk, isNeeded: leader === null || leader.self }, status)),

@@ -93,7 +93,7 @@ export async function planFromDirectory(options: FromDirectory): Promise<Directo
               plan,
             )
           : null
-        await refuseUnfitDump(options.listenerAt, plan, oldestPosition)
+        await refuseUnfitDump(options.listenerAt, plan, oldestPosition, wayToEarlierDump(directory, oldest, listenerAt))
         return { ...plan, unusable, oldestPosition }
       } catch (error) {
         await plan.close()
@@ -197,6 +197,13 @@ async function oldestPositionOf(
     return Math.min(own, listeners === null ? 0 : lastUnskipped(listeners, listeners.lastCommand))
   }
   return own
+}
+
+/** The advice for a dump that only files from before a restore or a gap can continue. Undefined if none can. */
+function wayToEarlierDump(directory: Directory, oldest: ListedBackup, position: number): string | undefined {
+  const backups = directory.backups.filter(({ index }) => index < oldest.index)
+  if (!backups.some((each) => directory.reachOf(each).end.index >= position)) return undefined
+  return `Use a later dump, or go back before a restore or a gap in the log. ${describeRanges({ ...directory, backups })}`
 }
 
 function lastPoint(end: Moment): string {

@@ -18,6 +18,8 @@ export interface LogSaving {
   readonly makeRoom: (sizeBytes: number, backup: ListedBackup) => Promise<void>
   /** The backup that this run has just saved, or null. */
   readonly newBackup: string | null
+  /** Whether to try earlier backups if the node cannot continue the newest. Default: only with `newBackup`. */
+  readonly goesBack?: boolean
 }
 
 export interface SavedLog {
@@ -32,7 +34,7 @@ export interface SavedLog {
  * undo the newest ones hold the abandoned history. The caller must keep other runs away from the directory.
  */
 export async function saveLog(saving: LogSaving): Promise<SavedLog> {
-  const { disk, directory, newBackup } = saving
+  const { disk, directory, newBackup, goesBack = newBackup !== null } = saving
   for (const name of await disk.list(directory))
     if (name.endsWith(temporaryEnding) && logFileNamed(directory, name.slice(0, -temporaryEnding.length)))
       await disk.remove(`${directory}/${name}`)
@@ -44,7 +46,7 @@ export async function saveLog(saving: LogSaving): Promise<SavedLog> {
     const page = await saving.read(from, false)
     return { ...page, entries: decodeRecords(page.records) }
   }
-  for (const backup of newBackup === null ? confirmed.slice(-1) : confirmed.reverse()) {
+  for (const backup of goesBack ? confirmed.reverse() : confirmed.slice(-1)) {
     // After an undo, this saves reading all files of the abandoned cluster once for each of its backups.
     if (backup.index > through) continue
     const later = spanAt(spans, backup.index)?.files.filter(({ last }) => last > backup.index) ?? []

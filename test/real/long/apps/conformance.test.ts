@@ -99,6 +99,18 @@ class RacingApp extends ExampleApp {
 
 /** Applications with one fault each, which fails one check. */
 const wrong: Readonly<Record<string, readonly [check: string, sentence: RegExp, apps: () => readonly ExampleApp[]]>> = {
+  'refuses a large snapshot with 400, as Django does': [
+    'large-snapshot',
+    /answered 400, although a smaller one/,
+    () => [
+      new (class extends ExampleApp {
+        override answer(hook: string, body: Buffer, raftPosition: number): Answer {
+          const isLarge = hook === 'PUT /raft/snapshot' && body.length > 2_500_000
+          return isLarge ? { status: 400 } : super.answer(hook, body, raftPosition)
+        }
+      })(),
+    ],
+  ],
   'answers fewer results than there are commands': [
     'apply',
     /^The application answered 200 .* which does not fit the contract: answer one result for each command, not 2 for 3$/,

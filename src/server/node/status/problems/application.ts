@@ -22,16 +22,18 @@ interface View {
   /** Where this node reaches the application. Null for the application of another member. */
   readonly url: string | null
   readonly waitingProposals: number
+  readonly hasHeaders?: boolean | undefined
 }
 
 /** `whose` begins the sentences. */
 export function applicationProblems(
   whose: string,
   application: ApplicationStatus,
-  { commitIndex, url, waitingProposals }: View,
+  { commitIndex, url, waitingProposals, hasHeaders }: View,
 ): readonly FoundProblem[] {
   const { appliedIndex, lagMs, unanswered, blocked, rejected, stopsAt, warning: lack } = application
-  const check = url === null ? null : `To see whether it answers, run \`curl -im5 ${url}/position\`.`
+  const headers = hasHeaders ? ', with `-H` for each header of APP_HEADERS' : ''
+  const check = url === null ? null : `To see whether it answers, run \`curl -im5 ${url}/position\`${headers}.`
   const problems: FoundProblem[] = []
   if (rejected !== null) {
     const { index, reason } = rejected

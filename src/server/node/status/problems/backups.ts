@@ -27,7 +27,8 @@ export function backupProblems({ backups }: StoreStatus): readonly FoundProblem[
   if (latest !== undefined) {
     const more = others.length === 0 ? '' : ` ${alsoFor(some(others.map(({ member }) => member)))}`
     const what = `The last backup through ${latest.member} has failed: ${sentence(latest.reason)}${more}`
-    const next = 'Fix the cause, and run `systemctl start raft-sidecar-backup@NAME` there, or your own command.'
+    const next =
+      'Fix the cause, and run `systemctl start raft-sidecar-backup@NAME` there, or your own command. Only a whole backup ends this warning.'
     problems.push({ ...warning('backup-failed', what, next), ageMs: latest.ageMs })
   }
   if (backups.logLackedRoom) {

@@ -254,3 +254,19 @@ for (const [name, env, complaint] of [
     await assert.rejects(readdir(dataDir), /ENOENT/)
   })
 }
+
+test('a restore on an empty machine runs only once with each --keep-as, although it has kept no files', async (t) => {
+  const { run } = await machine(t)
+  const named = ['--replace', '--keep-as', 'old-20300101T125900Z', '--json']
+  assert.equal(JSON.parse((await run({}, ...named)).stdout).repeated, undefined)
+  assert.equal(JSON.parse((await run({}, ...named)).stdout).repeated, true)
+  assert.equal(
+    JSON.parse((await run({}, '--replace', '--keep-as', 'old-20300101T130000Z', '--json')).stdout).repeated,
+    undefined,
+  )
+})
+
+test('verify names the command that checks a directory', async (t) => {
+  const { file } = await machine(t)
+  assert.match((await runAt('', ['verify', join(file, '..')])).stderr, /restore DIR --dry-run/)
+})
