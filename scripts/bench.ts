@@ -7,6 +7,7 @@ import { cpus } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { applicationCases, measureApplication } from './bench/application.ts'
 import { measureBacklog, measureDrain } from './bench/backlog.ts'
+import { backupCases, measureBackups } from './bench/backups.ts'
 import { type Callers, measureQuickCalls, measureSlowCalls } from './bench/callers.ts'
 import { measureClients } from './bench/clients.ts'
 import { pin } from './bench/cores.ts'
@@ -65,13 +66,14 @@ const partsWithCases = [
   'store',
   'fleet',
   'history',
+  'backups',
   'routing',
   'zones',
 ]
 const hasCases = partsWithCases.includes(part)
 if (options.case !== undefined && (!hasCases || part === 'clients'))
   refuse(
-    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history, routing or zones',
+    '--case without --load application, or --part headline, jobs, machine, webhooks, store, fleet, history, backups, routing or zones',
   )
 if (part === 'routing' && whyNoProxy('haproxy')) refuse('--part routing without HAProxy: run "apt-get install haproxy"')
 const rounds = count(
@@ -230,6 +232,11 @@ start: time until a single node leads. In the case restore, each line is a numbe
         return measureRestore(ours, size ?? 100_000, rounds)
       })
     },
+  },
+  backups: {
+    columns: `Each line of save and serve is the length of the node's log. node ms: CPU time of the node.
+peak: memory of the command. past MiB: the node's past segments, which it keeps only while a fifth of its disk is free.`,
+    measure: () => measureBackups(ours, chosenCases(backupCases), { minutes: size ?? 60, rounds }),
   },
   routing: {
     columns: `Times count from the SIGKILL of the leader's application. sent: when the last request that failed was sent.

@@ -17,6 +17,8 @@ import { inScope, type Own } from './scope.ts'
 import type { Node, System } from './systems.ts'
 import { measureLoad, send } from './throughput.ts'
 
+type Settings = Readonly<Record<string, string>>
+
 const MiB = 2 ** 20
 const timeoutMs = 60_000
 /** A process that has ended no longer has its peak in /proc. */
@@ -74,35 +76,45 @@ export function measureRestore(system: System, commands: number, rounds: number)
   })
 }
 
-/** A stopped node with a backup, and this many commands after it. Without an application, a restore would omit them. */
+/** A stopped node with a backup, and this many commands after it. */
 async function historyOf(own: Own, system: System, commands: number) {
-  const cluster = own(await Cluster.prepare(system, { PAST_LOG_BYTES: '64GiB' }))
-  const [node, { directory: restored }] = cluster.nodes
+  const { cluster, settings, backup } = await startWithBackup(own, system)
+  const [node] = cluster.nodes
+  await send(cluster, 'batches', commands)
+  const last = await ask(node.apiPort, cluster.request('commands')(0, 128), timeoutMs)
+  const [, index = ''] = /"index":(\d+)/.exec(last) ?? []
+  await cluster.stop(node, 'SIGTERM')
+  const restore = () => timeRestore(cluster, [backup, '--log', node.directory, '--until', index], settings)
+  return { name: commands.toLocaleString('en'), restore }
+}
+
+/** One node that keeps all its past log, after a backup. Without an application, a restore would omit the commands. */
+export async function startWithBackup(own: Own, system: System, env: Settings = {}) {
+  const cluster = own(await Cluster.prepare(system, { PAST_LOG_BYTES: '64GiB', ...env }))
+  const [node] = cluster.nodes
   const [port = 0] = await freePorts(1)
   const instance = own(await Program.start<Application>('application', [system.checkout ?? '', node.apiPort]))
   await instance.call('listen', port)
   const settings = { ...alone(node), APP_URL: `http://127.0.0.1:${port}/raft` }
   cluster.start(node, settings)
-  const backup = await backUp(cluster)
-  await send(cluster, 'batches', commands)
-  const last = await ask(node.apiPort, cluster.request('commands')(0, 128), timeoutMs)
-  const [, index = ''] = /"index":(\d+)/.exec(last) ?? []
-  await cluster.stop(node, 'SIGTERM')
-  async function restore(): Promise<Figures> {
-    rmSync(restored, { recursive: true, force: true })
-    const env = {
-      ...settings,
-      DATA_DIR: restored,
-      NODE_OPTIONS: `--import data:text/javascript;base64,${btoa(printPeak)}`,
-    }
-    const beganMs = performance.now()
-    const { stderr } = await run(cluster, ['restore', backup, '--log', node.directory, '--until', index], env)
-    return {
-      seconds: (performance.now() - beganMs) / 1000,
-      'peak MiB': Number(/VmHWM:\s*(\d+)/.exec(stderr)?.[1]) / 1024,
-    }
+  return { cluster, settings, backup: await backUp(cluster) }
+}
+
+/** Restores into the unused directory of the second node. */
+export function timeRestore(cluster: Cluster, words: readonly string[], settings: Settings): Promise<Figures> {
+  const { directory } = cluster.nodes[1]
+  rmSync(directory, { recursive: true, force: true })
+  return timeCommand(cluster, ['restore', ...words], { ...settings, DATA_DIR: directory })
+}
+
+export async function timeCommand(cluster: Cluster, words: readonly string[], settings: Settings = {}) {
+  const env = { ...settings, NODE_OPTIONS: `--import data:text/javascript;base64,${btoa(printPeak)}` }
+  const beganMs = performance.now()
+  const { stderr } = await run(cluster, words, env)
+  return {
+    seconds: (performance.now() - beganMs) / 1000,
+    'peak MiB': Number(/VmHWM:\s*(\d+)/.exec(stderr)?.[1]) / 1024,
   }
-  return { name: commands.toLocaleString('en'), restore }
 }
 
 /** Takes a regular backup, after which the nodes keep past segments. Returns its path. */
@@ -118,7 +130,7 @@ async function backUp(cluster: Cluster): Promise<string> {
 }
 
 /** Runs the command line beside the first node. */
-function run({ system, nodes }: Cluster, words: readonly string[], settings: Readonly<Record<string, string>> = {}) {
+function run({ system, nodes }: Cluster, words: readonly string[], settings: Settings = {}) {
   const { program, args, env } = system.launch(nodes[0], nodes)
   return promisify(execFile)(program, [...args.slice(0, -1), ...words], { env: { ...env, ...settings } })
 }
@@ -127,7 +139,7 @@ function alone({ name, peerPort }: Node) {
   return { MEMBERS: `${name}=127.0.0.1:${peerPort}` }
 }
 
-function pastMiB({ directory }: Node): number {
+export function pastMiB({ directory }: Node): number {
   const names = readdirSync(directory).filter((name) => name.endsWith('.segment.past'))
   return (
     names.reduce((sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0), 0) / MiB

@@ -11,7 +11,7 @@ const usage = `npm run bench -- [OPTIONS]
   --without A,B,…   leaves out some of floor, etcd, bullmq-adapter, bullmq, bullmq-replicas, rabbitmq and restate
                     floor is a tiny Node.js program that only writes each request to three disks
   --part PART       throughput (default), headline, jobs, clients, machine, webhooks, store, fleet, routing,
-                    zones, history, fail-over, log or snapshots
+                    zones, history, backups, fail-over, log or snapshots
   --rounds N        default 12, 7 for jobs, 6 for other cases, 50 for fail-over; four times as many halve the noise
   --json FILE       writes the results and all measurements
   --pin A/B/C/D     cores of the leader, of each follower and of the load, as taskset takes them: 0/1/2/3-5
@@ -90,6 +90,11 @@ Cases of --part history, with regular backups, in about four minutes:
   commands            commands per second while past segments are kept, in three times as many rounds
   start               1,024 MiB of past segments: time of a start, in three times as many rounds
   restore             100,000 commands, beside ten times as many: time and memory of restore --until
+Cases of --part backups, with 100 commands of 200 bytes for each second of log. It takes --case and --size:
+  save                60 minutes of log, beside ten times as much: time and memory of snapshot --log-only
+  serve               60 minutes of log times ten, beside one minute: the node's CPU time to serve one more minute,
+                      which it has already compacted
+  restore             60 minutes of log: restore DIR, beside restore --until on the node's own files
 Cases of --part routing, which counts failed requests through HAProxy, and takes --case and --size:
   dead                the leader's application dies
   transferred         the same, right after a transfer has made its node the leader
@@ -166,7 +171,7 @@ export function readOptions(args: string[]) {
 function unusedBy(part: string): readonly string[] {
   if (part === 'zones') return unusedByZones
   if (part === 'clients') return []
-  if (part === 'routing') return [...optionsOfDelays, ...unusedByRouting]
+  if (part === 'routing' || part === 'backups') return [...optionsOfDelays, ...unusedByRouting]
   return partsWithoutLoad.includes(part) ? [...optionsOfDelays, ...optionsOfLoad] : optionsOfDelays
 }
 
