@@ -1,10 +1,12 @@
-// Directories that release 0.8 has recovered or restored open, and its backups and logs can be restored.
+// Directories that release 0.8 has recovered or restored open, and its backups and logs can be restored. Backup
+// directories of releases 0.8 and 0.9 take the files of this one.
 
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { rm } from 'node:fs/promises'
+import { execFile } from 'node:child_process'
+import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, type TestContext, test } from 'node:test'
+import { promisify } from 'node:util'
 import {
   buildPreviousRelease,
   type Release,
@@ -13,6 +15,7 @@ import {
 } from '../../../../../scripts/harness/previous-release.ts'
 import { ClusterProcesses } from '../../../../../scripts/harness/processes.ts'
 import { until } from '../../../../../scripts/harness/until.ts'
+import { newestVersion } from '../../../../../src/common/cluster-version.ts'
 import { command } from '../../../../tools/cluster/command.ts'
 import { startServer } from '../../../../tools/delivery/test-server.ts'
 
@@ -44,6 +47,96 @@ async function startApplication(t: TestContext, kind: Kind) {
   return Object.assign(application, { env })
 }
 
+const empty = { position: 0, orders: [] }
+
+/** The release takes the order "a", a backup, and the orders "b" and "c". Then it stops. */
+async function runRelease(t: TestContext, release: Release, kind: Kind) {
+  const application = await startApplication(t, kind)
+  const cluster = await ClusterProcesses.prepare({ size: 1, env: () => application.env })
+  t.after(() => cluster.close())
+  const node = cluster.start('n1', release.program)
+  const order = (name: string) =>
+    until(`the order ${name}`, async () => {
+      const headers = { 'content-type': 'application/json', 'idempotency-key': name }
+      const request = { method: 'POST', headers, body: JSON.stringify(name) }
+      const answer = await fetch(`${node.apiUrl}/v1/commands?wait=delivered`, request).catch(() => null)
+      return answer?.ok && ((await answer.json()).index as number)
+    })
+  const ofRelease = (...words: string[]) =>
+    promisify(execFile)(process.execPath, [release.program, ...words], { env: node.env })
+  const succeed = async (...words: string[]) => {
+    const { exitCode, error } = await command(node, ...words)
+    assert.equal(exitCode, 0, error)
+  }
+  /** The application begins with this database, and must have these orders in the end. */
+  const continues = async (database: typeof application.database, orders: string) => {
+    application.database = database
+    cluster.start('n1')
+    await order(orders.at(-1) as string)
+    assert.equal(application.database.orders.join(''), orders)
+    await succeed('snapshot', join(cluster.directory, `${orders}.snapshot`))
+    await cluster.kill('n1', 'SIGTERM')
+  }
+  const backup = join(cluster.directory, 'first.snapshot')
+  await order('a')
+  await succeed('snapshot', backup)
+  const dump = application.database
+  const point = String(await order('b'))
+  await order('c')
+  await cluster.kill('n1', 'SIGTERM')
+  return { application, cluster, node, order, backup, dump, point, ofRelease, succeed, continues }
+}
+
+/** The release fills a backup directory. This release restores it, and adds to it. */
+async function continueDirectory(t: TestContext, release: Release) {
+  const running = await runRelease(t, release, 'hooks')
+  const { application, cluster, node, order, ofRelease, succeed } = running
+  const backups = join(cluster.directory, 'backups')
+  await mkdir(backups)
+  cluster.start('n1', release.program)
+  for (const name of ['d', 'e']) {
+    await order(name)
+    await ofRelease('snapshot', backups, '--keep', '9')
+  }
+  const needsUpgrade = /log.*: the node needs release 0\.10 or later for that\. Upgrade it$/m
+  const logOnly = await command(node, 'snapshot', backups, '--log-only')
+  assert.deepEqual([logOnly.exitCode, (await readdir(backups)).length], [1, 2])
+  assert.match(logOnly.error, needsUpgrade)
+  const withLog = await command(node, 'snapshot', await mkdtemp(`${backups}-`), '--keep', '9', '--with-log')
+  assert.equal(withLog.exitCode, 0)
+  assert.match(withLog.out, /a verified snapshot/)
+  assert.match(withLog.out, needsUpgrade)
+  await cluster.kill('n1', 'SIGTERM')
+
+  /** Restores on an empty machine, whose application must then have these orders. The last one is new. */
+  async function restores(orders: string, restore: () => unknown, program?: string): Promise<void> {
+    node.env = { ...node.env, DATA_DIR: await mkdtemp(join(cluster.directory, 'restored-')) }
+    await restore()
+    application.database = empty
+    cluster.start('n1', program)
+    await order(orders.at(-1) as string)
+    assert.equal(application.database.orders.join(''), orders)
+  }
+  await restores('abcdex', () => succeed('restore', backups))
+  await cluster.kill('n1', 'SIGTERM')
+
+  // The upgraded node continues the release's newest backup.
+  node.env = { ...node.env, DATA_DIR: node.dataDir }
+  application.database = empty
+  cluster.start('n1')
+  await order('f')
+  await until('the newest version', async () => (await cluster.status('n1'))?.clusterVersion === newestVersion)
+  assert.match((await command(node, 'snapshot', backups, '--log-only')).out, /^Saved [1-9]\d* entries/)
+  await cluster.kill('n1', 'SIGTERM')
+  await restores('abcdefg', () => succeed('restore', backups))
+  await succeed('snapshot', backups, '--keep', '9', '--with-log')
+  await order('h')
+  await succeed('snapshot', backups, '--log-only')
+  await cluster.kill('n1', 'SIGTERM')
+  await restores('abcdefghi', () => succeed('restore', backups))
+  return { ...running, backups, restores }
+}
+
 describe('the way back of release 0.8', { skip: commit === '' && 'needs release 0.8.0 in the history' }, () => {
   let release: Release
   before(async () => {
@@ -51,52 +144,10 @@ describe('the way back of release 0.8', { skip: commit === '' && 'needs release 
   })
   after(() => rm(release.directory, { recursive: true }))
 
-  /** Release 0.8 takes the order "a", a backup, and the orders "b" and "c". Then it stops. */
-  async function runRelease(t: TestContext, kind: Kind) {
-    const application = await startApplication(t, kind)
-    const cluster = await ClusterProcesses.prepare({ size: 1, env: () => application.env })
-    t.after(() => cluster.close())
-    const node = cluster.start('n1', release.program)
-    const order = (name: string) =>
-      until(`the order ${name}`, async () => {
-        const headers = { 'content-type': 'application/json', 'idempotency-key': name }
-        const request = { method: 'POST', headers, body: JSON.stringify(name) }
-        const answer = await fetch(`${node.apiUrl}/v1/commands?wait=delivered`, request).catch(() => null)
-        return answer?.ok && ((await answer.json()).index as number)
-      })
-    const ofRelease = (...words: string[]) => {
-      const { status, stderr } = spawnSync(process.execPath, [release.program, ...words], { env: node.env })
-      assert.equal(status, 0, String(stderr))
-    }
-    const succeed = async (...words: string[]) => {
-      const { exitCode, error } = await command(node, ...words)
-      assert.equal(exitCode, 0, error)
-    }
-    /** The application begins with this database, and must have these orders in the end. */
-    const continues = async (database: typeof application.database, orders: string) => {
-      application.database = database
-      cluster.start('n1')
-      await order(orders.at(-1) as string)
-      assert.equal(application.database.orders.join(''), orders)
-      await succeed('snapshot', join(cluster.directory, `${orders}.snapshot`))
-      await cluster.kill('n1', 'SIGTERM')
-    }
-    const backup = join(cluster.directory, 'first.snapshot')
-    await order('a')
-    await succeed('snapshot', backup)
-    const dump = application.database
-    const point = String(await order('b'))
-    await order('c')
-    await cluster.kill('n1', 'SIGTERM')
-    return { application, node, backup, dump, point, ofRelease, succeed, continues }
-  }
-
-  const empty = { position: 0, orders: [] }
-
   for (const kind of ['hooks', 'hooks without snapshots'] as const) {
     test(`a directory that it has recovered runs with ${kind}, and can be recovered again`, async (t) => {
-      const { application, node, ofRelease, succeed, continues } = await runRelease(t, kind)
-      ofRelease('recover', node.dataDir, '--replace', '--accept-loss')
+      const { application, node, ofRelease, succeed, continues } = await runRelease(t, release, kind)
+      await ofRelease('recover', node.dataDir, '--replace', '--accept-loss')
       await continues(empty, 'abcd')
       await succeed('recover', node.dataDir, '--replace', '--accept-loss')
       await continues(application.database, 'abcde')
@@ -105,8 +156,8 @@ describe('the way back of release 0.8', { skip: commit === '' && 'needs release 
   }
 
   test('a directory that it has restored to a point runs, and can be recovered', async (t) => {
-    const { application, node, backup, point, ofRelease, succeed, continues } = await runRelease(t, 'hooks')
-    ofRelease('restore', backup, '--replace', '--until', point)
+    const { application, node, backup, point, ofRelease, succeed, continues } = await runRelease(t, release, 'hooks')
+    await ofRelease('restore', backup, '--replace', '--until', point)
     await continues(application.database, 'abd')
     await succeed('recover', node.dataDir, '--replace', '--accept-loss')
     await continues(empty, 'abde')
@@ -114,9 +165,47 @@ describe('the way back of release 0.8', { skip: commit === '' && 'needs release 
 
   for (const kind of ['hooks', 'hooks without snapshots', 'a listener'] as const) {
     test(`its backup and its log go back to a point for ${kind}`, async (t) => {
-      const { backup, dump, point, succeed, continues } = await runRelease(t, kind)
+      const { backup, dump, point, succeed, continues } = await runRelease(t, release, kind)
       await succeed('restore', backup, '--replace', '--until', point)
       await continues(dump, 'abd')
     })
   }
+
+  test('its backup directory restores, and takes new files', async (t) => {
+    await continueDirectory(t, release)
+  })
+})
+
+const commitOf9 = releaseOf(versionOfRelease['0.9.0'])
+
+test('release 0.9 and this one use the same backup directory', {
+  skip: commitOf9 === '' && 'needs release 0.9.0 in the history',
+}, async (t) => {
+  const release = await buildPreviousRelease(commitOf9)
+  t.after(() => rm(release.directory, { recursive: true }))
+  const { cluster, order, backups, restores, ofRelease, succeed } = await continueDirectory(t, release)
+  const paths = async () =>
+    (await readdir(backups))
+      .filter((name) => name.endsWith('.snapshot'))
+      .sort()
+      .map((name) => join(backups, name))
+  await succeed('snapshot', backups, '--log-only')
+  await order('j')
+  await succeed('snapshot', backups, '--log-only')
+  await cluster.kill('n1', 'SIGTERM')
+  const [, , withLog = '', logOnly = ''] = await paths()
+  await restores('abcdefgy', () => ofRelease('restore', withLog), release.program)
+  await cluster.kill('n1', 'SIGTERM')
+  await restores('abcdefghik', () => ofRelease('restore', logOnly), release.program)
+
+  // Its --keep leaves log files without a backup behind.
+  await ofRelease('snapshot', backups, '--keep', '1')
+  await cluster.kill('n1', 'SIGTERM')
+  assert.equal((await paths()).length, 1)
+  await restores('abcdefghikl', () => succeed('restore', backups))
+  await succeed('snapshot', backups, '--keep', '2', '--with-log')
+  assert.deepEqual(
+    (await readdir(backups)).filter((name) => name.endsWith('.log')),
+    [],
+  )
 })
