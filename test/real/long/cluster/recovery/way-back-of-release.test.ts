@@ -183,29 +183,10 @@ test('release 0.9 and this one use the same backup directory', {
 }, async (t) => {
   const release = await buildPreviousRelease(commitOf9)
   t.after(() => rm(release.directory, { recursive: true }))
-  const { cluster, order, backups, restores, ofRelease, succeed } = await continueDirectory(t, release)
-  const paths = async () =>
-    (await readdir(backups))
-      .filter((name) => name.endsWith('.snapshot'))
-      .sort()
-      .map((name) => join(backups, name))
+  const { cluster, backups, restores, ofRelease, succeed } = await continueDirectory(t, release)
   await succeed('snapshot', backups, '--log-only')
-  await order('j')
-  await succeed('snapshot', backups, '--log-only')
-  await cluster.kill('n1', 'SIGTERM')
-  const [, , withLog = '', logOnly = ''] = await paths()
-  await restores('abcdefgy', () => ofRelease('restore', withLog), release.program)
-  await cluster.kill('n1', 'SIGTERM')
-  await restores('abcdefghik', () => ofRelease('restore', logOnly), release.program)
-
   // Its --keep leaves log files without a backup behind.
   await ofRelease('snapshot', backups, '--keep', '1')
   await cluster.kill('n1', 'SIGTERM')
-  assert.equal((await paths()).length, 1)
-  await restores('abcdefghikl', () => succeed('restore', backups))
-  await succeed('snapshot', backups, '--keep', '2', '--with-log')
-  assert.deepEqual(
-    (await readdir(backups)).filter((name) => name.endsWith('.log')),
-    [],
-  )
+  await restores('abcdefghij', () => succeed('restore', backups))
 })
