@@ -184,9 +184,12 @@ test('release 0.9 and this one use the same backup directory', {
   const release = await buildPreviousRelease(commitOf9)
   t.after(() => rm(release.directory, { recursive: true }))
   const { cluster, backups, restores, ofRelease, succeed } = await continueDirectory(t, release)
-  await succeed('snapshot', backups, '--log-only')
+  await cluster.kill('n1', 'SIGTERM')
+  // It cannot read a backup with a later cluster version, so it goes back to its own.
+  const [, own = ''] = (await readdir(backups)).filter((name) => name.endsWith('.snapshot')).sort()
+  await restores('abcdey', () => ofRelease('restore', join(backups, own)), release.program)
   // Its --keep leaves log files without a backup behind.
   await ofRelease('snapshot', backups, '--keep', '1')
   await cluster.kill('n1', 'SIGTERM')
-  await restores('abcdefghij', () => succeed('restore', backups))
+  await restores('abcdeyz', () => succeed('restore', backups))
 })
