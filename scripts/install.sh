@@ -147,7 +147,7 @@ fail() {
 settings=/etc/raft-sidecar
 units=/etc/systemd/system
 unit_files='raft-sidecar@.service raft-sidecar-backup@.service raft-sidecar-backup@.timer
-  raft-sidecar-backup-log@.service raft-sidecar-backup-log@.timer'
+  raft-sidecar-backup-check@.service raft-sidecar-backup-log@.service raft-sidecar-backup-log@.timer'
 # On Ubuntu, needrestart runs after apt, and restarts every service whose program or library was replaced.
 needrestart=/etc/needrestart/conf.d/raft-sidecar.conf
 data=/var/lib/private/raft-sidecar
@@ -594,8 +594,8 @@ Wants=raft-sidecar-backup-log@%i.timer'; else
   fi
 }
 
-# Runs before each start of the node, which cannot read its backups. src/server/sidecar/first-start.ts reads the marks.
-# They are directories, because mkdir follows no link that the service has left.
+# Runs before each start of the node, which cannot read its backups. src/server/config/service-manager.ts reads
+# the marks.
 look_for_backups() {
   # This mark stays when the disk is missing, fails or hangs.
   mkdir -p "$RUNTIME_DIRECTORY/backups-unknown"

@@ -1,7 +1,7 @@
 // Reads the variables that systemd sets for a service. They come only from the real environment, never from `.env`.
 
 import { existsSync, fstatSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import type { Environment } from './environment.ts'
 import type { SettingProblems } from './problems.ts'
 
@@ -61,4 +61,11 @@ export function stateDirectory(env: Environment): string | null {
 /** The NAME of raft-sidecar@NAME, which systemd/raft-sidecar@.service shows in SETTINGS_FILE. Null for other nodes. */
 export function serviceName({ SETTINGS_FILE: path = '' }: Environment = process.env): string | null {
   return /^\/etc\/raft-sidecar\/([^/]+)\.env$/.exec(path)?.[1] ?? null
+}
+
+/** Reads the mark that raft-sidecar-backup-check@.service has left. Null when this machine has no backups. */
+export function backupsOfMachine({ MARKS_OF_BACKUPS: directory }: Environment = process.env) {
+  if (!directory) return null
+  const state = (['found', 'unknown'] as const).find((each) => existsSync(`${directory}/backups-${each}`))
+  return state === undefined ? null : { state, service: basename(directory) }
 }

@@ -3,17 +3,15 @@
 
 import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
-import { existsSync } from 'node:fs'
-import { basename } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createWaitingApi } from '../api/waiting.ts'
 import { exitCodes, FatalError } from '../base/errors.ts'
 import { forService } from '../base/service-advice.ts'
 import type { Address, Config } from '../config/config.ts'
-import { serviceName } from '../config/service-manager.ts'
+import { backupsOfMachine, serviceName } from '../config/service-manager.ts'
 import { emptyState } from '../founding/empty-state.ts'
 import { answerAsMember } from '../founding/member.ts'
-import { ClusterSearch, type SearchOptions } from '../founding/search.ts'
+import { ClusterSearch } from '../founding/search.ts'
 import { systemClock } from '../node/wiring/system-clock.ts'
 import { Reception } from '../peers/introductions/reception.ts'
 import type { TransportOptions } from '../peers/settings.ts'
@@ -141,14 +139,6 @@ export async function findCluster(
       await Promise.all([reception.close(), api.close()])
     },
   }
-}
-
-/** Reads the mark that a privileged step of raft-sidecar@.service has left: `look_for_backups` in the installer. */
-function backupsOfMachine(): NonNullable<SearchOptions['backups']> | null {
-  const [directory] = process.env.RUNTIME_DIRECTORY?.split(':') ?? []
-  if (!directory) return null
-  const state = (['found', 'unknown'] as const).find((each) => existsSync(`${directory}/backups-${each}`))
-  return state === undefined ? null : { state, service: basename(directory) }
 }
 
 /** Returns a random id for a new data directory, by which peers notice that a node's disk was replaced. */

@@ -1,4 +1,4 @@
-// Real processes without data, with the marks that raft-sidecar@.service leaves when their machine has backups.
+// Real processes without data, with the marks that the units leave when their machine has backups.
 
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ it('a node whose machine has backups takes part in no founding, but joins a clus
   const run = await temporaryDirectory(t)
   const cluster = await ClusterProcesses.prepare({
     size: 2,
-    env: (id) => ({ RUNTIME_DIRECTORY: join(run, id, 'shop') }),
+    env: (id) => ({ MARKS_OF_BACKUPS: join(run, id, 'shop') }),
   })
   t.after(() => cluster.close())
   async function restart(id: string, mark: string): Promise<void> {

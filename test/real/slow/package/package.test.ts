@@ -92,6 +92,7 @@ test('the package holds the programs, the client, licences, manuals and examples
     'systemd/dashboard.json',
     'systemd/haproxy.cfg',
     'systemd/nginx.conf',
+    'systemd/raft-sidecar-backup-check@.service',
     'systemd/raft-sidecar-backup-log@.service',
     'systemd/raft-sidecar-backup-log@.timer',
     'systemd/raft-sidecar-backup@.service',
