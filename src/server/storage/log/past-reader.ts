@@ -9,9 +9,9 @@ import { readSegmentHead } from './past-keeper.ts'
 import { withPast } from './past-segments.ts'
 import { decodeRecordAt, RecordError } from './record.ts'
 import {
-  type BatchHeader,
   batchHeaderAt,
   batchHeaderBytes,
+  bytesToSkip,
   segmentHeaderBytes,
   segmentName,
   segmentNumber,
@@ -62,13 +62,14 @@ function scan({ disk, directory, identity }: Source, segment: number, page: Page
     }
     for (let offset = segmentHeaderBytes; ; ) {
       if (offset + batchHeaderBytes > windowOffset + window.length) await read(offset, batchHeaderBytes)
+      const skipped = bytesToSkip(window, offset - windowOffset, page.next)
+      offset += skipped
+      if (skipped > 0) continue
       const header = batchHeaderAt(window, identity, { segment, offset }, offset - windowOffset)
       if (header === null) return true
       offset += batchHeaderBytes
-      if (page.wants(header)) {
-        if (offset + header.contentBytes > windowOffset + window.length) await read(offset, header.contentBytes)
-        if (!page.add(window, offset - windowOffset, header.records)) return false
-      }
+      if (offset + header.contentBytes > windowOffset + window.length) await read(offset, header.contentBytes)
+      if (!page.add(window, offset - windowOffset, header.records)) return false
       offset += header.contentBytes
     }
   })
@@ -83,12 +84,8 @@ class Page {
     this.#range = range
   }
 
-  get #next(): number {
+  get next(): number {
     return this.#range.from + this.entries.length
-  }
-
-  wants({ records, firstIndex }: BatchHeader): boolean {
-    return records > 0 && firstIndex + records > this.#next
   }
 
   /** Takes what it needs from the records at `offset`. Returns false when it is full, or has met a gap. */
@@ -97,8 +94,8 @@ class Page {
     for (let [left, at] = [count, offset]; left > 0; left--) {
       const entry = decodeRecordAt(bytes, at)
       at += entry.record.length
-      if (entry.index < this.#next || entry.term !== termAt(entry.index)) continue
-      if (entry.index > this.#next) return false
+      if (entry.index < this.next || entry.term !== termAt(entry.index)) continue
+      if (entry.index > this.next) return false
       this.#bytes += entry.record.length
       if (this.#bytes > maxBytes && this.entries.length > 0) return false
       this.entries.push(entry)

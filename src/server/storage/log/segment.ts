@@ -185,6 +185,17 @@ export function batchHeaderAt(
   }
 }
 
+/**
+ * Size of the batch at `offset` if it holds no entry from `index` on, or else 0. This is quick because it skips the
+ * header's checksum. So after damage, the caller may miss entries.
+ */
+export function bytesToSkip(segment: Buffer, offset: number, index: number): number {
+  if (offset + batchHeaderBytes > segment.length || readU32(segment, offset) !== batchMagic) return 0
+  const records = readU32(segment, offset + 36)
+  if (records > 0 && readU48(segment, offset + 40) + records > index) return 0
+  return batchHeaderBytes + readU32(segment, offset + 28)
+}
+
 /** The batch's records and padding, or null when they are not what was written. */
 export function batchContent(segment: Buffer, offset: number, header: BatchHeader): Buffer | null {
   const from = offset + batchHeaderBytes

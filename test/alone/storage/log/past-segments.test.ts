@@ -245,3 +245,25 @@ test('reading the end of the past log does not read its older segments', async (
   // A search by halves among 130 segments, and three of them. Each is tried under two names.
   assert.ok(disk.count('open') - before <= 2 * (8 + 3), `${disk.count('open') - before} files were opened`)
 })
+
+test('damage in a past segment may end a read early, but never changes it or leaves a gap', async () => {
+  const disk = new MemoryDisk()
+  const opened = await open(disk.mount(), { pastBytes })
+  opened.storage.keepPast(wanted)
+  const small = [1, 2, 3, 4].map((index) => entry({ term: 1, index, kind: 'bytes', payload: Buffer.alloc(8, index) }))
+  for (const each of small) await opened.save([each], term)
+  await append(opened, 5, 8)
+  await compact(opened, 8)
+  const path = `${directory}/${pastSegmentName(Math.min(...pastOf(disk)))}`
+  const whole = small.slice(2).map(({ record }) => Buffer.from(record))
+  const lengths = new Set<number>()
+  for (let offset = 32; offset < 600; offset++) {
+    disk.rot(path, offset, offset % 8)
+    const entries = await opened.storage.readPast({ from: 3, through: 4, maxBytes: pastBytes, termAt: () => 1 })
+    const records = entries.map(({ record }) => Buffer.from(record))
+    assert.deepEqual(records, whole.slice(0, records.length), `byte ${offset}`)
+    lengths.add(records.length)
+    disk.rot(path, offset, offset % 8)
+  }
+  assert.deepEqual([...lengths].sort(), [0, 1, 2])
+})
