@@ -73,7 +73,7 @@ describe('an application that checks signatures', () => {
   it('accepts a signature by either of two secrets, and receives nothing until its sidecar has the right secret', async () => {
     await becomesNotReady(
       n3.sidecar,
-      /answered 401 .*The signature does not match the secret.*accept requests from this node/,
+      /answered 401 .*The signature does not match the secret.*verifies the signature of APP_SECRET/,
     )
     await n1.client.propose('signed')
     const pending = await failureOf(n3.client.propose('at n3', { timeoutMs: 2_000 }))
