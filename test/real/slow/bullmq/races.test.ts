@@ -159,6 +159,18 @@ test('the last job that was kept runs even if the handler removes the deduplicat
   assert.equal((await take()).data, 'kept')
 })
 
+test('a kept job counts as a duplicate if another job has taken its id, and keeps no later job out', async (t) => {
+  const { queue, take, complete } = open(t)
+  const deduplication = { id: 'same', keepLastIfActive: true }
+  await queue.add('job', 'first', { deduplication })
+  const job = await take()
+  await queue.add('job', 'kept', { deduplication, jobId: 'own' })
+  await queue.add('job', 'other', { jobId: 'own' })
+  await complete(job)
+  await queue.add('job', 'later', { deduplication })
+  assert.deepEqual([(await take()).data, (await take()).data, await queue.count()], ['other', 'later', 0])
+})
+
 test('a job that is deleted or cancelled outside of BullMQ keeps no other job out', async (t) => {
   const { queue, storeName } = open(t)
   for (const mode of [{}, { ttl: hourMs }, { replace: true }, { keepLastIfActive: true }]) {

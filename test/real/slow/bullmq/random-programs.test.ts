@@ -16,7 +16,7 @@ import { useSidecar } from '../../../../src/js/bullmq/bullmq.ts'
 import { type Client, createClient } from '../../../../src/js/client/client.ts'
 import { messageOf } from '../../../../src/server/base/errors.ts'
 import { skip } from '../../../tools/bullmq/installation.ts'
-import { drawCall } from '../../../tools/bullmq/random/calls.ts'
+import { drawCall, freeIdsOf } from '../../../tools/bullmq/random/calls.ts'
 import { Side } from '../../../tools/bullmq/random/side.ts'
 import { Random } from '../../../tools/random.ts'
 
@@ -86,7 +86,8 @@ class Program {
   async #step(isCrowded: boolean): Promise<void> {
     if (isCrowded && this.#trace.length === callsPerPhase) await this.#dropCompleted()
     const draw = { random: this.#random, step: this.#trace.length, trimsFailed: this.#seed % 2 === 0 }
-    const { text, make } = drawCall({ ...draw, reference: this.#onRedis })
+    const freeIds = await freeIdsOf(this.#onRedis, redis)
+    const { text, make } = drawCall({ ...draw, freeIds, reference: this.#onRedis })
     const [answer, expected] = await this.#onBoth((side) => make(side).catch((error) => `refused: ${error.message}`))
     this.#trace.push(`${text} => ${JSON.stringify(expected)}`)
     assert.deepEqual(answer, expected)

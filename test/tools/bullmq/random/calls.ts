@@ -4,6 +4,7 @@
 // meet each other's jobs. The calls avoid the differences that docs/jobs/bullmq.md and its backend's README list.
 
 import type { FlowJob, Job, JobsOptions, JobType, Queue } from 'bullmq'
+import type { Redis } from 'ioredis'
 import type { Random } from '../../random.ts'
 import { hourMs } from '../scenarios/scene.ts'
 import { lineOf, lock, type Side, type Slot } from './side.ts'
@@ -20,6 +21,7 @@ export interface Draw {
   /** A parent keeps waiting for a failed child that retention deletes. So a program has only one of the two. */
   readonly trimsFailed: boolean
   readonly reference: Side
+  readonly freeIds: readonly string[]
 }
 
 type OfQueue = (queue: Queue, side: Side) => Promise<unknown>
@@ -27,6 +29,13 @@ type OfQueue = (queue: Queue, side: Side) => Promise<unknown>
 const ids = ['a', 'b', 'c', 'd', 'e', 'f']
 const deduplicationIds = ['x', 'y']
 const onFailure = ['failParent', 'ignoreDependency', 'removeDependency', 'continueParent']
+
+/** The ids that no job of `keepLastIfActive` waits with. Redis would later write that job over the new one. */
+export async function freeIdsOf(reference: Side, redis: Redis): Promise<string[]> {
+  const keys = reference.queues.flatMap((queue) => deduplicationIds.map((id) => queue.toKey(`dn:${id}`)))
+  const kept = await Promise.all(keys.map((key) => redis.hget(key, 'jid')))
+  return ids.filter((id) => !kept.includes(id))
+}
 
 export function drawCall(draw: Draw): Call {
   const kinds = [add, add, add, addFlow, work, work, work, work, work, work, edit, edit, read, changeQueue]
@@ -54,7 +63,7 @@ function add(draw: Draw): Call {
   const { random, step } = draw
   const mode = random.pick([{}, { ttl: hourMs }, { replace: true }, { keepLastIfActive: true }])
   const deduplication = { id: random.pick(deduplicationIds), ...mode }
-  const options = { ...optionsOf(draw), jobId: random.pick(ids), ...(random.chance(0.3) && { deduplication }) }
+  const options = { ...optionsOf(draw), jobId: random.pick(draw.freeIds), ...(random.chance(0.3) && { deduplication }) }
   return onQueue(
     draw,
     `add ${JSON.stringify(options)}`,
@@ -67,7 +76,7 @@ function addFlow(draw: Draw): Call {
   let count = 0
   function nodeOf(depth: number): FlowJob {
     const number = ++count
-    const jobId = depth === 0 && random.chance(0.5) ? random.pick(ids) : `flow-${step}-${number}`
+    const jobId = depth === 0 && random.chance(0.5) ? random.pick(draw.freeIds) : `flow-${step}-${number}`
     const failure =
       depth > 0 && (draw.trimsFailed || random.chance(0.5)) ? { [`${random.pick(onFailure)}OnFailure`]: true } : {}
     // More than one transaction takes.
