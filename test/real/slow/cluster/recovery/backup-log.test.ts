@@ -184,9 +184,11 @@ test('after a restore, --log-only takes a whole backup', takesWholeBackup)
 test('after an undo within that hour, --log-only fails visibly, and takes the backup when the hour is over', async () => {
   rows.pop()
   await whileStopped(() => succeed(node, 'reset', '--undo'))
-  const earlier = await readdir(backups)
+  const [earlier, logs] = [await namesIn(backups, '.snapshot'), await namesIn(backups, '.log')]
   const { exitCode, stderr } = await run(node, 'snapshot', backups, '--log-only')
-  assert.deepEqual([exitCode, await readdir(backups)], [1, earlier])
+  assert.deepEqual([exitCode, await namesIn(backups, '.snapshot')], [1, earlier])
+  // The log of the cluster that has come back goes on.
+  assert.equal((await namesIn(backups, '.log')).length, logs.length + 1)
   assert.match(stderr, /at most one whole backup an hour/)
   assert.match((await run(node, 'status')).stdout, /one failed/)
   await anHourPasses()
