@@ -63,7 +63,7 @@ print(*(f"{face}.{name}" for face in ("Sidecar", "Keys", "Queue") for name in di
     const forOperators =
       /^(audit|caller|dataDisk|ready|resume\w+|snapshot|transfer|setMaxVoters|members|\w+(Member|Backup))$/
     const forRepairs = ['repair', 'acceptAnswers', 'compareInstances', 'commandResults']
-    const forCommandLine = ['erase', 'erasure', 'deliveries', 'redeliver', 'readCommands']
+    const forCommandLine = ['erase', 'erasure', 'deliveries', 'redeliver', 'readCommands', 'downloadLog']
     assert.deepEqual(
       missing.filter((call) => !forOperators.test(call) && ![...forRepairs, ...forCommandLine].includes(call)),
       ['kv', 'name'],
