@@ -160,7 +160,7 @@ test('only a refusal that can depend on a command names that command', () => {
     [429, ''],
   ] as const
   const specific = [
-    [400, 'quantity is no number'],
+    [400, 'quantity must be a number'],
     [413, ''],
     [500, ''],
   ] as const

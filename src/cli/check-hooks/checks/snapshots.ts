@@ -51,7 +51,7 @@ export const snapshots: readonly Check[] = [
       const { headers, read } = await subject.openSnapshot()
       await read()
       const encoding = encodingOf(headers)
-      // This is no failure, because the hook may unpack the state. The next check shows whether it does.
+      // Only warn, because the hook may unpack the state itself. The next check tests that.
       if (encoding !== undefined) throw new Skip(encodingWarning(encoding))
       return undefined
     },

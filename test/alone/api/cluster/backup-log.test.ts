@@ -1,4 +1,4 @@
-// GET /v1/backups/log. roles.test.ts checks who may call it.
+// Tests the route GET /v1/backups/log. Its permissions are tested in roles.test.ts.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

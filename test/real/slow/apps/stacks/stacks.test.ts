@@ -18,7 +18,7 @@ import { type Receiver, rack, Site, type Stack, stacks } from './stacks.ts'
 
 /** 5 MiB in all, which exceeds the default limits of Django, Express and nginx. */
 const largeTexts = [...'abcdef'].map((letter) => `${letter}é😀`.repeat(128 * 1024))
-/** Valid JSON that is hard for some parsers, and is no note. */
+/** Valid JSON that some parsers refuse. These commands do not add a note. */
 const oddCommands = ['['.repeat(500) + ']'.repeat(500), '{"\\u0000":1e400}', '9'.repeat(5000)]
 const oddTexts = ['half \ud83d', '\ude00 half', '\\ud83d', 'nul \0', '\ufeffmark']
 
