@@ -88,8 +88,19 @@ const beforeRegex = /(?:^|[=(,:[!&|?{};+*%<>~^-]|\b(?:return|typeof|case|in|of))
 const regexLiteral = /\/(?![*/])(?:[^\\/[\n]|\\.|\[(?:[^\]\\\n]|\\.)*\])+\/[a-z]*/y
 const stringLiteral = /'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"/y
 const comment = /\/\/[^\n]*|\/\*[\s\S]*?\*\//y
+/** Code that cannot begin a comment or a literal, and cannot end a `${}`. */
+const plainCode = /[^/'"`{}]+/y
+
+/** Several checks ask for the same file. */
+const scanned = new Map<string, Blanked>()
 
 function blank(source: string): Blanked {
+  const blanked = scanned.get(source) ?? scan(source)
+  scanned.set(source, blanked)
+  return blanked
+}
+
+function scan(source: string): Blanked {
   let code = ''
   let bare = ''
   /** The last characters of `bare`. A slice of `bare` itself would copy the whole text each time. */
@@ -123,12 +134,17 @@ function blank(source: string): Blanked {
       } else take(char, char, spaces(char))
       continue
     }
+    const plain = match(plainCode)
+    if (plain !== null) {
+      take(plain, plain, plain)
+      continue
+    }
     const skipped = match(comment)
     if (skipped !== null) {
       take(skipped, spaces(skipped), spaces(skipped))
       continue
     }
-    const literal = match(stringLiteral) ?? (beforeRegex.test(recent) ? match(regexLiteral) : null)
+    const literal = match(stringLiteral) ?? (char === '/' && beforeRegex.test(recent) ? match(regexLiteral) : null)
     if (literal !== null) {
       take(literal, literal, literal.charAt(0) + spaces(literal.slice(1, -1)) + literal.charAt(literal.length - 1))
       continue
